@@ -1,4 +1,4 @@
-//! `quartet chaos` from its arguments to its exit code.
+//! The top level of `quartet chaos`: starts or attaches to the brokers, runs the test, writes these files, and chooses the exit code.
 //!
 //! ```text
 //!   DIR/node-K/…      configuration, log and data of a node (data only after a violation or with --keep)
@@ -29,7 +29,7 @@ const DEFAULT_DIRECTORY: &str = "quartet-chaos";
 pub struct QuartetBinary {
     /// Path of the binary `quartet`.
     pub program: PathBuf,
-    /// Reads sessions from its nodes.
+    /// The client with which the run reads sessions and metrics from the nodes.
     pub inspector: Box<dyn SessionInspector>,
 }
 
@@ -40,7 +40,7 @@ pub async fn run(arguments: Arguments, quartet: QuartetBinary) -> ExitCode {
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
             let style = anstyle::AnsiColor::Red.on_default().bold();
-            // Without standard error there is no place for the message.
+            // Ignore a write error, because without standard error there is nowhere to report it.
             let _said = writeln!(anstream::stderr(), "{style}error:{style:#} {error}");
             ExitCode::from(2)
         }
@@ -50,7 +50,7 @@ pub async fn run(arguments: Arguments, quartet: QuartetBinary) -> ExitCode {
 async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool, Error> {
     let plan = arguments.plan(arguments.seed.unwrap_or_else(|| u64::from(rand::random::<u32>())));
     plan.check()?;
-    // A wrong path must not show only after a long run.
+    // Write an empty history file now, so that a bad `--history` path fails before the long run, not after it.
     write_history(arguments, &History::default())?;
     let progress = Progress::on_stderr();
     let stop = stopped_by_signals();
@@ -62,7 +62,7 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
         return conclude(&outcome?, &plan, arguments, None);
     }
     let nodes = match (plan.scenario, plan.scenario.layout().map(SiteLayout::sizes)) {
-        // The default is the size of one site.
+        // The default of `--nodes` is 3, the size of one site, so a main and a standby site need 6.
         (Scenario::Standby, _) if arguments.nodes == 3 => 6,
         (_, Some(sizes @ [few, many])) if !sizes.contains(&arguments.nodes) => {
             return Err(Error::Usage(format!(
@@ -96,7 +96,7 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
         },
         None => error,
     })?;
-    // A node that has ended by itself cannot be stopped, which must not hide a violation.
+    // Report a failed shutdown only after a clean run. A crashed node cannot be stopped, and that error must not hide a violation.
     if outcome.verdict.is_clean() {
         stopped?;
     }
@@ -107,7 +107,7 @@ async fn try_run(arguments: &Arguments, quartet: &QuartetBinary) -> Result<bool,
     Ok(clean)
 }
 
-/// Prints the verdict and writes the files.
+/// Prints the verdict, and writes the report, plot and history files. Returns whether the run had no violation.
 fn conclude(
     outcome: &Outcome,
     plan: &Plan,
@@ -171,7 +171,7 @@ fn directory(arguments: &Arguments, seed: u64) -> Result<PathBuf, Error> {
     directory.canonicalize().map_err(file)
 }
 
-/// Becomes true after Ctrl-C or SIGTERM. A second one ends this process at once, and its nodes with it.
+/// Returns a flag that becomes true on Ctrl-C or SIGTERM. A second signal exits this process at once, which also stops its nodes.
 fn stopped_by_signals() -> watch::Receiver<bool> {
     let (sender, receiver) = watch::channel(false);
     tokio::spawn(async move {
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_with_files_is_refused() {
+    fn non_empty_run_directory_is_refused() {
         let root = tempfile::tempdir().expect("a directory");
         let mut arguments =
             TestArguments::parse_from(["chaos", "--dir", &root.path().display().to_string()]).chaos;

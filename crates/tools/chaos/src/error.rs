@@ -2,25 +2,25 @@
 
 use std::path::PathBuf;
 
-/// Why there is no verdict.
+/// An error that keeps a chaos run from reaching a verdict.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The options contradict each other.
     #[error("{0}")]
     Usage(String),
-    /// The clients could not all connect and subscribe before the load.
+    /// Not all clients could connect and subscribe at the start of the run.
     #[error("{waiting} of {clients} clients could not connect and subscribe within {seconds} s; {last}")]
     NotServing {
-        /// Number of clients that could not.
+        /// The number of clients that could not connect and subscribe.
         waiting: usize,
         /// Number of all clients.
         clients: usize,
         /// How long the clients tried, in seconds.
         seconds: u64,
-        /// The last error of one of them.
+        /// The most recent error of one of the failing clients.
         last: String,
     },
-    /// The broker does not support the run.
+    /// The broker refuses something that the run needs, such as a subscription at QoS 2.
     #[error("{0}; chaos needs persistent sessions, and QoS 2 unless --qos 1 is given")]
     Refused(String),
     /// A file or directory cannot be used.
@@ -36,13 +36,13 @@ pub enum Error {
     Node {
         /// The node's number, from 1.
         node: usize,
-        /// What is wrong and what to do.
+        /// The error message, with advice where there is any.
         said: String,
     },
-    /// A command for a target failed.
+    /// A shell command given by the user, such as `--kill`, has failed.
     #[error("{command:?}: {said}")]
     Command {
-        /// The command with all values.
+        /// The shell command, with its placeholders filled in.
         command: String,
         /// What went wrong.
         said: String,

@@ -1,4 +1,4 @@
-//! Everything that the clients of a run saw. The judge reads nothing else.
+//! The history of a chaos run: everything that its clients saw. It is the checker's only input.
 //!
 //! Times are microseconds of one monotonic clock since the run began. A message takes about 24 bytes and a delivery 16; the
 //! options bound the number of deliveries.
@@ -33,21 +33,21 @@ pub struct Sent {
     pub topic: u8,
     /// When the message was first sent.
     pub at: Micros,
-    /// The result.
+    /// The outcome of the publisher's handshake.
     pub result: PublishResult,
 }
 
 /// The messages of one publisher.
 #[derive(Clone, Debug, Default)]
 pub struct PublisherHistory {
-    /// By message number.
+    /// The messages that the publisher has sent, indexed by message number.
     pub sent: Vec<Sent>,
 }
 
 /// One delivery to a subscriber.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
-    /// The message's name.
+    /// Identifies the delivered message.
     pub message: MessageName,
     /// When the message came.
     pub at: Micros,
@@ -56,13 +56,13 @@ pub struct Arrival {
 /// The deliveries to one subscriber.
 #[derive(Clone, Debug, Default)]
 pub struct SubscriberHistory {
-    /// Whether the subscriber's filters match, by publisher and topic.
+    /// Whether the subscriber's filters match each topic, indexed by publisher and then by topic number.
     pub subscribed: Vec<Vec<bool>>,
-    /// In the order of their arrival.
+    /// The deliveries to this subscriber, in order of arrival.
     pub arrivals: Vec<Arrival>,
-    /// The positions in a stream that they named, with their times.
+    /// The arrival time and the stream position of each delivery that carried a position.
     pub positions: Vec<(Micros, u64)>,
-    /// Deliveries that no publisher sent in this form.
+    /// Deliveries that match no published message, because they are altered or foreign.
     pub unknown: Vec<Observation>,
 }
 
@@ -74,31 +74,31 @@ impl SubscriberHistory {
     }
 }
 
-/// A job at QoS 2, from its PUBLISH to its PUBREL.
+/// One QoS 2 delivery of a work queue's job to a worker, from its PUBLISH to its PUBREL.
 #[derive(Clone, Copy, Debug)]
 pub struct Job {
-    /// The message's name.
+    /// Identifies the job's message.
     pub message: MessageName,
-    /// The number of the subscriber.
+    /// The number of the subscriber that received the job.
     pub worker: u16,
     /// When the job reached the worker.
     pub began: Micros,
-    /// When PUBREL came.
+    /// When the worker received PUBREL. `None` until then.
     pub released: Option<Micros>,
 }
 
-/// An observation at one client or node.
+/// A problem seen at one client or node during the run, which the checker reports as a violation.
 #[derive(Clone, Debug)]
 pub struct Observation {
     /// Time of the observation.
     pub at: Micros,
-    /// The client or node.
+    /// The name of the client or node at which the problem was seen.
     pub place: String,
-    /// The description.
+    /// A description of the problem, for the report.
     pub said: String,
 }
 
-/// The kind of the fault in which a standby is promoted with a loss.
+/// The `Fault::kind` of the fault that kills the main site, and promotes the standby site with `--accept-loss`.
 pub(crate) const PROMOTION: &str = "promotion";
 
 /// An injected fault.
@@ -106,11 +106,11 @@ pub(crate) const PROMOTION: &str = "promotion";
 pub struct Fault {
     /// The fault's kind in one word.
     pub kind: &'static str,
-    /// The description.
+    /// A description of the fault, for the report.
     pub said: String,
     /// When the fault began.
     pub began: Micros,
-    /// When every node served again after the fault was undone; none while it lasts.
+    /// When the cluster had recovered after the fault was undone, or the wait for that timed out. `None` until then.
     pub ended: Option<Micros>,
 }
 
@@ -121,57 +121,57 @@ pub struct Footprint {
     pub at: Micros,
     /// Number of the node, from 0.
     pub node: usize,
-    /// Resident memory in bytes; none without a process.
+    /// The node's resident memory in bytes. `None` if the node was not running.
     pub memory: Option<u64>,
-    /// Bytes in its data directory.
+    /// The size of the node's data directory, in bytes.
     pub disk: u64,
 }
 
-/// Counts of connections.
+/// How many connections the clients opened, and how they ended.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct ConnectionCounts {
-    /// Accepted by the broker.
+    /// The number of connections that the broker accepted with CONNACK.
     pub accepted: u64,
-    /// Cut by the client on purpose.
+    /// The number of connections that clients ended on purpose.
     pub cut: u64,
     /// How many of the `cut` connections stayed open until the next connection took the session over.
     pub taken_over: u64,
-    /// Ended by the broker, the network or silence.
+    /// The number of connections ended by the broker, by the network, or by a timeout.
     pub lost: u64,
     /// Failed tries to open a TCP connection.
     pub failed: u64,
 }
 
-/// The history of a run.
+/// Everything that was published, delivered and observed during a chaos run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// The clients used QoS 1, so a message may come more than once.
     pub at_least_once: bool,
-    /// What the messages passed. The workers of a queue count as one subscriber.
+    /// The stream, work queue or delay that the messages went through, if any. The workers of a queue count as one subscriber.
     pub passage: Option<Passage>,
-    /// Whose the clients are.
+    /// The number of tenants, which determines the tenant of each client.
     pub tenants: Tenants,
-    /// In the order of their arrival.
+    /// The jobs delivered to the workers of a queue, in order of arrival.
     pub jobs: Vec<Job>,
-    /// By number.
+    /// The history of each publisher, indexed by publisher number.
     pub publishers: Vec<PublisherHistory>,
-    /// By number.
+    /// The history of each subscriber, indexed by subscriber number.
     pub subscribers: Vec<SubscriberHistory>,
     /// Wrong values of Session Present.
     pub sessions: Vec<Observation>,
     /// Packets that the standard forbids a broker to send.
     pub forbidden: Vec<Observation>,
-    /// Everything that was unfinished when the drain ended.
+    /// The handshakes, queues and clients that were still unfinished at the end of the run.
     pub left: Vec<Observation>,
     /// Nodes that did not serve again after their fault was undone.
     pub unserving: Vec<Observation>,
-    /// Faults in their order.
+    /// The injected faults, in chronological order.
     pub faults: Vec<Fault>,
     /// Memory and disk of the nodes, in the order of time.
     pub footprints: Vec<Footprint>,
-    /// Counts of connections.
+    /// How many connections the clients opened, and how they ended.
     pub connections: ConnectionCounts,
-    /// Planned begin and end of publishing.
+    /// When the publishing phase began and ended. It is `None` before that phase, and the end is `None` during it.
     pub load: Option<(Micros, Option<Micros>)>,
 }
 
@@ -212,7 +212,7 @@ impl History {
         (sent.topic == message.topic).then_some(sent)
     }
 
-    /// Number of messages sent, and of those acknowledged.
+    /// Returns the number of messages sent and the number acknowledged.
     pub fn counts(&self) -> (u64, u64) {
         let all = self.publishers.iter().flat_map(|publisher| &publisher.sent);
         all.fold((0, 0), |(sent, acknowledged), message| {
@@ -236,7 +236,7 @@ pub(crate) fn number(message: MessageName) -> usize {
     usize::try_from(message.number).unwrap_or(usize::MAX)
 }
 
-/// A span in microseconds.
+/// Converts a duration to microseconds, saturating at `u64::MAX`.
 pub fn micros(span: Duration) -> Micros {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
 }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use crate::client::MessageName;
 use crate::history::{Arrival, History, PublishResult};
 
-/// Writes one client after the other. The deliveries to a subscriber are in the order of their arrival.
+/// Writes the history as CSV, grouped by client. The deliveries to a subscriber are in order of arrival.
 pub(crate) fn write(history: &History, mut out: impl Write) -> io::Result<()> {
     writeln!(out, "microseconds,client,event,message")?;
     for (publisher, sender) in (0..).zip(&history.publishers) {
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_event_has_a_line() {
+    fn csv_has_one_line_for_each_send_acknowledgement_and_delivery() {
         let mut history = History::new(1, vec![vec![vec![true, true]]]);
         let message = history.send(0, 1, 10);
         history.settle(message, PublishResult::Acknowledged(20));

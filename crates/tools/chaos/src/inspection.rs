@@ -1,4 +1,4 @@
-//! Checks the sessions and the accounts of messages on every node of a local cluster when all clients have finished.
+//! After all clients have finished, checks on every node of a local cluster that the sessions are empty and the message counters add up.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use tokio::time::{Instant, sleep};
 use crate::node_metrics::NodeMetrics;
 use crate::{Error, Passage, Tenants, tenants};
 
-/// How long all nodes together may take to apply everything.
+/// The total time that the nodes get to apply their remaining log entries before an unfinished session is reported.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Wait between two checks.
+/// The pause before a failed check or request is retried.
 const RETRY_WAIT: Duration = Duration::from_millis(250);
 
 /// The unfinished messages of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SessionRemains {
-    /// Messages in its queue.
+    /// The number of messages in the session's queue.
     pub queued: u64,
     /// Open handshakes, in either direction.
     pub handshakes: u64,
@@ -26,17 +26,17 @@ pub struct SessionRemains {
 
 /// Reads sessions from the nodes of a local cluster.
 pub trait SessionInspector: Send + Sync {
-    /// The session of a client id as the node with this gRPC address has applied it, if there is one.
+    /// Asks the node at this gRPC address for the unfinished messages of a client's session. `None` if the node has no such session.
     fn session<'a>(
         &'a self,
         node: SocketAddr,
         client_id: &'a str,
     ) -> BoxFuture<'a, Result<Option<SessionRemains>, String>>;
 
-    /// The metrics of that node, as text.
+    /// Fetches the metrics of the node at this gRPC address, in the Prometheus text format.
     fn metrics(&self, node: SocketAddr) -> BoxFuture<'_, Result<String, String>>;
 
-    /// Adds the stream or the work queue that a run or one of its tenants needs, through that node.
+    /// Creates the stream or work queue that `passage` needs, for `tenant` if one is given. The request goes to `node`.
     fn prepare(
         &self,
         node: SocketAddr,
@@ -44,19 +44,19 @@ pub trait SessionInspector: Send + Sync {
         tenant: Option<&str>,
     ) -> BoxFuture<'_, Result<(), String>>;
 
-    /// Adds a tenant through that node, unless it exists.
+    /// Creates a tenant, unless it exists. The request goes to `node`.
     fn add_tenant(&self, node: SocketAddr, name: String) -> BoxFuture<'_, Result<(), String>>;
 }
 
 /// The nodes of a local cluster and how to read their sessions.
 pub(crate) struct Inspection<'a> {
     pub(crate) inspector: &'a dyn SessionInspector,
-    /// gRPC addresses.
+    /// The gRPC address of each node.
     pub(crate) nodes: Vec<SocketAddr>,
 }
 
 impl Inspection<'_> {
-    /// Adds the tenants and their passage as soon as the cluster has formed.
+    /// Creates the tenants and their stream or work queue. Retries for up to `within` while the cluster is forming.
     pub(crate) async fn prepare(
         &self,
         tenants: Tenants,
@@ -88,7 +88,7 @@ impl Inspection<'_> {
         }
     }
 
-    /// The nodes where sessions of these clients are not finished, with a description.
+    /// Checks these clients' sessions and the metrics on every node. Returns the node's name and a description for each problem.
     pub(crate) async fn unfinished(&self, clients: &[String]) -> Vec<(String, String)> {
         let mut unfinished = Vec::new();
         // A node may apply the last handshakes a moment after its clients have finished them.

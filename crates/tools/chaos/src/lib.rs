@@ -1,4 +1,4 @@
-//! Injects faults into MQTT brokers while clients publish, and judges the deliveries.
+//! `quartet chaos`: injects faults into MQTT brokers while clients publish, and checks every delivery.
 //!
 //! ```text
 //!   arguments ─► command ─► cluster: local processes, or targets              the options and the brokers
@@ -10,16 +10,16 @@
 //!                   └─► report, plot                                         the output
 //! ```
 //!
-//! The judge reads only the [`history`], which the clients write; it trusts no broker. The clients keep their session state
-//! as MQTT asks, so every lost message, and at QoS 2 every doubled one, is a fault of the broker. This works against any broker;
-//! only cutting single wires needs the processes of a [`cluster::LocalCluster`]. The tests run everything against a test
-//! double with planted bugs, and each bug must be found.
+//! The checker reads only the [`history`], which the clients write; it trusts no broker. The clients keep their session state as MQTT
+//! requires, so every lost message, and at QoS 2 every duplicate, is the broker's fault. This works against any broker; only partitions
+//! between single pairs of nodes need a [`cluster::LocalCluster`]. The crate's tests run against a fake broker with deliberate bugs, and
+//! each bug must be found.
 //!
-//! This crate shares only packets and units with the broker, because a judge that shares code with the broker shares its
-//! mistakes. The tests in `tests/` have a second codec, which finds mistakes of the first one.
+//! This crate shares only the packet codec and unit parsing with the broker, because a checker that shares the broker's code also shares
+//! its mistakes. The tests in `tests/` have an independent codec, which finds mistakes in the shared one.
 //!
-//! Not tested: QoS 0, retained messages, wills and shared subscriptions; full disks; clocks that jump; loss of power
-//! (the kernel keeps the writes of a killed process).
+//! A chaos run does not test QoS 0, retained messages, wills or shared subscriptions. Full disks and clock jumps come only in the scenario
+//! `sick`. Power loss comes only in `power-cut`, because the kernel keeps the writes of a process that is merely killed.
 
 mod arguments;
 mod brokers;
@@ -54,5 +54,5 @@ pub use progress::Progress;
 pub use run::{Outcome, run_against};
 pub use tenants::Tenants;
 
-/// Topics of each publisher: more than one, because the order is judged for each topic.
+/// The number of topics of each publisher. It is more than one, because order is checked per topic.
 pub(crate) const TOPICS: u8 = 2;

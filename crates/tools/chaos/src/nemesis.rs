@@ -42,22 +42,22 @@ const CALM: std::ops::Range<u64> = 1_000..4_000;
 /// How long a node may take to accept a client that checks whether it serves.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Wait between two such checks.
+/// The pause between two checks of whether a node serves clients.
 const RETRY_WAIT: Duration = Duration::from_millis(100);
 
-/// The run and its brokers.
+/// What a fault acts on: the shared state of the run, and the brokers under test.
 pub(crate) struct FaultContext {
     pub(crate) run: Arc<RunState>,
     pub(crate) brokers: Arc<dyn Brokers>,
-    /// How long a node may take to serve again.
+    /// How long a node may take to serve clients again after a fault is undone.
     pub(crate) recovery: Duration,
 }
 
-/// One drawn fault.
+/// One fault with randomly chosen parameters, which can be injected and undone.
 pub(crate) trait Nemesis: Send {
-    /// The name of its kind.
+    /// The name of the fault's kind, such as "kill" or "partition".
     fn kind(&self) -> &'static str;
-    /// The description.
+    /// A description of the fault, for the progress output and the report.
     fn said(&self) -> String;
     /// Begins the fault.
     fn inflict<'a>(&'a mut self, context: &'a FaultContext) -> BrokerAction<'a>;
@@ -67,10 +67,10 @@ pub(crate) trait Nemesis: Send {
     fn undo<'a>(&'a mut self, context: &'a FaultContext) -> BrokerAction<'a>;
 }
 
-/// Draws a fault of one kind for a number of nodes.
+/// A function that creates a random fault of one kind, given the number of nodes.
 pub(crate) type Draw = fn(usize, &mut StdRng) -> Box<dyn Nemesis>;
 
-/// The kinds of faults in a scenario, and the names of those that these brokers do not support.
+/// Returns the generators of the scenario's faults that these brokers support, and the names of the unsupported kinds.
 pub(crate) fn kinds(plan: &Plan, brokers: &dyn Brokers) -> (Vec<Draw>, Vec<&'static str>) {
     let is_local = brokers.local().is_some();
     let only = |draws: &[Draw], is_able, said| {
@@ -140,7 +140,7 @@ pub(crate) async fn run(
     let mut deck: Vec<Draw> = Vec::new();
     loop {
         let calm = Duration::from_millis(rng.random_range(CALM));
-        // Every kind comes once, in a drawn order, before any is repeated. So a short run has them all.
+        // Go through all kinds of fault in random order before repeating any, so that even a short run has them all.
         if deck.is_empty() {
             deck = kinds.to_vec();
             deck.shuffle(&mut rng);
@@ -182,12 +182,12 @@ fn begin(context: &FaultContext, nemesis: &dyn Nemesis, progress: &Progress) -> 
     faults.len() - 1
 }
 
-/// Waits; true if the run is over.
+/// Sleeps for `span`, but not past `until` or a stop request. Returns true if the run is over.
 async fn pass(span: Duration, until: Instant, stop: &mut watch::Receiver<bool>) -> bool {
     let end = (Instant::now() + span).min(until);
     tokio::select! {
         () = tokio::time::sleep_until(end) => {}
-        // An error means that the sender is gone, and the run is over.
+        // `wait_for` fails if the sender is dropped, which also means that the run is over.
         _stopped = stop.wait_for(|stop| *stop) => return true,
     }
     Instant::now() >= until
@@ -215,7 +215,8 @@ pub(crate) async fn all_serve(context: &FaultContext) -> bool {
     futures::future::join_all(waits).await.into_iter().all(|serves| serves)
 }
 
-/// Checks whether a node accepts a client; the client leaves no session. A standby only has to follow the log.
+/// Checks that a node accepts a CONNECT, with a probe that leaves no session. A standby node serves no clients, so it only has to follow
+/// the log.
 async fn serves(context: &FaultContext, node: usize) -> Result<(), String> {
     if let Some(local) = context.brokers.local().filter(|local| local.stands_by(node)) {
         return local
@@ -240,7 +241,7 @@ async fn serves(context: &FaultContext, node: usize) -> Result<(), String> {
     }
 }
 
-/// "node 2", "nodes 1 and 3", "all nodes".
+/// Formats a set of node indexes as "node 2", "nodes 1 and 3" or "all nodes". `of` is the size of the cluster.
 fn node_names(nodes: &[usize], of: usize) -> String {
     let numbers: Vec<String> = nodes.iter().map(|node| (node + 1).to_string()).collect();
     match numbers.as_slice() {
@@ -251,7 +252,7 @@ fn node_names(nodes: &[usize], of: usize) -> String {
     }
 }
 
-/// One node, sometimes about half of them, rarely all.
+/// Picks the nodes that a fault hits: usually one, sometimes about half of them, and rarely all.
 fn some_nodes(nodes: usize, rng: &mut StdRng) -> Vec<usize> {
     let many = match rng.random_range(0..10) {
         0..7 => 1,
@@ -271,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_names_are_readable() {
+    fn node_names_are_numbered_from_one_and_joined_into_a_phrase() {
         assert_eq!(node_names(&[1], 3), "node 2");
         assert_eq!(node_names(&[0, 2], 3), "nodes 1 and 3");
         assert_eq!(node_names(&[0, 1, 2], 3), "all nodes");
@@ -279,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_draws_the_same_faults() {
+    fn same_seed_generates_the_same_faults() {
         let draw = |seed| {
             let mut rng = StdRng::seed_from_u64(seed);
             let kinds: [Draw; 5] =

@@ -1,8 +1,8 @@
 //! One `quartet server` process of a local cluster. Both `quartet chaos` and `quartet dev` run their nodes with it.
 //!
-//! It ends with this program even if that is killed: its standard input is a pipe from here, and it stops when the pipe
-//! closes. It has a separate process group, so that Ctrl-C reaches only this program, which then stops the nodes in order.
-//! A process that is suspended at that moment stays until an operator resumes it.
+//! The server exits with this program, even if this program is killed: its standard input is a pipe from here, and it stops when the pipe
+//! closes. The server has its own process group, so that Ctrl-C reaches only this program, which then stops the nodes gracefully. A server
+//! that is suspended at that moment stays until someone resumes it.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -19,21 +19,22 @@ use tokio::time::timeout;
 use super::loop_disk::LoopDisk;
 use crate::Error;
 
-/// How long a stop in order may take. The server gives up earlier.
+/// How long to wait for a node's graceful shutdown. The server's own shutdown timeout is shorter.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The files of a node.
+/// Everything needed to start a node's process: its binary, files and environment.
 #[derive(Clone, Debug)]
 pub(super) struct Program {
-    /// The binary.
+    /// The path of the `quartet` binary.
     pub(super) path: PathBuf,
-    /// The node's configuration.
+    /// The path of the node's configuration file.
     pub(super) configuration: PathBuf,
-    /// The file that its output is appended to.
+    /// The file that the node's output is appended to.
     pub(super) log: PathBuf,
-    /// The files of its [`Ailment`](super::Ailment)s, if it can have any.
+    /// The environment variables that name the control files of the node's simulated faults ([`Ailment`](super::Ailment)). Empty if the
+    /// scenario has none.
     pub(super) environment: Vec<(&'static str, PathBuf)>,
-    /// The node's own disk, if its power can be cut.
+    /// The node's disk image. `None` unless the scenario simulates power cuts.
     pub(super) disk: Option<LoopDisk>,
 }
 
@@ -56,12 +57,12 @@ pub struct ServerProcess {
     number: usize,
     child: Child,
     pid: u32,
-    /// Kept apart, since waiting for `child` would close its input, and so stop the node.
+    /// The child's standard input. It is held outside `child`, because `Child::wait` would close it, which stops the node.
     _input: Option<ChildStdin>,
 }
 
 impl ServerProcess {
-    /// Runs `command`, which names the program, as a server. Its output is appended to `log`.
+    /// Starts a node: adds the `server` arguments to `command`, and spawns it. Its output is appended to `log`.
     ///
     /// # Errors
     /// The log cannot be written, or the program does not start.
@@ -79,7 +80,7 @@ impl ServerProcess {
     /// Waits until the process has exited. The wait may be cancelled and repeated.
     ///
     /// # Errors
-    /// The system does not know the process.
+    /// The operating system fails to wait for the process.
     pub async fn exit(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
@@ -129,12 +130,13 @@ fn as_server(mut command: Command, configuration: &Path, log: &Path) -> io::Resu
     Ok(command)
 }
 
-/// Sends a signal, or with `None` only asks. `false` if the process does not exist.
+/// Sends a signal to a process, or with `None` only checks that it exists. Returns false if the process does not exist or cannot be
+/// signalled.
 pub fn send_signal(pid: u32, signal: impl Into<Option<Signal>>) -> bool {
     i32::try_from(pid).is_ok_and(|pid| kill(Pid::from_raw(pid), signal).is_ok())
 }
 
-/// Bytes of all files below a directory. Files that disappear while it counts are left out.
+/// The total size in bytes of all files below a directory. Files that disappear during the walk are skipped.
 pub(super) fn bytes_below(directory: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(directory) else { return 0 };
     entries
@@ -165,14 +167,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_are_described() {
+    fn describe_exit_names_the_signal_or_the_exit_code() {
         assert_eq!(describe_exit(ExitStatus::from_raw(9)), "killed by SIGKILL");
         assert_eq!(describe_exit(ExitStatus::from_raw(0)), "stopped in order");
         assert_eq!(describe_exit(ExitStatus::from_raw(1 << 8)), "exit code 1");
     }
 
     #[test]
-    fn a_process_exists_or_not() {
+    fn send_signal_without_a_signal_reports_whether_the_process_exists() {
         assert!(send_signal(std::process::id(), None));
         assert!(!send_signal(u32::MAX, None), "not even a process id");
     }

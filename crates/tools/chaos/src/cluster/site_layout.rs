@@ -12,7 +12,7 @@ pub enum SiteLayout {
 }
 
 impl SiteLayout {
-    /// The numbers of nodes that it can have.
+    /// The two cluster sizes, in nodes, that this layout supports.
     #[must_use]
     pub fn sizes(self) -> [u16; 2] {
         match self {
@@ -21,7 +21,7 @@ impl SiteLayout {
         }
     }
 
-    /// The site and the role of a node, counted from 1.
+    /// Returns the site and the role of node `number` (counted from 1) in a cluster of `nodes` nodes.
     #[must_use]
     pub fn place(self, number: usize, nodes: usize) -> (&'static str, &'static str) {
         match self {
@@ -32,7 +32,8 @@ impl SiteLayout {
         }
     }
 
-    /// The last keys of a node's section `[node]`, and then `listeners` unless it is a witness.
+    /// Returns the TOML that ends a node's `[node]` section: its `site` and `role`, if there is a layout. `listeners` is appended, unless
+    /// the node is a witness.
     #[must_use]
     pub fn configuration(layout: Option<Self>, number: usize, nodes: usize, listeners: &str) -> String {
         let Some((site, role)) = layout.map(|layout| layout.place(number, nodes)) else {

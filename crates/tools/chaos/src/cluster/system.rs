@@ -1,4 +1,4 @@
-//! What a local cluster needs of Linux. On other systems [`require_linux`] refuses to start one.
+//! The Linux-specific helpers that a local cluster needs. On other systems, [`require_linux`] refuses to start such a cluster.
 
 #[cfg(target_os = "linux")]
 mod netlink;
@@ -12,14 +12,15 @@ pub(super) use netlink::inode;
 
 use crate::Error;
 
-/// Refuses a local cluster on other systems. Its proxies could not tell there which node has opened a connection, so they would cut no wire.
+/// Returns an error on systems other than Linux. There the proxies cannot tell which node has opened a connection, so they could not
+/// partition the nodes.
 pub(crate) fn require_linux() -> Result<(), Error> {
     let refusal = "chaos starts a cluster of its own only on Linux, since it needs netlink and all of 127.0.0.0/8; \
                    start one with quartet dev, and name its nodes with --targets";
     if cfg!(target_os = "linux") { Ok(()) } else { Err(Error::Usage(refusal.to_owned())) }
 }
 
-/// Only Linux names the socket of a connection. A proxy closes each connection without one.
+/// Always `None`, because only Linux can look up the socket inode of a connection. A proxy closes any connection whose inode is unknown.
 #[cfg(not(target_os = "linux"))]
 pub(super) fn inode(_local: std::net::SocketAddrV4, _remote: std::net::SocketAddrV4) -> Option<u64> {
     None
@@ -50,7 +51,7 @@ pub(super) fn memory(pid: u32) -> Option<u64> {
     line.split_whitespace().next()?.parse::<u64>().ok().map(|kilobytes| kilobytes * 1024)
 }
 
-/// Where this process finds an absolute path of another process, which has mounts of its own.
+/// Translates an absolute path in the mount namespace of process `pid` to a path that this process can open.
 pub(super) fn path_of_process(pid: u32, path: &Path) -> PathBuf {
     format!("/proc/{pid}/root{}", path.display()).into()
 }

@@ -1,7 +1,7 @@
-//! Running brokers: their addresses, and the commands that inject and undo faults.
+//! Brokers that are already running (`--targets`): their addresses, and the shell commands that inject and undo faults.
 //!
-//! In a command `{node}` stands for the node's number from 1, `{address}` for its host and port, `{host}` and `{port}`
-//! for these parts. `sh -c` runs the command, which must end.
+//! In a command, `{node}` stands for the node's number (from 1), `{address}` for its `host:port`, and `{host}` and `{port}` for the two
+//! parts. The command is run with `sh -c`, and must terminate.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::Error;
 use crate::brokers::{Abilities, BrokerAction, Brokers};
 
-/// How long a command may take.
+/// The timeout for a user's shell command that injects or undoes a fault.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The commands; the doc comments of the fields are the help.
@@ -48,7 +48,7 @@ pub struct TargetCommands {
     pub rejoin: Option<String>,
 }
 
-/// The addresses and commands.
+/// Brokers that are already running: their addresses, and the shell commands for their faults.
 #[derive(Clone, Debug)]
 pub struct TargetBrokers {
     addresses: Vec<String>,
@@ -56,7 +56,7 @@ pub struct TargetBrokers {
 }
 
 impl TargetBrokers {
-    /// Brokers at these hosts and ports.
+    /// Validates the brokers' addresses and fault commands, and creates the targets.
     ///
     /// # Errors
     ///
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn commands_contain_the_node() {
+    async fn placeholders_in_fault_commands_are_replaced_and_failures_are_reported() {
         let addresses = vec!["a:1".to_owned(), "host:2".to_owned()];
         let good = "test '{node} {address} {host} {port}' = '2 host:2 host 2'".to_owned();
         let commands = TargetCommands {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_addresses_and_a_single_command_are_refused() {
+    fn invalid_addresses_and_kill_without_start_are_refused() {
         let new = |address: &str, kill: Option<&str>| {
             let commands = TargetCommands { kill: kill.map(str::to_owned), ..TargetCommands::default() };
             TargetBrokers::new(vec![address.to_owned()], commands).map(drop)

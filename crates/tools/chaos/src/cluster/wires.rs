@@ -1,14 +1,15 @@
-//! The wires between the nodes: a proxy before each node's peer port, which can cut each direction of each wire.
+//! Network faults between local nodes. A *wire* is the path between two nodes. A proxy in front of each node's peer port can block or delay
+//! each direction of each wire.
 //!
 //! ```text
 //!   node 1 ──► proxy of node 2 ──► node 2        bytes 1 → 2 pass while the direction 1 → 2 is open,
 //!          ◄──                 ◄──               answers 2 → 1 while the direction 2 → 1 is open
 //! ```
 //!
-//! All nodes know each other by the proxies' addresses, so the proxy asks the kernel which process opened a connection.
-//! Nodes need no code for tests and partitions need no privileges, but this works only on Linux and on one machine.
-//! Connections of other processes (the command line) are never cut. A silent direction holds bytes back like a network that
-//! drops packets: TCP delivers them after the cut, if the connection is still open.
+//! The nodes reach each other only through the proxies, and a proxy asks the kernel which process opened a connection. So nodes need no
+//! test code and partitions need no privileges, but this works only on Linux and on one machine. Connections of other processes, such as
+//! the command line, are never cut. `WireState::Silent` holds bytes back like a network that drops packets: they are delivered after the
+//! partition, if the connection is still open.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -23,30 +24,31 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::system;
 
-/// Bytes read at once.
+/// The maximum number of bytes that a proxy reads from a socket at once.
 const CHUNK: usize = 16 << 10;
 
-/// Most chunks held in one direction: about as much as the kernel buffers for a connection over a long wire.
+/// The maximum number of chunks that a proxy buffers for one direction of a connection. That is about as much as the kernel buffers on a
+/// high-latency link.
 const CHUNKS_IN_FLIGHT: usize = 1024;
 
-/// How long a node may take to accept from its proxy.
+/// The timeout for a proxy's connection to its node.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Late chunks of a hundred in a lossy direction, as after a lost packet.
+/// The percentage of chunks that `WireState::Lossy` delays, as if a packet had been lost.
 const LATE_CHUNKS: u32 = 8;
 
-/// The delay of a late chunk: TCP's first retransmissions.
+/// The range of the delay of a chunk in `WireState::Lossy`. It matches TCP's first retransmission timeouts.
 const LATE_MILLISECONDS: std::ops::Range<u64> = 200..1_500;
 
 /// Wait after a failed bind or accept.
 const RETRY_WAIT: Duration = Duration::from_millis(20);
 
-/// The state of one direction of a wire.
+/// How a proxy treats the traffic from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WireState {
-    /// Bytes pass.
+    /// Bytes are forwarded without delay.
     Open,
-    /// Bytes are held back.
+    /// Bytes are held back until the state changes, as if packets were dropped.
     Silent,
     /// Connections are reset, new ones too.
     Refused,
@@ -54,21 +56,21 @@ pub enum WireState {
     NoCalls,
     /// Bytes pass after this delay.
     Slow(Duration),
-    /// Bytes pass, some of them much later.
+    /// Bytes are forwarded, but some chunks are delayed as if they had been lost and retransmitted.
     Lossy,
 }
 
-/// States by sender and receiver.
+/// The state of the traffic between each pair of nodes, indexed by sender and then by receiver.
 type WireStates = Vec<Vec<WireState>>;
 
-/// The wires of a cluster.
+/// The proxies between the nodes of a local cluster, which can block or delay their traffic.
 #[derive(Debug)]
 pub struct Wires {
     states: watch::Sender<WireStates>,
     proxies: Vec<tokio::task::JoinHandle<()>>,
 }
 
-/// The process id of each node; none without a process.
+/// The process id of each node, or `None` while the node is not running.
 pub(super) type Processes = watch::Sender<Vec<Option<u32>>>;
 
 impl Wires {
@@ -83,7 +85,7 @@ impl Wires {
         Self { states, proxies }
     }
 
-    /// Sets all directions, by sender and receiver.
+    /// Sets the state of the traffic between every two nodes to `state(sender, receiver)`.
     pub fn set(&self, state: impl Fn(usize, usize) -> WireState) {
         self.states.send_modify(|states| {
             for (from, row) in states.iter_mut().enumerate() {
@@ -94,7 +96,7 @@ impl Wires {
         });
     }
 
-    /// Opens all directions.
+    /// Ends all partitions and delays between the nodes.
     pub fn heal(&self) {
         self.set(|_, _| WireState::Open);
     }
@@ -108,8 +110,8 @@ impl Drop for Wires {
     }
 }
 
-/// The proxy before one node. It listens only while the node has a process, so that connections to a dead node are refused as
-/// without a proxy.
+/// The proxy in front of one node. It listens only while the node is running, so that connections to a dead node are refused as they would
+/// be without a proxy.
 #[derive(Clone)]
 struct WireProxy {
     to: usize,
@@ -123,7 +125,7 @@ impl WireProxy {
     async fn serve(mut self) {
         let to = self.to;
         let mut ends = self.processes.clone();
-        // An error means that the cluster is gone.
+        // `wait_for` fails only when the cluster has been dropped, which ends the proxy.
         while self.processes.wait_for(|processes| processes[to].is_some()).await.is_ok() {
             let Ok(listener) = TcpListener::bind(self.address).await else {
                 sleep(RETRY_WAIT).await;
@@ -142,7 +144,7 @@ impl WireProxy {
                 Ok((stream, peer)) => {
                     tokio::spawn(self.clone().carry(stream, peer));
                 }
-                // For example no file descriptors: the nodes try again, and so does the proxy.
+                // `accept` can fail temporarily, for example without free file descriptors. Retry, as the nodes do.
                 Err(_) => sleep(RETRY_WAIT).await,
             }
         }
@@ -161,7 +163,7 @@ impl WireProxy {
             states: self.states.clone(),
         };
         let (mut there, mut back) = (direction(from, Some(self.to)), direction(Some(self.to), from));
-        // Opening a connection takes packets in both directions.
+        // Apply the delays and blocks of both directions, because a TCP handshake needs both.
         sleep(there.delay() + back.delay()).await;
         if !(there.passes().await && back.passes().await) {
             return reset(&stream);
@@ -171,7 +173,8 @@ impl WireProxy {
         };
         for socket in [&stream, &node] {
             let _delayed = socket.set_nodelay(true);
-            // Dropping the sockets must reset a refused connection. Without this option that happens only with unread bytes.
+            // Zero linger makes dropping the socket send a reset, as `WireState::Refused` requires. Without it, only unread bytes cause a
+            // reset.
             let _set = socket.set_zero_linger();
         }
         let (from_peer, to_peer) = stream.into_split();
@@ -193,7 +196,7 @@ impl WireProxy {
             let owns = |pid: &Option<u32>| pid.is_some_and(|pid| system::has_socket(pid, inode));
             processes.iter().position(owns).map_or(Source::Other, Source::Node)
         };
-        // Reading files would block the clients on this thread.
+        // Use a blocking thread, because reading `/proc` would stall the clients that run on this one.
         tokio::task::spawn_blocking(find).await.unwrap_or(Source::Closed)
     }
 }
@@ -201,11 +204,11 @@ impl WireProxy {
 /// The process that opened a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    /// A node.
+    /// The process of the node with this index.
     Node(usize),
     /// Another process, for example the command line.
     Other,
-    /// Unknown, because it has closed the connection already.
+    /// The process is unknown, because it has already closed the connection.
     Closed,
 }
 
@@ -232,7 +235,7 @@ impl WireDirection {
         }
     }
 
-    /// Waits while the direction is silent; false if it is refused.
+    /// Waits until bytes may pass in this direction. Returns false if the connection must be reset instead.
     async fn passes(&mut self) -> bool {
         loop {
             match self.state() {
@@ -241,19 +244,19 @@ impl WireDirection {
                 WireState::Refused => return false,
                 WireState::Open | WireState::NoCalls | WireState::Slow(_) | WireState::Lossy => return true,
             }
-            // An error means that the cluster is gone.
+            // `changed` fails only when the cluster has been dropped.
             if self.states.changed().await.is_err() {
                 return false;
             }
         }
     }
 
-    /// Waits until the direction is refused.
+    /// Waits until this direction is set to `WireState::Refused`.
     async fn refused(&mut self) {
         while self.state() != WireState::Refused && self.states.changed().await.is_ok() {}
     }
 
-    /// The delay of the next bytes.
+    /// The delay to apply to the next chunk in this direction.
     fn delay(&mut self) -> Duration {
         match self.state() {
             WireState::Slow(delay) => delay,
@@ -269,8 +272,8 @@ impl WireDirection {
     }
 }
 
-/// Carries bytes until one end closes or the direction is refused. Late chunks do not delay the reading of the next ones, as on
-/// a long wire.
+/// Forwards bytes until one end closes or the direction is set to `Refused`. A delayed chunk does not hold up the reading of later ones, as
+/// on a high-latency link.
 async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut direction: WireDirection) {
     let (mut watched, mut entered) = (direction.clone(), direction.clone());
     let (send, mut in_flight) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS_IN_FLIGHT);
@@ -282,7 +285,7 @@ async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut direction: Wi
                 break;
             }
         }
-        // Chunks in flight still arrive.
+        // The sender has closed. Keep this future pending, so that `give` can still deliver the buffered chunks.
         drop(send);
         std::future::pending::<()>().await;
     };

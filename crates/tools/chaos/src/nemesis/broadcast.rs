@@ -1,4 +1,5 @@
-//! One client sends many messages at once to thousands of absent ones. All others have to be served meanwhile (`watcher.rs`).
+//! The broadcast fault: one client sends a burst of messages to thousands of offline subscribers. `watcher.rs` checks that other clients
+//! are still served meanwhile.
 
 use std::time::Duration;
 
@@ -14,13 +15,14 @@ use crate::Error;
 use crate::brokers::BrokerAction;
 use crate::client::cuttable_connection::{ConnectionEnd, connect};
 
-/// Each takes two connections, and a machine has some 28,000 ports for them in a minute.
+/// The number of offline subscribers. Each needs two connections, and a machine has ephemeral ports for only about 28,000 connections a
+/// minute.
 const DEVICES: u16 = 4000;
 
-/// Devices that connect at once: far below the usual limit of open files.
+/// The number of subscribers that connect concurrently. It is far below the usual limit of open files.
 const AT_ONCE: usize = 100;
 
-/// Longer than a client may wait.
+/// How long the fault lasts. It exceeds the time that `watcher.rs` lets a client wait, so that a stall is detected.
 const LENGTH: Duration = Duration::from_secs(15);
 
 struct Broadcast {
@@ -88,7 +90,7 @@ async fn within_recovery(
     })
 }
 
-/// Each device subscribes and leaves. Without filters it ends its session.
+/// Connects each simulated device, subscribes it to `filters`, and disconnects it. With `None`, deletes the devices' sessions instead.
 async fn visit_devices(
     context: &FaultContext,
     node: usize,

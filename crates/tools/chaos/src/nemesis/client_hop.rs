@@ -8,10 +8,10 @@ use rand::rngs::StdRng;
 use super::{FaultContext, Nemesis};
 use crate::brokers::BrokerAction;
 
-/// Number of hops.
+/// How many times in a row all clients switch to another node.
 const HOPS: std::ops::RangeInclusive<u32> = 1..=5;
 
-/// Time between two hops, in milliseconds: too short for some clients to connect again.
+/// The time between two switches of node, in milliseconds. It is too short for some clients to finish reconnecting.
 const BETWEEN: std::ops::Range<u64> = 100..900;
 
 struct ClientHop {

@@ -1,4 +1,5 @@
-//! Cuts one node off from the other nodes, by a command. It is the partition of brokers whose wires this program does not hold.
+//! Cuts one node off from the others with the user's `--isolate` command. It replaces the partition fault for brokers whose traffic does
+//! not go through this program's proxies.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Kills one node, about half of them or all with SIGKILL, and starts them again. A power cut also takes what they have not synced.
+//! Kills one node, about half of them or all with SIGKILL, and starts them again. A power cut also discards their unsynced writes.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Cuts the wires between nodes, in one direction or both, or makes them slow.
+//! The partition fault: blocks the network paths (*wires*) between nodes, in one direction or both, or makes them slow.
 //!
 //! ```text
 //!   alone    one node is cut off from all others                 ring   each node receives nothing from the one before it
@@ -8,7 +8,7 @@
 //!   bridge   two groups of nodes are linked through one node only
 //! ```
 //!
-//! A cut wire is silent (packets vanish) or refused (connections are reset), as with firewalls.
+//! A blocked path either drops packets silently or resets connections, as firewalls do.
 
 use std::time::Duration;
 
@@ -19,10 +19,10 @@ use super::{FaultContext, Nemesis};
 use crate::brokers::BrokerAction;
 use crate::cluster::{WireState, Wires};
 
-/// Usual length, in milliseconds.
+/// The usual duration of a partition, in milliseconds.
 const SHORT: std::ops::Range<u64> = 500..7_000;
 
-/// Sometimes so long that other nodes may count a node as dead.
+/// The duration of an occasional long partition, in milliseconds. It is long enough for the cluster to declare a node dead.
 const LONG: std::ops::Range<u64> = 10_500..14_000;
 
 #[derive(Clone, Copy, Debug)]
@@ -72,13 +72,13 @@ pub(super) fn length(rng: &mut StdRng) -> Duration {
 }
 
 impl Partition {
-    /// The group of a node beside the bridge; `None` for the bridge itself.
+    /// For `Shape::Bridge`, which of the two groups a node is in. `None` for the node that connects them.
     fn side(&self, node: usize) -> Option<bool> {
         let behind = (node + self.of - self.node) % self.of;
         (behind > 0).then_some(behind * 2 <= self.of)
     }
 
-    /// The state of the direction from one node to another.
+    /// How this partition treats the traffic from node `from` to node `to`.
     fn wire_state(&self, from: usize, to: usize) -> WireState {
         let is_cut = match self.shape {
             Shape::Alone => from == self.node || to == self.node,
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn each_shape_cuts_its_wires() {
+    fn each_partition_shape_affects_exactly_the_expected_node_pairs() {
         assert_eq!(cut(Shape::Alone), [(0, 1), (1, 0), (1, 2), (2, 1)]);
         assert_eq!(cut(Shape::Deaf), [(0, 1), (2, 1)]);
         assert_eq!(cut(Shape::Mute), [(1, 0), (1, 2)]);

@@ -1,5 +1,5 @@
-//! Suspends one node, about half of them or all with SIGSTOP, and resumes them with SIGCONT. They go on with everything that waits in
-//! their sockets.
+//! Suspends one node, about half of them or all with SIGSTOP, and resumes them with SIGCONT. The resumed nodes then process all stale input
+//! that waits in their sockets.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use rand::rngs::StdRng;
 use super::{FaultContext, Nemesis, node_names, some_nodes};
 use crate::brokers::BrokerAction;
 
-/// Usual length, in milliseconds: shorter and longer than an election.
+/// The usual duration of a pause, in milliseconds. The range includes pauses both shorter and longer than a Raft election.
 const SHORT: std::ops::Range<u64> = 200..5_000;
 
-/// Sometimes so long that other nodes may count a node as dead.
+/// The duration of an occasional long pause, in milliseconds. It is long enough for the cluster to declare a node dead.
 const LONG: std::ops::Range<u64> = 10_500..13_000;
 
 struct Pause {

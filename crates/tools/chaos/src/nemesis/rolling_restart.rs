@@ -1,4 +1,4 @@
-//! Stops every node in order and starts it again. The next node follows when all nodes serve.
+//! The rolling restart: stops each node gracefully and starts it again. It moves to the next node once all nodes serve clients.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! One node is half alive. A healthy majority is left, so the cluster has to go on (`watcher.rs`).
+//! One node partly fails, through a one-way firewall, a slow or full disk, or a wrong clock. A healthy majority remains, so the cluster
+//! must keep serving clients, which `watcher.rs` checks.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::{Draw, FaultContext, Nemesis};
 use crate::brokers::BrokerAction;
 use crate::cluster::{Ailment, WireState};
 
-/// In milliseconds: longer than a client may wait.
+/// The duration of the fault, in milliseconds. It exceeds the time that `watcher.rs` lets a client wait, so that a stall is detected.
 const LENGTH: std::ops::Range<u64> = 14_000..20_000;
 
 pub(super) const DRAWS: [Draw; 5] = [

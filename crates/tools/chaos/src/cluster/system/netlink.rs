@@ -18,12 +18,13 @@ const NLM_F_REQUEST: u16 = 1;
 /// From `linux/inet_diag.h`: the length of `inet_diag_sockid`, and the value for an unknown cookie.
 const SOCKID: usize = 48;
 const NO_COOKIE: [u8; 8] = [0xFF; 8];
-/// Offset of the inode in the answer: after the netlink header, four bytes, the socket's id and four numbers.
+/// The byte offset of the inode in the kernel's reply: after the netlink header, four one-byte fields, the socket id and four 32-bit
+/// fields.
 const INODE: usize = 16 + 4 + SOCKID + 16;
 const IPV4: u8 = 2;
 const TCP: u8 = 6;
 
-/// The inode of the socket at `local` that is connected to `remote`; none if that is closed.
+/// The inode of the socket at `local` that is connected to `remote`. `None` if that socket is closed.
 pub(crate) fn inode(local: SocketAddrV4, remote: SocketAddrV4) -> Option<u64> {
     let asked = socket(
         AddressFamily::Netlink,
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_socket_is_found() {
+    fn socket_inode_is_found_only_while_the_socket_is_open() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let there = ipv4(listener.local_addr());
         let stream = TcpStream::connect(there).expect("connected");
@@ -89,7 +90,7 @@ mod tests {
         assert!(has_socket(std::process::id(), found));
         assert!(!has_socket(0, found));
         drop(stream);
-        // A process that another test is starting has a copy of the socket until it runs its program.
+        // Poll until the socket is gone, because a child process forked by another test holds a copy of it until its `exec`.
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
         while inode(here, there).is_some() {
             assert!(std::time::Instant::now() < deadline, "a closed socket is still found");

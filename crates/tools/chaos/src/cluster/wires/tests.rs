@@ -1,10 +1,10 @@
-//! The proxy between two sockets of the test process, which acts as node 1 and node 2.
+//! Tests the fault-injecting proxy between two sockets of the test process, which acts as both node 1 and node 2.
 
 use super::*;
 
-/// Longest wait for bytes that must come.
+/// The timeout for bytes that are expected to arrive.
 const SOON: Duration = Duration::from_secs(5);
-/// How long held-back bytes must not come.
+/// How long a test waits to confirm that blocked bytes do not arrive.
 const QUIET: Duration = Duration::from_millis(150);
 
 struct TwoNodes {
@@ -24,7 +24,7 @@ impl TwoNodes {
         let node = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = node.local_addr().expect("bound");
         let proxies = [free().await, free().await];
-        // The first node with this process id counts as the source of a connection.
+        // Both nodes get the test's process id. The proxy picks the first match, so all connections appear to come from node 1.
         let own = Some(std::process::id());
         let processes = Processes::new(vec![own, own]);
         let wires = Wires::serve(&proxies, &[address, address], &processes);
@@ -50,7 +50,7 @@ impl TwoNodes {
         }
     }
 
-    /// Sets the direction from this node.
+    /// Sets the traffic from node index `from` to `state`, and opens all other directions.
     fn cut(&self, from: usize, state: WireState) {
         self.wires.set(|sender, _| if sender == from { state } else { WireState::Open });
     }
@@ -61,7 +61,7 @@ async fn receives(stream: &mut TcpStream, within: Duration) -> Option<u8> {
 }
 
 #[tokio::test]
-async fn each_direction_is_cut_by_itself_and_heals() {
+async fn blocking_one_direction_leaves_the_other_open_and_loses_no_bytes() {
     let nodes = TwoNodes::new().await;
     let (mut here, mut there) = nodes.connect().await;
     here.write_u8(1).await.expect("sent");
@@ -102,7 +102,7 @@ async fn a_slow_direction_delays_bytes() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_process_refuses_connections() {
+async fn proxy_refuses_connections_while_its_node_is_not_running() {
     let nodes = TwoNodes::new().await;
     drop(nodes.connect().await);
     nodes.processes.send_modify(|processes| processes[1] = None);
