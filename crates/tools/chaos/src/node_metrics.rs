@@ -1,4 +1,4 @@
-//! What the metrics of a node must say after a run: the states have agreed, and every message is accounted for.
+//! Checks a node's metrics after a run: the replicas' state digests never differed, and every message is accounted for.
 
 const THIS_RELEASE: &str = env!("CARGO_PKG_VERSION");
 
@@ -6,13 +6,14 @@ const THIS_RELEASE: &str = env!("CARGO_PKG_VERSION");
 pub(crate) struct NodeMetrics<'a>(pub(crate) &'a str);
 
 impl NodeMetrics<'_> {
-    /// The error says what is wrong.
+    /// Checks the digest counter and the message counters. The error describes the first problem.
     pub(crate) fn check(&self) -> Result<(), String> {
         self.check_digests()?;
         self.check_accounts()
     }
 
-    /// Without a majority for one digest no node stops, so only this counter shows it.
+    /// Checks that the nodes' state digests never differed. If no digest has a majority, no node stops, so only this counter shows the
+    /// divergence.
     fn check_digests(&self) -> Result<(), String> {
         match self.total("quartet_digests_differing_total")? {
             0 => Ok(()),
@@ -20,7 +21,8 @@ impl NodeMetrics<'_> {
         }
     }
 
-    /// What was matched is delivered, waits or is counted. Only the devices of a broadcast give a reason for the last: a clean start.
+    /// Checks that every message matched to a subscriber is delivered, still queued, or counted as dropped. The only allowed reason for a
+    /// drop is a clean start, which the subscribers of the broadcast fault cause.
     fn check_accounts(&self) -> Result<(), String> {
         let matched = self.total("quartet_messages_matched_total")?;
         let delivered = self.total("quartet_messages_delivered_total")?;
@@ -35,7 +37,8 @@ impl NodeMetrics<'_> {
         }
     }
 
-    /// The sum over all labels. Only another release (`--program`) may lack the metric: else a check would pass on nothing.
+    /// Sums a metric over all its labels. A missing metric is an error, so that no check passes vacuously, unless the node runs another
+    /// release (`--program`).
     fn total(&self, name: &str) -> Result<u64, String> {
         let mut samples = self.samples(name).peekable();
         if samples.peek().is_none() && !self.are_of_another_release() {
@@ -50,7 +53,7 @@ impl NodeMetrics<'_> {
         self.samples("quartet_build_info").any(|sample| !sample.contains(&this))
     }
 
-    /// The labels and the value in each line of a metric.
+    /// Returns the rest of each line of the metric `name`: its labels and its value.
     fn samples(&self, name: &str) -> impl Iterator<Item = &str> {
         self.0
             .lines()
@@ -77,7 +80,7 @@ quartet_messages_undelivered_total{reason=\"expired\"} 0
     }
 
     #[test]
-    fn differing_digests_and_messages_that_are_missing_or_dropped_are_found() {
+    fn check_detects_differing_digests_and_missing_or_dropped_messages() {
         assert_eq!(check(THIS_RELEASE, SOUND), Ok(()));
         for (sound, faulty, said) in [
             ("differing_total 0", "differing_total 10", "differed 10 times"),
@@ -91,7 +94,7 @@ quartet_messages_undelivered_total{reason=\"expired\"} 0
     }
 
     #[test]
-    fn only_another_release_may_lack_a_metric() {
+    fn missing_metric_is_an_error_unless_the_node_runs_another_release() {
         let without_accounts = "quartet_digests_differing_total 0\n";
         assert_eq!(check("0.3.0", without_accounts), Ok(()));
         assert!(check("0.3.0", "quartet_digests_differing_total 1\n").is_err());

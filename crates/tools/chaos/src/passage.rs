@@ -1,17 +1,17 @@
-//! What messages pass on their way: a stream, a work queue, or a delay.
+//! The option `--through`, which routes the run's messages through a stream, a work queue, or a delay.
 
 use std::time::Duration;
 
 use clap::ValueEnum;
 use quartet_packet::{Publish, PublishProperty};
 
-/// The name of the stream, and of the work queue.
+/// The name of the stream or work queue that a chaos run uses.
 pub const COLLECTOR: &str = "chaos";
 
 /// The filter of the stream and the work queue, which matches the topics of all runs.
 pub const COLLECTED: &str = "chaos/#";
 
-/// Long enough to cross faults.
+/// The delay of each message with `--through delay`. It is long enough for faults to strike while messages wait.
 pub(crate) const DELAY: Duration = Duration::from_secs(2);
 
 /// What the messages of a run pass through.
@@ -26,7 +26,7 @@ pub enum Passage {
 }
 
 impl Passage {
-    /// The filter with which a subscriber asks for these topics.
+    /// Returns the topic filter with which a subscriber receives `topics` through this stream, work queue or delay.
     pub(crate) fn filter(self, topics: &str) -> String {
         match self {
             Self::Stream => format!("$stream/{COLLECTOR}@earliest/{topics}"),
@@ -36,12 +36,12 @@ impl Passage {
     }
 }
 
-/// What stands before the topic of a delayed message.
+/// The topic prefix that makes the broker delay a message by `DELAY`.
 pub(crate) fn delayed_prefix() -> String {
     format!("$delayed/{}/", DELAY.as_secs())
 }
 
-/// The position in its stream that a message of MQTT 5.0 names.
+/// Reads a message's position in its stream from the user property `stream-position`. `None` if it is absent, as always before MQTT 5.0.
 pub(crate) fn position(publish: &Publish) -> Option<u64> {
     publish.properties.iter().find_map(|property| match property {
         PublishProperty::UserProperty(name, value) if name.as_str() == "stream-position" => {

@@ -1,4 +1,4 @@
-//! The plan of a run.
+//! The parameters of a chaos run, and their validation.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -52,42 +52,43 @@ impl Scenario {
     }
 }
 
-/// The plan.
+/// The parameters of a chaos run: its faults, clients, message load and timeouts.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The faults.
+    /// Which kinds of fault are injected.
     pub scenario: Scenario,
     /// How long clients publish and faults are injected. Finishing takes additional time.
     pub duration: Duration,
-    /// Every random choice follows from it.
+    /// The seed for the random choices of faults and clients.
     pub seed: u64,
     /// Number of publishers.
     pub publishers: u16,
     /// Number of subscribers.
     pub subscribers: u16,
-    /// Each tenant has that many publishers and subscribers. Only a local cluster has tenants.
+    /// The number of tenants. Each has its own `publishers` and `subscribers` clients. Tenants need a local cluster.
     pub tenants: Tenants,
     /// Messages a second of all publishers together.
     pub rate: u32,
-    /// Most messages in flight of one publisher.
+    /// The maximum number of messages in flight for each publisher.
     pub window: u16,
     /// Payload size in bytes.
     pub size: usize,
-    /// How long a connection lasts on average; none if clients cut no connections.
+    /// The mean time after which a client drops its connection and moves to another node. `None` if clients never do so on purpose.
     pub hop: Option<Duration>,
     /// QoS of all clients: 1 or 2.
     pub qos: QoS,
-    /// Protocol version of all clients; none for both versions.
+    /// The MQTT version of all clients. With `None`, half of them use 5.0 and half use 3.1.1.
     pub version: Option<Version>,
-    /// What the messages pass on their way, if anything.
+    /// The stream, work queue or delay that the messages go through. `None` for direct delivery.
     pub passage: Option<Passage>,
-    /// Whether the programs of [`Scenario::Programs`] use keys and ids. Without them the run is a control, which must fail.
+    /// Whether the clients of [`Scenario::Programs`] use idempotency keys and message ids. Without them, the run is a control experiment
+    /// that must find duplicates.
     pub has_keys: bool,
-    /// The load ends early after this many faults.
+    /// The number of faults after which the run ends early. `None` for no limit.
     pub faults: Option<NonZeroUsize>,
     /// A node that does not serve within this time after its fault was undone is a violation.
     pub recovery: Duration,
-    /// How long finishing may take.
+    /// How long the clients may take to complete their handshakes after the faults have ended.
     pub drain: Duration,
 }
 
@@ -115,21 +116,21 @@ impl Default for Plan {
     }
 }
 
-/// Most publishers, and most subscribers, of all tenants together.
+/// The maximum number of publishers, and likewise of subscribers, over all tenants.
 const MAXIMUM_CLIENTS: u16 = 1000;
 
-/// Most deliveries of a run. The history keeps them all in memory, together with their messages some 40 bytes each.
+/// The maximum number of deliveries in a run. The history keeps them all in memory, at about 40 bytes for a delivery and its message.
 const MAXIMUM_DELIVERIES: u64 = 50_000_000;
 
 /// Largest payload in bytes.
 const MAXIMUM_SIZE: usize = 1 << 20;
 
 impl Plan {
-    /// Checks the numbers.
+    /// Checks that the plan's numbers are in range, and that its options fit together.
     ///
     /// # Errors
     ///
-    /// A number is out of its range.
+    /// A number is out of range, or two options contradict each other.
     pub fn check(&self) -> Result<(), Error> {
         let wrong = |text: String| Err(Error::Usage(text));
         if self.tenants.0 > MAX_TENANTS {
@@ -174,7 +175,8 @@ impl Plan {
         Ok(())
     }
 
-    /// `recovery`, and the time that a node which was sick again and again stays out on purpose.
+    /// The total time that a node gets to serve again. The scenario `sick` adds 80 s to `recovery`, because a node that was repeatedly
+    /// unhealthy deliberately stays out of service for a while.
     pub(crate) fn whole_recovery(&self) -> Duration {
         self.recovery.saturating_add(Duration::from_secs(if self.scenario == Scenario::Sick {
             80
@@ -205,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_out_of_range_are_refused_with_the_range() {
+    fn invalid_plan_is_refused_with_a_message_that_names_the_problem() {
         Plan::default().check().expect("the default");
         let said = |plan: Plan| plan.check().expect_err("refused").to_string();
         assert_eq!(said(Plan { publishers: 0, ..Plan::default() }), "--publishers 0: 1 to 1000");

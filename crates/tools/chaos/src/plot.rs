@@ -25,10 +25,10 @@ const PANEL: f64 = 240.0;
 /// Space between the panels.
 const BETWEEN: f64 = 50.0;
 
-/// Approximate number of points of a line.
+/// The approximate number of data points in each plotted line.
 const POINTS: u64 = 240;
 
-/// Shortest time between two points.
+/// The minimum time between two data points of the plot, in microseconds.
 const SHORTEST: Micros = 250_000;
 
 /// Range of the latency axis, as powers of ten of a millisecond.
@@ -39,14 +39,14 @@ const DELIVERED: &str = "#2da44e";
 const P50: &str = "#1f6feb";
 const P99: &str = "#bc4c00";
 
-/// The messages between two points.
+/// The data of one time interval of the plot: the latency of each acknowledgement, and the number of deliveries.
 #[derive(Clone, Debug, Default)]
 struct Bucket {
     acknowledged: Vec<Micros>,
     delivered: usize,
 }
 
-/// The drawing of a run.
+/// Renders the plot of a run as an SVG document.
 pub(crate) fn svg(outcome: &Outcome) -> Result<String, fmt::Error> {
     let history = &outcome.history;
     let (began, ended) = span(history);
@@ -114,7 +114,7 @@ pub(crate) fn svg(outcome: &Outcome) -> Result<String, fmt::Error> {
     Ok(out)
 }
 
-/// From the beginning of the load to the last acknowledgement or delivery.
+/// The time range of the plot: from the start of publishing to its end, or to the last acknowledgement or delivery if that is later.
 fn span(history: &History) -> (Micros, Micros) {
     let (began, ended) = history.load.unwrap_or_default();
     let last = report::acknowledged(history).map(|(at, _)| at).max().unwrap_or(began);
@@ -163,7 +163,7 @@ fn faults(
                 escaped(&fault.said)
             )?;
         }
-        // Two rows, so that the names of neighbours do not overlap.
+        // Alternate between two rows, so that the labels of adjacent faults do not overlap.
         let row = TOP + 12.0 + 13.0 * (index % 2) as f64;
         text(out, from + 2.0, row, "start", fill, fault.kind)?;
     }
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_drawn_with_its_faults() {
+    fn plot_shows_the_verdict_and_marks_each_fault_in_both_panels() {
         let svg = svg(&outcome(1000)).expect("written");
         assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"));
         assert_eq!(svg.matches("<title>node 1 &lt;killed&gt;</title>").count(), 2, "in both panels");
@@ -265,13 +265,13 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_messages_is_drawn_too() {
+    fn plot_of_a_run_without_messages_contains_no_nan_or_infinity() {
         let svg = svg(&outcome(0)).expect("written");
         assert!(!svg.contains("NaN") && !svg.contains("inf"), "{svg}");
     }
 
     #[test]
-    fn scales_end_at_round_numbers() {
+    fn axis_limits_are_rounded_up_to_1_2_or_5_times_a_power_of_ten() {
         assert_eq!([1.0, 3.0, 5.0, 51.0, 1999.0].map(nice), [1.0, 5.0, 5.0, 100.0, 2000.0]);
     }
 }

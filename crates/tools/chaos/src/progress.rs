@@ -34,13 +34,13 @@ enum Output {
     Terminal,
 }
 
-/// The progress output.
+/// Writes the live progress of a chaos run to standard error.
 #[derive(Debug)]
 pub struct Progress {
     output: Output,
     /// Draws the status line on a terminal.
     spinner: ProgressBar,
-    /// The current fault.
+    /// The description of the fault that is currently active, if any.
     fault: Mutex<Option<String>>,
     began: tokio::time::Instant,
 }
@@ -52,7 +52,7 @@ impl Progress {
         Self::to(if spinner.is_hidden() { Output::Pipe } else { Output::Terminal }, spinner)
     }
 
-    /// Writes nothing.
+    /// Creates a progress output that prints nothing.
     pub fn silent() -> Self {
         Self::to(Output::Silent, ProgressBar::hidden())
     }
@@ -61,7 +61,7 @@ impl Progress {
         Self { output, spinner, fault: Mutex::new(None), began: tokio::time::Instant::now() }
     }
 
-    /// Writes a line.
+    /// Prints a message, prefixed with the elapsed time.
     pub(crate) fn message(&self, line: &str) {
         self.line(&format!("{FAINT}{}{FAINT:#} {line}", self.clock()));
     }
@@ -76,7 +76,7 @@ impl Progress {
         ));
     }
 
-    /// Reports that a fault was undone, and whether `all` nodes serve again, `after` this time.
+    /// Reports that a fault was undone. `all` says whether every node serves again, and `after` how long the wait for that took.
     pub(crate) fn ended(&self, kind: &str, after: Micros, all: bool) {
         *self.fault.lock() = None;
         let (style, whether) = if all { (GOOD, "every node serves") } else { (BAD, "NOT every node serves") };
@@ -86,7 +86,7 @@ impl Progress {
         ));
     }
 
-    /// Writes the status again and again, without an end.
+    /// Prints the status line periodically. Never returns.
     pub(crate) async fn watch(&self, run: &RunState) -> Infallible {
         let mut before = (run.now(), 0, 0);
         loop {
@@ -137,7 +137,7 @@ impl Progress {
 
     fn line(&self, line: &str) {
         if self.output != Output::Silent {
-            // A closed standard error needs no progress.
+            // Ignore a write error: if standard error is closed, nobody reads the progress.
             let _written = self.spinner.suspend(|| writeln!(anstream::stderr(), "{line}"));
         }
     }
@@ -153,7 +153,8 @@ pub(crate) fn seconds(micros: Micros) -> f64 {
     Duration::from_micros(micros).as_secs_f64()
 }
 
-/// indicatif writes past anstream, which would remove colours for `NO_COLOR`.
+/// Strips colours if they are disabled, for example by `NO_COLOR`. This is needed because indicatif bypasses anstream, which would
+/// otherwise do it.
 fn in_allowed_colours(text: String) -> String {
     match anstream::stderr().current_choice() {
         anstream::ColorChoice::Never => anstream::adapter::strip_str(&text).to_string(),

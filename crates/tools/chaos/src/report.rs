@@ -1,4 +1,4 @@
-//! The report of a run: a sentence, some lines below it, and the same as JSON.
+//! The report of a chaos run, as text (a summary line followed by details) and as JSON.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::progress::seconds;
 use crate::samples::{self, Growth};
 use crate::{Outcome, Plan, Scenario};
 
-/// Printed examples of each violated property; the JSON has more.
+/// The number of example violations that the text report shows for each property. The JSON report has more.
 const PRINTED_EXAMPLES: usize = 5;
 
 /// Latencies in microseconds.
@@ -49,7 +49,7 @@ pub(crate) fn delivered(history: &History) -> impl Iterator<Item = (Micros, Micr
     all.filter_map(|Arrival { message, at }| Some((*at, at.saturating_sub(history.sent(*message)?.at))))
 }
 
-/// "0 lost, 0 duplicated, 0 out of order of 104,331; longest gap 0.41 s; 17 faults"
+/// The one-line summary of a run, such as "0 lost, 0 duplicated, 0 out of order of 104,331; longest gap 0.41 s; 17 faults".
 pub(crate) fn sentence(outcome: &Outcome) -> String {
     let gap = seconds(checker::gaps(&outcome.history).longest.length);
     let faults = match outcome.history.faults.len() {
@@ -59,7 +59,7 @@ pub(crate) fn sentence(outcome: &Outcome) -> String {
     format!("{}; longest gap {gap:.2} s; {faults}", outcome.verdict)
 }
 
-/// The report for people.
+/// Formats the report as human-readable text.
 pub(crate) fn text(outcome: &Outcome, plan: &Plan) -> String {
     let history = &outcome.history;
     let mut text = sentence(outcome);
@@ -127,7 +127,7 @@ pub(crate) fn text(outcome: &Outcome, plan: &Plan) -> String {
     text
 }
 
-/// The report for programs.
+/// Builds the report as JSON, for `--json` and `report.json`.
 pub(crate) fn json(outcome: &Outcome, plan: &Plan) -> Value {
     let history = &outcome.history;
     let Gaps { longest, one_client } = checker::gaps(history);
@@ -165,7 +165,7 @@ pub(crate) fn json(outcome: &Outcome, plan: &Plan) -> Value {
     })
 }
 
-/// The number of faults of each kind, and the longest gap during one of them.
+/// For each kind of fault: how often it was injected, and the longest time without an acknowledgement during such a fault.
 fn by_kind(history: &History) -> BTreeMap<&'static str, (usize, Micros)> {
     let mut kinds = BTreeMap::new();
     for fault in &history.faults {

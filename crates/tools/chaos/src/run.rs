@@ -1,4 +1,5 @@
-//! One run: clients connect and subscribe, publish under faults and finish; then the judge gives its verdict.
+//! Conducts a chaos run: clients connect and subscribe, publish while faults are injected, and finish their handshakes. Then the history is
+//! checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,19 +31,19 @@ const QUIET: Duration = Duration::from_secs(2);
 /// How long the clients may take to end their sessions.
 const LEAVING_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Time between two checks of the clients.
+/// How often the run polls whether its clients are ready or finished.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The result of a run.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The history.
+    /// Everything that the clients sent and received, and the injected faults.
     pub history: History,
-    /// The verdict.
+    /// The result of checking `history` for violations.
     pub verdict: Verdict,
     /// Faults of the scenario that these brokers do not support, and why.
     pub left_out: Vec<&'static str>,
-    /// Client ids, subscribers last.
+    /// The client ids of all publishers, followed by those of all subscribers.
     pub clients: Vec<String>,
 }
 
@@ -78,11 +79,13 @@ pub(crate) async fn run_inspected(
         let passage = plan.passage.or(has_programs.then_some(Passage::Queue));
         inspection.prepare(tenants, passage, OPENING_TIMEOUT).await?;
     }
-    // The name does not follow from the seed: two runs with the same seed against one broker must not mix.
+    // The run's name is random and independent of the seed, so that two runs with one seed against the same broker share no client ids or
+    // topics.
     let run = RunName::with_tenants(format!("{:08x}", rand::random::<u32>()), tenants);
     let filters: Vec<Vec<TopicFilter>> =
         (0..subscribers).map(|index| filters(&run, tenants.within(index), plan.publishers)).collect();
-    // The first subscriber of a tenant has all topics, and stands for all its workers.
+    // With a work queue, all workers of a tenant are checked as one subscriber. They use the filters of the tenant's first subscriber,
+    // which match all topics.
     let judged =
         if plan.passage == Some(Passage::Queue) { &filters[..tenants.sets().into()] } else { &filters };
     let subscribed_topics = (0..)
@@ -119,7 +122,8 @@ pub(crate) async fn run_inspected(
         && let Some(inspection) = inspection
     {
         let at = state.now();
-        // A promoted standby may have missed a PUBREL. It then holds that identifier until the publisher uses it again.
+        // After a promotion, skip the publishers' sessions: the standby may have missed a PUBREL, and then holds that packet identifier
+        // until the publisher reuses it.
         let was_promoted = state.history.lock().faults.iter().any(|fault| fault.kind == PROMOTION);
         let excused = if was_promoted { usize::from(publishers) } else { 0 };
         let unfinished = inspection.unfinished(&clients[excused..]).await.into_iter();
@@ -128,7 +132,7 @@ pub(crate) async fn run_inspected(
     }
     state.phase.send_replace(RunPhase::Over);
     let left = async { while participants.join_next().await.is_some() {} };
-    // Dropping the set ends the clients that are left. The verdict does not depend on them.
+    // Ignore a timeout: dropping the `JoinSet` aborts the remaining clients, and the verdict does not depend on them.
     let _left = timeout(LEAVING_TIMEOUT, left).await;
     ran?;
     let history = state.history.lock().clone();
@@ -182,7 +186,7 @@ async fn drain(state: &RunState, limit: Duration, progress: &Progress) {
     progress.message("finishing: every client connects once more, and nothing new is published");
     let began = Instant::now();
     if state.load.hop.is_none() {
-        // Most of the time is kept for a broker that goes on only after a new connection.
+        // Wait only a third of the time before reconnecting, because some brokers resume deliveries only on a new connection.
         finish(state, RunPhase::Settling, began + limit / 3).await;
     }
     finish(state, RunPhase::Draining, began + limit).await;
@@ -206,7 +210,7 @@ async fn drain(state: &RunState, limit: Duration, progress: &Progress) {
     state.history.lock().left.extend(left);
 }
 
-/// Begins a phase, and waits until nothing is left to do in it.
+/// Switches the clients to `phase`, and waits until all handshakes and deliveries are complete, or `until` has passed.
 async fn finish(state: &RunState, phase: RunPhase, until: Instant) {
     let began = state.now();
     state.phase.send_replace(phase);
@@ -302,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn subscribers_get_all_or_a_part_and_no_message_twice() {
+    fn subscriber_filters_cover_all_or_some_topics_and_never_overlap() {
         let run = RunName::new("r");
         let topics = |index| subscribed_topics(&run, index, &filters(&run, index, 3), 3);
         assert_eq!(topics(0), [[true, true], [true, true], [true, true]]);

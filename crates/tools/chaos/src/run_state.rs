@@ -18,63 +18,64 @@ use crate::Passage;
 use crate::client::RunName;
 use crate::history::{History, Micros, micros};
 
-/// What the clients do.
+/// The phase of a chaos run, which tells the clients what to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunPhase {
     /// The clients connect and subscribe. Nothing is published before every subscription exists.
     Opening,
     /// The clients publish, receive, and lose connections.
     Loaded,
-    /// Clients that do not hop complete their handshakes first, so that connecting once more cuts none.
+    /// With `--no-hop`, the clients complete their open handshakes, so that the final reconnect interrupts none.
     Settling,
     /// The clients connect once more and complete their handshakes.
     Draining,
-    /// The clients leave.
+    /// The clients delete their sessions and stop.
     Over,
 }
 
-/// Number of clients and messages.
+/// The workload of a run: how many clients there are, and what they publish.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
-    /// Clients that publish, of all tenants.
+    /// The number of publishers, over all tenants.
     pub(crate) publishers: u16,
-    /// Clients that subscribe, of all tenants.
+    /// The number of subscribers, over all tenants.
     pub(crate) subscribers: u16,
     /// Messages a second of all publishers together.
     pub(crate) rate: u32,
-    /// Most messages in flight of one publisher.
+    /// The maximum number of messages in flight for each publisher.
     pub(crate) window: u16,
     /// Payload size in bytes.
     pub(crate) size: usize,
-    /// How long a connection lasts on average before its client looks for a place to cut it; none if it never does.
+    /// The mean lifetime of a connection before its client picks a protocol step at which to drop it. `None` if clients never drop
+    /// connections.
     pub(crate) hop: Option<Duration>,
     /// QoS of all clients.
     pub(crate) qos: QoS,
-    /// Protocol version of all clients; none for both versions.
+    /// The MQTT version of all clients. With `None`, half of them use 5.0 and half use 3.1.1.
     pub(crate) version: Option<Version>,
     pub(crate) passage: Option<Passage>,
-    /// Whether programs use keys and ids.
+    /// Whether the clients of the scenario `programs` use idempotency keys and message ids.
     pub(crate) has_keys: bool,
-    /// The planned time of publishing.
+    /// How long the publishing phase is planned to last.
     pub(crate) duration: Duration,
 }
 
 /// The state of one client.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientStatus {
-    /// The broker has its session and, for a subscriber, its subscription.
+    /// Whether the client is ready for publishing to start: it has a session and, if it is a subscriber, its subscription.
     pub(crate) ready: bool,
-    /// The client is connected; while the run drains, since the drain began.
+    /// Whether the client is connected. It is reset when the client reconnects at the start of `RunPhase::Draining`.
     pub(crate) connected: bool,
     /// Messages that the client published and whose handshakes are open.
     pub(crate) in_flight: usize,
     /// Messages that the client received and that wait for PUBREL.
     pub(crate) unreleased: usize,
-    /// Why its last connection or try ended.
+    /// Why the client's last connection or connection attempt failed.
     pub(crate) last_error: String,
 }
 
-/// The shared state.
+/// The state of a chaos run that its clients, faults and progress output share.
 #[derive(Debug)]
 pub(crate) struct RunState {
     pub(crate) name: RunName,
@@ -82,15 +83,15 @@ pub(crate) struct RunState {
     pub(crate) seed: u64,
     /// Host and port of each node.
     pub(crate) addresses: Vec<String>,
-    /// The same for each tenant.
+    /// The host and port of each tenant's listener on each node, indexed by tenant and then by node.
     tenant_addresses: Vec<Vec<String>>,
     pub(crate) history: Mutex<History>,
-    /// Publishers first.
+    /// The status of each client: all publishers, followed by all subscribers.
     pub(crate) clients: Mutex<Vec<ClientStatus>>,
-    /// Why this broker cannot be tested at all.
+    /// Why the broker cannot be tested, such as a subscription that it refuses. `None` if there is no such obstacle.
     pub(crate) refusal: Mutex<Option<String>>,
     pub(crate) phase: watch::Sender<RunPhase>,
-    /// Counts the moments at which every client cuts its connection.
+    /// A counter whose every increment tells all clients to drop their connections and move to another node.
     pub(crate) hops: watch::Sender<u64>,
     began: Instant,
 }
@@ -123,7 +124,7 @@ impl RunState {
         Self { tenant_addresses, ..self }
     }
 
-    /// Where a publisher, a subscriber or a worker reaches each node.
+    /// The address of each node for this client number: the listeners of its tenant, if the run has tenants.
     pub(crate) fn addresses_of(&self, client: u16) -> &[String] {
         self.tenant_addresses.get(usize::from(self.name.tenants.of(client))).unwrap_or(&self.addresses)
     }

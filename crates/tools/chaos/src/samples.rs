@@ -13,7 +13,7 @@ use crate::run_state::RunState;
 /// Time between two measurements. Walking a data directory takes a fraction of a millisecond.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Measures every node, without an end.
+/// Records the memory and disk use of every node once a second. Never returns.
 pub(crate) async fn take(run: &RunState, brokers: &dyn Brokers) -> Infallible {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -28,24 +28,24 @@ pub(crate) async fn take(run: &RunState, brokers: &dyn Brokers) -> Infallible {
     }
 }
 
-/// Growth in the second half of a run.
+/// How a node's memory or disk use changed between the second and the last quarter of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Growth {
-    /// Median of the second quarter in bytes, at the node with the highest use.
+    /// The median use in bytes during the second quarter of the run, at the worst node.
     pub(crate) before: u64,
-    /// Median of the last quarter in bytes, at the same node.
+    /// The median use in bytes during the last quarter of the run, at the same node as `before`.
     pub(crate) after: u64,
-    /// Whether the usage grew by less than a fifth and 16 MiB; none if the run was too short.
+    /// Whether the use grew by at most 20 % plus 16 MiB. `None` if the run was too short to tell.
     pub(crate) flat: Option<bool>,
 }
 
-/// Bytes that do not count as growth, beside a fifth: a few log files more.
+/// The growth in bytes that is tolerated on top of 20 %. It allows for a few more log files.
 const TOLERANCE: u64 = 16 << 20;
 
-/// In a shorter load the log may not have been purged once.
+/// The shortest run for which growth is assessed, in microseconds. In a shorter one, the Raft log may never have been purged.
 const SHORTEST: Micros = 120_000_000;
 
-/// Growth of memory and of disk during the load.
+/// Returns the growth of memory use and of disk use during the run. `None` without enough measurements.
 pub(crate) fn growth(history: &History) -> Option<(Growth, Growth)> {
     let memory = worst(history, |footprint| footprint.memory)?;
     Some((memory, worst(history, |footprint| Some(footprint.disk))?))
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn steady_growth_differs_from_small_changes() {
+    fn steady_growth_is_flagged_but_small_fluctuations_count_as_flat() {
         let flat = |seconds, disk: fn(u64) -> u64| {
             worst(&history(seconds, disk), |footprint| Some(footprint.disk)).and_then(|growth| growth.flat)
         };

@@ -1,22 +1,23 @@
-//! The tenants of a run.
+//! Assigns the clients of a chaos run to tenants.
 //!
-//! The history numbers all clients, and they belong to the tenants in turn. Client ids and topics have only a client's number within its
-//! tenant, so they are equal in all tenants. Payloads have the number of the history, so the judge knows whose a message is.
+//! Clients are numbered across the whole run, and assigned to the tenants round-robin. Client ids and topics contain only a client's number
+//! within its tenant, so they are the same in all tenants. Payloads contain the run-wide number, so the checker knows which tenant a
+//! message came from.
 
-/// Most tenants of a run. Each has a listener on every node.
+/// The maximum number of tenants in a run. Each tenant has a listener on every node.
 pub(crate) const MAX_TENANTS: u16 = 16;
 
-/// The number of tenants. With none, all clients count as those of tenant 0.
+/// The number of tenants in a run. With 0, all clients are treated as belonging to tenant 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tenants(pub u16);
 
 impl Tenants {
-    /// How many sets of clients there are.
+    /// The number of groups of clients: one for each tenant, or one if the run has no tenants.
     pub(crate) fn sets(self) -> u16 {
         self.0.max(1)
     }
 
-    /// The tenant of a publisher, a subscriber or a worker.
+    /// The index of the tenant that the client with this run-wide number belongs to.
     pub(crate) fn of(self, client: u16) -> u16 {
         client % self.sets()
     }
@@ -31,7 +32,7 @@ impl Tenants {
         self.of(one) == self.of(other)
     }
 
-    /// The client id that an operator sees.
+    /// The client id under which the broker stores the session: `id`, prefixed with the tenant's name if the run has tenants.
     pub(crate) fn stored_id(self, client: u16, id: String) -> String {
         if self.0 == 0 { id } else { format!("{}/{id}", name(self.of(client))) }
     }

@@ -1,4 +1,4 @@
-//! Faults of whole sites. The lost site always returns.
+//! Faults that hit a whole site: it is killed or cut off, or the standby site is promoted. A lost site always comes back afterwards.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::cluster::LocalCluster;
 use crate::error::Error;
 use crate::history::{History, PROMOTION};
 
-/// A main site acknowledges for so long what its standby does not get, before it dies.
+/// How long the main site runs cut off from its standby before it is killed. The standby misses the messages acknowledged in this time.
 const ALONE: Duration = Duration::from_millis(700);
 
-/// After this time the standby has noticed that it has no leader.
+/// The wait between killing the main site and promoting the standby, so that the standby notices that it has no leader.
 const NOTICED: Duration = Duration::from_secs(1);
 
 pub(super) const ROOMS: [Draw; 5] = [
@@ -126,7 +126,8 @@ impl Nemesis for SiteFault {
     }
 }
 
-/// Waits until each subscriber has a message that was sent after now, and so all saved ones.
+/// Waits until each subscriber has received a message that was sent after this call. By then it also has the messages republished from the
+/// lost site.
 async fn delivered_so_far(context: &FaultContext) {
     let now = context.run.now();
     let has_newer = |history: &History| {

@@ -1,6 +1,8 @@
-//! Judges progress while a healthy majority exists: each client is served within a bound, and the status is true.
+//! Checks availability during a fault that leaves a healthy majority: each client must be served within `BOUND`, and `quartet status` must
+//! not say healthy when a node closes its clients.
 //!
-//! The clients of the load leave a node after some silence. These wait as long as their node keeps them, as most real clients do.
+//! The run's ordinary clients switch nodes after a few seconds of silence. The watcher's clients instead wait until their node closes the
+//! connection, as most real clients do.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -14,11 +16,11 @@ use super::{FaultContext, RETRY_WAIT};
 use crate::client::cuttable_connection::CuttableConnection;
 use crate::history::Observation;
 
-/// The longest wait for an acknowledgement. A sick node closes its clients after 5 s. The next one may have to be elected first, and waits
-/// up to 2 s for the last commands of the old connection.
+/// The longest that a client may wait for an acknowledgement. An unhealthy node closes its clients after 5 s. A new leader may then have to
+/// be elected, and the client's next node waits up to 2 s for the last commands of the old connection.
 const BOUND: Duration = Duration::from_secs(12);
 
-/// Lets one client begin at each node, and records violations until it is dropped.
+/// Starts one watching client at each node, and records violations until this future is dropped.
 pub(super) async fn watch(context: &FaultContext) -> Infallible {
     join_all((0..context.run.addresses.len()).map(|node| watcher(context, node))).await;
     std::future::pending().await
@@ -49,7 +51,7 @@ async fn watcher(context: &FaultContext, first: usize) {
     context.run.history.lock().unserving.push(Observation { at, place, said });
 }
 
-/// Publishes at a node until that closes the connection.
+/// Publishes to a node in a loop, and notifies `served` of each PUBACK. Returns when the connection ends.
 async fn publish(
     context: &FaultContext,
     (number, node): (usize, usize),

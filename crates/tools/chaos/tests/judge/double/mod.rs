@@ -1,11 +1,12 @@
-//! A small MQTT broker in the test process, without or with one planted bug.
+//! A small fake MQTT broker that runs in the test process. It can have one deliberate bug, which the chaos checker must find.
 //!
 //! ```text
 //!   sockets of several "nodes" ──► one state: sessions, subscriptions, handshakes
 //!                                    kill(node)   closes the node's connections and its port
 //! ```
 //!
-//! It routes on PUBLISH, keeps open handshakes in sessions, and ignores the old connection of a session that was taken over.
+//! The fake broker routes a message when its PUBLISH arrives, keeps open handshakes in sessions, and ignores the old connection of a
+//! session that was taken over.
 
 mod session;
 mod state;
@@ -24,7 +25,7 @@ use tokio::sync::{mpsc, watch};
 
 use state::{Connection, State};
 
-/// The bug of a broker double.
+/// A deliberate bug in the fake broker, which the chaos checker must find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlantedBug {
     /// No bug.
@@ -33,13 +34,13 @@ pub(crate) enum PlantedBug {
     Loses,
     /// Delivers one message in a hundred twice, under two identifiers.
     Doubles,
-    /// Sometimes queues a message before the one that came before it.
+    /// Sometimes puts a message at the front of the queue, ahead of older ones.
     Reorders,
     /// Sometimes loses the session of a client whose messages are not delivered yet.
     ForgetsSessions,
-    /// Loses the identifiers of messages from a client when it connects again: repetitions count as new messages.
+    /// Forgets a publisher's unreleased packet identifiers when it reconnects, so retransmissions are routed as new messages.
     ForgetsIncoming,
-    /// Loses the handshakes of messages to a client when it connects again: sends the messages under new identifiers.
+    /// Forgets the handshakes in flight to a subscriber when it reconnects, and resends those messages under new packet identifiers.
     ForgetsOutgoing,
     /// Still takes packets from a connection whose session was taken over.
     DoesNotFence,
@@ -53,19 +54,19 @@ pub(crate) enum PlantedBug {
     NeverAnswers,
     /// Removes a subscription when the client subscribes again.
     ForgetsSubscriptions,
-    /// Leaves out the message between the past of a stream and what is live.
+    /// Skips the last stored message of a stream when a reader switches from stored to live messages.
     SkipsTheSeam,
-    /// Begins a stream again when its reader subscribes again.
+    /// Replays a stream from its beginning whenever its reader subscribes again.
     RestartsReadings,
     /// Gives two messages of a stream one position.
     RepeatsPositions,
-    /// Hands out a job while another of its key is open.
+    /// Hands a job to a worker while another job with the same key is still in progress.
     IgnoresKeys,
     /// Sometimes publishes a delayed message at once.
     PublishesEarly,
 }
 
-/// The broker double.
+/// A fake broker for tests, with one port for each simulated node.
 pub(crate) struct BrokerDouble {
     state: Arc<Mutex<State>>,
     nodes: Vec<NodePort>,
@@ -77,11 +78,11 @@ struct NodePort {
     alive: watch::Sender<bool>,
 }
 
-/// Most packets that wait for a socket: far more than any window here.
+/// The capacity of a connection's queue of outgoing packets. It is far above any in-flight window in these tests.
 const OUTBOX: usize = 4096;
 
 impl BrokerDouble {
-    /// Starts one broker with this many ports.
+    /// Starts the fake broker, with one listening port for each of `nodes` nodes.
     pub(crate) async fn start(nodes: usize, bug: PlantedBug) -> Self {
         let state = Arc::new(Mutex::new(State::new(bug)));
         let mut all = Vec::new();
@@ -136,7 +137,7 @@ impl Brokers for BrokerDouble {
         let node_state = (Arc::clone(&self.state), &self.nodes[node]);
         Box::pin(async move {
             let (state, NodePort { address, alive }) = node_state;
-            // Connections that are closing may still use the port.
+            // Retry the bind, because the killed node's sockets may still hold the port.
             let listener = loop {
                 match TcpListener::bind(address).await {
                     Ok(listener) => break listener,

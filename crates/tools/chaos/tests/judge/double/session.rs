@@ -1,4 +1,4 @@
-//! A client's session at the broker double.
+//! A client's session in the fake broker of the tests.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use super::PlantedBug;
 use super::state::Connection;
 
-/// Most messages in flight to one client.
+/// The maximum number of messages in flight to one client.
 const WINDOW: usize = 10;
 
 /// A message on its way to the client.
@@ -16,17 +16,17 @@ const WINDOW: usize = 10;
 pub(super) struct Outgoing {
     pub(super) packet_id: PacketId,
     pub(super) publish: Publish,
-    /// PUBREC came, and PUBCOMP did not.
+    /// Whether the client's PUBREC has arrived, so that the handshake now awaits PUBCOMP.
     pub(super) released: bool,
 }
 
-/// A session.
+/// A client's session: its connection, subscriptions, queue and open handshakes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Session {
     pub(super) connection: Option<(Connection, mpsc::Sender<Packet>)>,
     pub(super) filters: Vec<TopicFilter>,
     pub(super) is_worker: bool,
-    /// Identifiers of messages from the client that are not released.
+    /// The packet identifiers of the client's QoS 2 messages that await PUBREL.
     pub(super) incoming: BTreeSet<PacketId>,
     pub(super) outgoing: VecDeque<Outgoing>,
     pub(super) queue: VecDeque<Publish>,
@@ -65,7 +65,7 @@ impl Session {
 
     pub(super) fn send(&self, packet: Packet) {
         if let Some((_, outbox)) = &self.connection {
-            // If the connection has ended, the session keeps the message.
+            // Ignore a failed send: if the connection has ended, the session keeps the message and resends it later.
             drop(outbox.try_send(packet));
         }
     }

@@ -1,4 +1,4 @@
-//! The state of the broker double: its sessions, and the handling of packets.
+//! The state of the tests' fake broker: its sessions, and how it handles packets.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::PlantedBug;
 use super::session::Session;
 
-/// The name of a connection. No two connections have the same one.
+/// The unique identity of a client's connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Connection {
     client_id: String,
@@ -26,10 +26,10 @@ pub(super) struct Connection {
 pub(super) struct State {
     bug: PlantedBug,
     sessions: BTreeMap<String, Session>,
-    /// The stored sessions, which a kill restores with `AcknowledgesBeforeStoring`.
+    /// The sessions as they were last stored. With the bug `AcknowledgesBeforeStoring`, killing a node rolls back to them.
     stored: BTreeMap<String, Session>,
     serial: u64,
-    /// Counts the opportunities for the bug.
+    /// How often the planted bug could have been triggered so far. `has_bug_now` triggers it every n-th time.
     occasions: u64,
     stream: Vec<Publish>,
     jobs: VecDeque<Publish>,
@@ -48,7 +48,7 @@ impl State {
         self.sessions.values_mut().for_each(|session| session.pump(PlantedBug::None));
     }
 
-    /// Ends a node and its connections.
+    /// Handles the kill of a node, by detaching its connections from their sessions.
     pub(super) fn killed(&mut self, node: usize) {
         if self.bug == PlantedBug::AcknowledgesBeforeStoring {
             let connections: Vec<_> =
@@ -76,7 +76,7 @@ impl State {
         let client_id = connect.client_id.as_str().to_owned();
         self.serial += 1;
         let connection = Connection { client_id: client_id.clone(), node, serial: self.serial };
-        // Only a session with undelivered messages is a loss that the judge can see.
+        // Forget only a session with undelivered messages, so that the checker also sees lost messages.
         let undelivered = self.sessions.get(&client_id).is_some_and(|session| {
             !session.queue.is_empty() || session.outgoing.iter().any(|outgoing| !outgoing.released)
         });
@@ -100,7 +100,7 @@ impl State {
         connection
     }
 
-    /// Handles a packet; false ends the connection.
+    /// Handles a packet from a client. Returns false if the connection must be closed.
     pub(super) fn receive(&mut self, connection: &Connection, packet: Packet) -> bool {
         let bug = self.bug;
         let seventh = |packet: &Packet| matches!(packet, Packet::PubRel(rel) if rel.packet_id.get() % 7 == 0);
@@ -176,7 +176,7 @@ impl State {
         session.pump(self.bug);
     }
 
-    /// Takes a new message: for later, as a job, or for its stream and its subscribers.
+    /// Accepts a new message: delays it, queues it as a job, or appends it to the stream and routes it to subscribers.
     fn take(&mut self, publish: &Publish) {
         let mut publish = Publish { dup: false, packet_id: None, ..publish.clone() };
         if let Some(real) = publish
@@ -203,7 +203,7 @@ impl State {
         }
     }
 
-    /// Publishes the delayed messages that are due, and hands out the jobs whose keys are free.
+    /// Publishes the delayed messages that are due, and hands out each job whose key has no other job in progress.
     pub(super) fn pass_on(&mut self) {
         while let Some((_, publish)) = self.delayed.pop_front_if(|(due, _)| *due <= Instant::now()) {
             self.route(&publish);
@@ -261,14 +261,14 @@ impl State {
             } else if !loses {
                 session.queue.push_back(publish);
             }
-            // Reordering needs a queue.
+            // With the bug `Reorders`, let a few messages pile up before sending, so that there is something to reorder.
             if bug != PlantedBug::Reorders || session.queue.len() > 3 {
                 session.pump(bug);
             }
         }
     }
 
-    /// Whether the broker has this bug and shows it now, one time of `every`.
+    /// Whether to trigger `bug` now. If it is the planted bug, that is so on every `every`-th call.
     fn has_bug_now(&mut self, bug: PlantedBug, every: u64) -> bool {
         if self.bug != bug {
             return false;
