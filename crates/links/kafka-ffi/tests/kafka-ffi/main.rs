@@ -11,7 +11,8 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 const WAIT: Duration = Duration::from_secs(30);
 
 #[test]
-fn poll_reads_a_non_utf8_header_name_and_reports_the_partition_end_offset() -> rdkafka::error::KafkaResult<()> {
+fn poll_reads_a_non_utf8_header_name_and_reports_the_partition_end_offset() -> rdkafka::error::KafkaResult<()>
+{
     let cluster = rdkafka::mocking::MockCluster::new(1)?;
     cluster.create_topic("t", 1, 1)?;
     let mut settings = ClientConfig::new();

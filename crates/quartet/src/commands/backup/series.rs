@@ -123,7 +123,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_backups_are_deleted_only_if_that_frees_enough_and_never_the_last_complete_one() -> anyhow::Result<()> {
+    fn old_backups_are_deleted_only_if_that_frees_enough_and_never_the_last_complete_one()
+    -> anyhow::Result<()> {
         let directory = tempfile::tempdir()?;
         let series = BackupSeries::open(directory.path(), 7)?;
         let all =
