@@ -167,6 +167,8 @@ impl ScramExchange {
         if last.nonce != begun.nonce || last.header != begun.header.as_bytes() {
             return Err(ReasonCode::NotAuthorized);
         }
+        // Check the throttle again, or all exchanges that were opened in parallel would get their guess.
+        self.guard.admits(self.peer.address.ip(), begun.user.as_str())?;
         let said = format!("{},{}", begun.said, last.without_proof);
         let Some((keys, identity)) =
             begun.keys.into_iter().find(|(keys, _)| keys.are_proven(&said, &last.proof))

@@ -102,10 +102,13 @@ async fn unknown_user_gets_a_stable_plausible_challenge_and_is_then_rejected() {
 #[tokio::test]
 async fn scram_login_is_throttled_after_repeated_failures() {
     let scram = scram();
+    let mut opened_earlier = begin(&scram, peer());
+    assert!(say(&mut opened_earlier, FIRST).await.is_ok());
     for _ in 0..10 {
         scram.1.was_wrong(peer().address.ip(), "user");
     }
     assert_eq!(say(&mut begin(&scram, peer()), FIRST).await, Err(0x9f));
+    assert_eq!(say(&mut opened_earlier, LAST).await, Err(0x9f));
 }
 
 #[test]
