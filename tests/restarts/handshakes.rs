@@ -101,6 +101,8 @@ fn jobs_completed_after_a_reconnect_are_listed_as_in_doubt_and_retried_on_reques
         plant.cluster.restart_all().await?;
 
         plant.tries("queue show jobs").await?.says(&["in doubt", "3 jobs"])?;
+        let refusal = plant.tries("queue remove jobs").await?.expect_code(1)?.stderr;
+        ensure!(refusal.contains("3 in-doubt jobs"), "{refusal}");
         plant.tries("queue jobs jobs --in-doubt").await?.says(&[
             "doubt-1",
             "doubt-3",

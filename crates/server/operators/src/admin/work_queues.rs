@@ -83,10 +83,14 @@ impl Perform<ChangeWorkQueue> for Service {
 impl Perform<RemoveWorkQueue> for Service {
     async fn perform(&self, RemoveWorkQueue { name, force }: RemoveWorkQueue) -> Result<WorkQueue, Status> {
         let last_seen = self.perform(GetWorkQueue { name: name.clone() }).await?;
-        if last_seen.waiting + last_seen.kept > 0 && !force {
-            let jobs = [(last_seen.waiting, "waiting job"), (last_seen.kept, "failed job")]
-                .into_iter()
-                .filter(|(count, _)| *count > 0);
+        if last_seen.waiting + last_seen.kept + last_seen.in_doubt > 0 && !force {
+            let jobs = [
+                (last_seen.waiting, "waiting job"),
+                (last_seen.kept, "failed job"),
+                (last_seen.in_doubt, "in-doubt job"),
+            ]
+            .into_iter()
+            .filter(|(count, _)| *count > 0);
             let jobs = Vec::from_iter(jobs.map(|(count, what)| words::count(count, what))).join(" and ");
             return Err(refused(format!(
                 "the queue has {jobs}; to drop them, add --force (over HTTP: ?force=true)"
