@@ -261,7 +261,7 @@ impl Outgoing {
         if self.history.suspects.succeeded(position) {
             let later = self.suspects.split_off(&position);
             let earlier = std::mem::replace(&mut self.suspects, later);
-            earlier.into_values().rev().for_each(|record| self.waiting.push_front(record));
+            self.put_back(earlier);
         }
     }
 
@@ -284,10 +284,15 @@ impl Outgoing {
     /// Puts the rejected messages back at the front of the send queue.
     pub(super) fn try_again(&mut self) {
         self.history.suspects.pause();
-        std::mem::take(&mut self.suspects)
-            .into_values()
-            .rev()
-            .for_each(|record| self.waiting.push_front(record));
+        let suspects = std::mem::take(&mut self.suspects);
+        self.put_back(suspects);
+    }
+
+    fn put_back(&mut self, records: BTreeMap<u64, Record>) {
+        for record in records.into_values().rev() {
+            self.waiting_bytes += record.message.size() as usize;
+            self.waiting.push_front(record);
+        }
     }
 
     /// Returns the oldest handshake that waits for the other broker: the message's position (0 once PUBREL is sent), the packet identifier,
