@@ -46,6 +46,8 @@ pub(super) struct History {
     until: Option<End>,
     /// Number of filters that have not caught up with live messages yet. Each filter replays the stream independently.
     behind: usize,
+    /// With several filters, a message past `--until` may be a live one of a filter that has caught up, so it does not end the replay.
+    has_one_filter: bool,
 }
 
 impl HistoryFlags {
@@ -67,7 +69,8 @@ impl HistoryFlags {
             .into_iter()
             .map(|text| parse_filter(&request(text).text()).map_err(wrong_usage))
             .collect::<Result<_, _>>()?;
-        let history = History { until: self.until, behind: filters.len() };
+        let history =
+            History { until: self.until, behind: filters.len(), has_one_filter: filters.len() == 1 };
         Ok((filters, Some(history)))
     }
 }
@@ -87,7 +90,7 @@ impl History {
                 if self.behind == 0 && self.until.is_some() { Step::End } else { Step::Skip }
             }
             None if self.until.is_none_or(|end| !end.is_before(publish)) => Step::Print,
-            None if self.behind == 1 => Step::End,
+            None if self.has_one_filter => Step::End,
             None => Step::Skip,
         }
     }
@@ -129,5 +132,40 @@ fn parse_end(text: &str) -> Result<End, &'static str> {
         _ => Err(
             "write now, a span such as 30min, a time that has passed, or position:N; -W waits for a time to come",
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_packet::{PublishProperties, QoS};
+
+    use super::*;
+
+    #[test]
+    fn live_message_of_one_filter_does_not_cut_off_the_replay_of_another() {
+        let flags = HistoryFlags {
+            stream: Some("plant".into()),
+            since: Some(Start::Position(1)),
+            until: parse_end("position:5").ok(),
+        };
+        let filters = ["a", "b"].map(|filter| filter.try_into().expect("a filter"));
+        let mut history = flags.plan(filters.into(), Version::V5).expect("valid flags").1.expect("a replay");
+        let caught_up = ("$stream/plant/caught-up", "0");
+        let steps = [caught_up, ("a", "9"), ("b", "4"), caught_up].map(|(topic, position)| {
+            history.step(&Publish {
+                dup: false,
+                qos: QoS::AtMostOnce,
+                retain: false,
+                topic: topic.try_into().ok(),
+                packet_id: None,
+                message_expiry: None,
+                topic_alias: None,
+                subscription_identifiers: Vec::new(),
+                properties: PublishProperties::default()
+                    .with_user_properties(&[("stream-position", position)]),
+                payload: Default::default(),
+            })
+        });
+        assert_eq!(steps, [Step::Skip, Step::Skip, Step::Print, Step::End]);
     }
 }
