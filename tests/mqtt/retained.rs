@@ -130,17 +130,21 @@ fn thousands_of_retained_messages_all_arrive_once_at_qos_0_and_qos_1() -> Result
             let mut client = Client::connect(cluster.address(node), &connect).await?;
             let codes = client.subscribe(1, &[(&format!("{root}/+/value"), qos)]).await?;
             ensure!(codes == [qos], "SUBACK {codes:02x?}");
-            let mut unanswered = 0;
+            let mut unanswered = Vec::new();
             let mut topics = std::collections::BTreeSet::new();
             while topics.len() <= MANY {
                 let publish = client.receive_publish().await?;
                 ensure!(publish.retain, "{} came with RETAIN 0", publish.topic);
                 ensure!(topics.insert(publish.topic.clone()), "{} came twice", publish.topic);
-                if let Some(id) = publish.id {
-                    unanswered += 1;
-                    ensure!(unanswered <= 7, "{unanswered} in a window of 7");
-                    client.send(&frame::puback(id)).await?;
-                    unanswered -= 1;
+                unanswered.extend(publish.id);
+                if unanswered.len() == 7 {
+                    // The first window is full, so nothing more may come.
+                    client.silence().await?;
+                }
+                if topics.len() >= 7 {
+                    for id in unanswered.drain(..) {
+                        client.send(&frame::puback(id)).await?;
+                    }
                 }
             }
             client.silence().await?;

@@ -71,7 +71,10 @@ mod tests {
     fn no_string_of_a_served_file_spans_lines() {
         for (name, text) in super::FILES {
             for line in super::compact(text).lines() {
-                assert!(line.matches('`').count() % 2 == 0 && !line.ends_with('\\'), "{name}: {line}");
+                assert!(
+                    line.replace(r#""`""#, "").matches('`').count() % 2 == 0 && !line.ends_with('\\'),
+                    "{name}: {line}"
+                );
             }
         }
     }
