@@ -29,7 +29,7 @@ export const escapedLines = (text) => text.replace(HIDDEN, (found) => ("\n\t".in
 const marked = (text, pattern) => text.split(pattern).map((part, place) => (place % 2 ? h("span.escape", escape(part)) : part));
 
 /** The beginning of a text, in one line. */
-export const excerpt = (text, longest) => h("bdi", marked(text.slice(0, longest), HIDDEN), text.length > longest && "…");
+export const excerpt = (text, longest) => h("bdi", marked(text.slice(0, longest).replace(/[\ud800-\udbff]$/, ""), HIDDEN), text.length > longest && "…");
 
 /** A client id, topic or other name that a user has chosen. It may have 65,535 bytes, so its middle is left out: names often differ last. */
 export function name(text, longest = 200) {
