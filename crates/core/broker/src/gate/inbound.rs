@@ -60,7 +60,7 @@ pub(crate) enum Publisher {
     System,
     /// A message imported from another broker, which had already acknowledged it to this session.
     Imported(SessionSlot),
-    /// The retained copy of a Sparkplug birth message. `user` is the hash of the user who published the birth.
+    /// The broker itself, as it retains a copy of a Sparkplug birth message. `user` is the hash of the user who published the birth.
     Certificate { user: u64 },
 }
 

@@ -28,8 +28,8 @@ pub const MAX_PARTITIONS: usize = 4096;
 
 /// The task that runs a link gets no more messages while this many bytes are unacknowledged, because it holds them in memory.
 pub const LINK_WINDOW_BYTES: u64 = 16 << 20;
-/// The enlarged send window, in messages, with which a link searches for a message that its target accepts. It is used when the normal
-/// window holds no such message. It exceeds every normal window, and always fits two messages of any size.
+/// The send window of a link, in messages, after its target has rejected a whole normal window. The link looks further ahead for one
+/// accepted message, which shows that the target works. It exceeds every normal window, and the byte limit lets at least two through.
 pub const SEARCH_WINDOW: u16 = 10_000;
 /// The byte limit of `SEARCH_WINDOW`. It fits a hundred consecutive messages that are slightly too large for Kafka.
 pub(crate) const SEARCH_WINDOW_BYTES: u64 = 128 << 20;

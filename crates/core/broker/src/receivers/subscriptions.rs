@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn per_device_filters_add_only_one_to_the_receiver_bound() {
+    fn disjoint_device_filters_add_only_one_to_the_max_receivers_of_a_message() {
         let mut trie = Subscriptions::new(7);
         for device in 0..1000 {
             for filter in [alloc::format!("devices/{device}/#"), alloc::format!("halls/{}/+", device / 10)] {

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn times_and_dates_convert_with_the_correction_that_applied_then() {
+    fn message_keeps_its_date_when_the_cluster_clock_is_corrected_later() {
         let calendar = corrected([(100, 500), (200, 550), (100, 500)]);
         assert_eq!([99, 100, 199, 200].map(|time| calendar.date_of(Timestamp(time)).0), [99, 500, 599, 550]);
         assert_eq!(

@@ -151,7 +151,7 @@ capabilities! {
     6 GuessedIds,
     /// The delayed will of a client whose access is revoked is dropped at once. Older versions check the will when it is due.
     6 WillsEndWithUser,
-    /// The age limit of a reader's queue does not apply to messages that come from a stream.
+    /// A subscriber of a stream gets its messages even if they have waited longer than `maximum_queued_age`.
     6 AgelessReading,
     /// Clusters that diverged through a restore or a promotion are ranked, and one may yield to another. Messages recovered from a lost
     /// site keep their id and date. The layout of the sites and the lag of standbys are stored.

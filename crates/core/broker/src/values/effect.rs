@@ -183,7 +183,7 @@ pub enum ServerPacket {
     Published(PublishOutcome),
     /// Internal: the answer to a [`PublishBatch`](crate::PublishBatch), with the command's `round` and the outcomes of its messages.
     BatchPublished(u32, Vec<PublishOutcome>),
-    /// Internal: the answer to a [`PublishSaved`](crate::PublishSaved).
+    /// Internal: the outcome of each message that [`PublishSaved`](crate::PublishSaved) has recovered from a lost site.
     SavedPublished(Vec<SavedOutcome>),
     /// Internal: the answer to a [`Relay`](crate::Relay).
     Relayed(Relayed),

@@ -81,7 +81,7 @@ pub struct DeduplicationTimes {
 /// What a session remembers of its client's QoS 2 messages, to distinguish repetitions from new messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Deduplication {
-    /// The session's logical clock, and the times of past events on that clock.
+    /// The session's logical clock and its saved readings, which put the client's packets and connections in order.
     pub times: DeduplicationTimes,
     /// Tracks whether the client chooses ascending packet identifiers.
     pub count: IdCount,
