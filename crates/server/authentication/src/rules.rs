@@ -157,6 +157,8 @@ impl AuthenticationRules {
         }
         let pretended = match self.password_file() {
             Some(file) => file.pretend(login, attempt).await,
+            // A known user without a password is refused at once, so an unknown one must be too.
+            None if login.credentials.password.is_none() => Ok(()),
             None => users.pretend(attempt).await,
         };
         pretended.map_err(|reason| (DecidedBy::Unknown, reason))?;
