@@ -18,14 +18,14 @@ const NAMES_IT: &str = "[access]\nfile = \"acl\"\n";
 /// A client that tries to publish at one address again and again, beginning before the port is open.
 struct Knocking {
     refused: Arc<AtomicU64>,
-    let_in: Arc<AtomicU64>,
+    admitted: Arc<AtomicU64>,
     task: JoinHandle<()>,
 }
 
 impl Knocking {
     fn at(address: SocketAddr, topic: &'static str) -> Self {
-        let (refused, let_in) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
-        let counts = (Arc::clone(&refused), Arc::clone(&let_in));
+        let (refused, admitted) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+        let counts = (Arc::clone(&refused), Arc::clone(&admitted));
         let task = tokio::spawn(async move {
             loop {
                 match tokio::time::timeout(Duration::from_secs(5), publish(address, topic)).await {
@@ -37,15 +37,15 @@ impl Knocking {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         });
-        Self { refused, let_in, task }
+        Self { refused, admitted, task }
     }
 
     /// Waits until the ACL has denied one of this client's messages, and checks that none was ever accepted.
     async fn was_never_let_in(self) -> Result<()> {
         until("a list refuses", || async { Ok(self.refused.load(Ordering::Relaxed) > 0) }).await?;
         self.task.abort();
-        let let_in = self.let_in.load(Ordering::Relaxed);
-        ensure!(let_in == 0, "let in {let_in} times");
+        let admitted = self.admitted.load(Ordering::Relaxed);
+        ensure!(admitted == 0, "let in {admitted} times");
         Ok(())
     }
 }

@@ -122,7 +122,7 @@ impl LoginAttempt<'_> {
     /// # Errors
     /// Fails if the client is throttled (see [`begin`](Self::begin)) or the hashing queue is full (see [`Hashing::run`]).
     pub(super) async fn verify(&mut self, text: &str, hash: PasswordHash) -> Result<bool, ReasonCode> {
-        let is_right = self.hash(text, move |password| hash.is_of(password)).await?;
+        let is_right = self.hash(text, move |password| hash.verify(password)).await?;
         if is_right {
             self.guard.remembered.keep(self.who.user, text, self.password);
         }
@@ -132,7 +132,7 @@ impl LoginAttempt<'_> {
     /// Computes a decoy hash, so that an unknown user takes as long as a known one. The result is ignored even if the password matches.
     pub(super) async fn pretend(&mut self, hash: PasswordHash) -> Result<(), ReasonCode> {
         let is_right = move |password: &[u8]| {
-            std::hint::black_box(hash.is_of(password));
+            std::hint::black_box(hash.verify(password));
             false
         };
         self.hash("", is_right).await.map(drop)

@@ -142,7 +142,7 @@ impl PasswordHash {
     }
 
     /// Whether the password matches. The time depends only on the parameters, and not on the result.
-    pub(crate) fn is_of(&self, password: &[u8]) -> bool {
+    pub(crate) fn verify(&self, password: &[u8]) -> bool {
         match self {
             Self::Argon2 { hasher, salt, hash } => {
                 let mut found = vec![0; hash.len()];
@@ -150,7 +150,7 @@ impl PasswordHash {
                 made.is_ok() && verify_slices_are_equal(&found, hash).is_ok()
             }
             Self::Bcrypt(text) => bcrypt::verify(password, text).unwrap_or(false),
-            Self::Emqx(hash) => hash.is_of(password),
+            Self::Emqx(hash) => hash.verify(password),
             Self::Scram(keys) => keys.are_of(password),
             Self::Pbkdf2 { iterations, salt, hash } => {
                 pbkdf2::verify(PBKDF2_HMAC_SHA512, *iterations, salt, password, hash).is_ok()
@@ -268,8 +268,8 @@ mod tests {
         assert!(ours.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{ours}");
         for text in MOSQUITTO.into_iter().chain([ours.as_str()]) {
             let hash = PasswordHash::read(text).expect(text);
-            assert!(hash.is_of(b"pass word"), "{text}");
-            assert!(!hash.is_of(b"pass Word") && !hash.is_of(b""), "{text}");
+            assert!(hash.verify(b"pass word"), "{text}");
+            assert!(!hash.verify(b"pass Word") && !hash.verify(b""), "{text}");
         }
         assert_ne!(ours, PasswordHash::make(b"pass word").expect("made"), "salted");
     }
@@ -278,7 +278,7 @@ mod tests {
     #[test]
     fn hash_from_the_argon2_reference_implementation_is_verified() {
         let text = "$argon2id$v=19$m=65536,t=2,p=1$c29tZXNhbHQ$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc";
-        assert!(PasswordHash::read(text).expect("read").is_of(b"password"));
+        assert!(PasswordHash::read(text).expect("read").verify(b"password"));
     }
 
     /// The hashes come from Python's argon2-cffi 25.1. The first has a 64-byte salt and an 80-byte output, more than the PHC string format
@@ -291,7 +291,7 @@ mod tests {
             "$argon2i$v=16$m=64,t=1,p=1$AAECAwQFBgcICQoLDA0ODw$3SWVW6ltZWo+If6bRoxh2HM394AeeTXkMBXrO1YBvnE",
         ] {
             let hash = PasswordHash::read(text).expect(text);
-            assert!(hash.is_of(b"secret") && !hash.is_of(b"Secret"), "{text}");
+            assert!(hash.verify(b"secret") && !hash.verify(b"Secret"), "{text}");
         }
     }
 

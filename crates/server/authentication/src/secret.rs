@@ -82,7 +82,7 @@ pub fn scram_keys(hash: &SecretHash) -> Option<ScramKeys> {
 
 /// Whether `given` matches `hash`. This is fast for a generated secret, but costs a slow hash for a password.
 pub fn is_hash_of(hash: &SecretHash, given: &[u8]) -> bool {
-    is_generated(hash, given).or_else(|| Some(PasswordHash::read(of_password(hash)?).ok()?.is_of(given)))
+    is_generated(hash, given).or_else(|| Some(PasswordHash::read(of_password(hash)?).ok()?.verify(given)))
         == Some(true)
 }
 

@@ -26,7 +26,7 @@ pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, cont
             Err(_) => {
                 context.metrics.limit_reached("maximum_connections");
                 let freed = Arc::clone(connections).acquire_owned();
-                let Ok(permit) = context.kept_out.while_full(freed).await else { return };
+                let Ok(permit) = context.rejections.while_full(freed).await else { return };
                 permit
             }
         };

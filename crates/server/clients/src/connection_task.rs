@@ -419,7 +419,7 @@ impl Task {
         }
         self.place = None;
         self.context.metrics.closed(self.protocol, self.connection.disconnect_reason());
-        self.context.kept_out.ended(self.connection.disconnect_reason());
+        self.context.rejections.ended(self.connection.disconnect_reason());
         self.trace(|| {
             let why = self.connection.disconnect_reason().map_or_else(
                 || "its task was dropped".to_owned(),

@@ -15,12 +15,12 @@ use tokio_util::task::TaskTracker;
 use crate::client_events::ClientEventMemory;
 use crate::cluster_overrides::ClusterOverrides;
 use crate::finish::RecentConnections;
-use crate::kept_out::KeptOut;
 use crate::loans::Loans;
 use crate::mailboxes::Mailboxes;
 use crate::places::Places;
 use crate::qos0::Qos0Router;
 use crate::refusal_events::RefusalEvents;
+use crate::rejections::Rejections;
 use crate::reloadable::ReloadableConfig;
 use crate::tenant_rates::TenantRates;
 use crate::topic_tree::TopicTree;
@@ -66,7 +66,7 @@ pub struct ClientContext {
     pub(crate) disk_reads: Semaphore,
     pub(super) refusal_events: RefusalEvents,
     /// Counts the clients that this node could not admit.
-    pub kept_out: KeptOut,
+    pub rejections: Rejections,
     /// Each tenant's publish rate on this node, for enforcing its quota.
     pub tenant_rates: TenantRates,
     /// Sampled traffic by topic, for operators.
@@ -128,7 +128,7 @@ impl ClientContext {
             loans: Arc::default(),
             disk_reads: Semaphore::new(DISK_READS),
             refusal_events: RefusalEvents::default(),
-            kept_out: KeptOut::default(),
+            rejections: Rejections::default(),
             tenant_rates: TenantRates::default(),
             topics: Mutex::default(),
             client_events: Mutex::new(ClientEventMemory::new(std::time::Instant::now())),

@@ -28,7 +28,7 @@ use crate::life::Life;
 use check::Check;
 use heartbeat::Heartbeat;
 use quartet_clients::context::ClientContext;
-use quartet_clients::kept_out::NoRoom;
+use quartet_clients::rejections::NoRoom;
 use quartet_edge::tls::Certificates;
 use settled::SettledServing;
 

@@ -143,7 +143,7 @@ impl LogLine {
         Self { connection: Some(event.to), client, ..Self::new(at, text, PLAIN, what) }
     }
 
-    pub(super) fn is_of(&self, client_id: &str) -> bool {
+    pub(super) fn concerns(&self, client_id: &str) -> bool {
         self.client.as_ref().is_some_and(|client| client.as_str() == client_id)
     }
 
@@ -257,7 +257,7 @@ mod tests {
             "      815     3  2026-12-18 14:02:05.123  2/4/17      \"al\\u{1b}ice\"   ← PUBLISH 7 QoS 2 \"a/\\u{7}b\", 6 B \
              (again: it was counted before)"
         );
-        assert!(line.is_of("al\u{1b}ice") && !line.is_of("alice"));
+        assert!(line.concerns("al\u{1b}ice") && !line.concerns("alice"));
         let with_payload = LogLine::command(STAMP, &publish(), client, CommandOutcome::Counted, true);
         assert!(plain(&with_payload).ends_with("6 B: \"\\u{1b}hello\""), "{with_payload}");
         let column = |text: &str, of: &str| text.split(of).next().map(|before| before.chars().count());

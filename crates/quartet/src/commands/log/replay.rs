@@ -72,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     while replay.last().is_none_or(|(_, last)| last < until) {
         let Some(step) = replay.step()? else { break };
         for line in lines(step, &replay, &mut tracker, arguments.payloads) {
-            if arguments.client.as_ref().is_some_and(|client| !line.is_of(client)) {
+            if arguments.client.as_ref().is_some_and(|client| !line.concerns(client)) {
                 continue;
             }
             if arguments.json {

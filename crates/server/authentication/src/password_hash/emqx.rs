@@ -55,7 +55,7 @@ impl EmqxHash {
         Ok(Self { method, salt: salt.into(), hash: hash.into() })
     }
 
-    pub(super) fn is_of(&self, password: &[u8]) -> bool {
+    pub(super) fn verify(&self, password: &[u8]) -> bool {
         let salt = &*self.salt;
         let matches = |found: &[u8]| verify_slices_are_equal(found, &self.hash).is_ok();
         match self.method {
@@ -146,8 +146,8 @@ mod tests {
     fn each_emqx_hash_format_matches_only_its_password() {
         for text in HASHES {
             let hash = PasswordHash::read(text).expect(text);
-            assert!(hash.is_of(b"pass word"), "{text}");
-            assert!(!hash.is_of(b"pass Word") && !hash.is_of(b""), "{text}");
+            assert!(hash.verify(b"pass word"), "{text}");
+            assert!(!hash.verify(b"pass Word") && !hash.verify(b""), "{text}");
         }
     }
 
@@ -155,7 +155,7 @@ mod tests {
     fn hash_matches_only_with_the_right_salt_position_or_either() {
         for (text, right, wrong) in [(HASHES[0], "prefix", "suffix"), (HASHES[1], "suffix", "prefix")] {
             let matches = |position| {
-                PasswordHash::read(&text.replace(right, position)).expect(text).is_of(b"pass word")
+                PasswordHash::read(&text.replace(right, position)).expect(text).verify(b"pass word")
             };
             assert!(matches("either") && !matches(wrong), "{text}");
         }

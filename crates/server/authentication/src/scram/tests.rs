@@ -116,7 +116,7 @@ fn scram_keys_round_trip_through_text_and_malformed_keys_are_rejected() {
     let keys = ScramKeys::make(b"pencil");
     let text = keys.to_string();
     let read = PasswordHash::read(&text).expect("keys");
-    assert!(read.is_of(b"pencil") && !read.is_of(b"pencils"));
+    assert!(read.verify(b"pencil") && !read.verify(b"pencils"));
     for wrong in ["SCRAM-SHA-256$", "SCRAM-SHA-256$0:AAAA$AAAA:AAAA", &text[..text.len() - 4]] {
         assert!(PasswordHash::read(wrong).is_err(), "{wrong}");
     }

@@ -10,7 +10,7 @@ use quartet_replica::{MAX_CLOCK_SKEW, Status};
 
 use crate::backlog::receiver;
 use crate::handle::Handle;
-use quartet_clients::kept_out::NoRoom;
+use quartet_clients::rejections::NoRoom;
 use quartet_units::words;
 
 /// An fsync of the Raft log that takes this long raises the alarm that the disk hangs. A slow but working disk may need a second.

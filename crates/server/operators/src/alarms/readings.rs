@@ -13,7 +13,7 @@ use super::recent::{Reading, STUCK_AFTER};
 use crate::admin::why::restarts::REMEDY_WHEN_STUCK;
 use crate::handle::Handle;
 use crate::stalls;
-use quartet_clients::kept_out::Obstacle;
+use quartet_clients::rejections::Obstacle;
 use quartet_metrics::links::LinkReport;
 use quartet_packet::Utf8String;
 
@@ -36,7 +36,7 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
         .chain(at_limits(&statistics))
         .chain([without_room_for_keys(&statistics)])
         .filter(has_happened);
-    let of_node = qos0_dropped(handle).chain(kept_out(handle)).filter(has_happened);
+    let of_node = qos0_dropped(handle).chain(rejections(handle)).filter(has_happened);
     let mut readings: Vec<Reading> =
         of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)).collect();
     readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
@@ -237,7 +237,7 @@ fn qos0_dropped(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
     .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total))
 }
 
-fn kept_out(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
+fn rejections(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
     let words = |obstacle| match obstacle {
         Obstacle::NodeRate => (
             ClientsRefused,
@@ -277,7 +277,7 @@ fn kept_out(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
         ),
     };
     let failed = (ClientsRefused, "accept", "failures to accept a socket", "the node's log says why");
-    let counts = handle.context.kept_out.counts().map(move |(obstacle, total)| (words(obstacle), total));
+    let counts = handle.context.rejections.counts().map(move |(obstacle, total)| (words(obstacle), total));
     counts.chain([(failed, handle.metrics.accept_failures.get())])
 }
 

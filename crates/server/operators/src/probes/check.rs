@@ -5,7 +5,7 @@ use std::fmt;
 use quartet_replica::Serving;
 
 use crate::life::Phase;
-use quartet_clients::kept_out::NoRoom;
+use quartet_clients::rejections::NoRoom;
 
 /// The name of the check that the node has capacity for new clients.
 const ROOM: &str = "room";

@@ -60,13 +60,13 @@ pub enum NoRoom {
 
 /// The number of clients rejected for each `Obstacle` since the process started.
 #[derive(Debug, Default)]
-pub struct KeptOut {
+pub struct Rejections {
     counts: [AtomicU64; Obstacle::ALL.len()],
     /// Number of listeners that have stopped accepting because the connection limit is reached.
     full_listeners: AtomicUsize,
 }
 
-impl KeptOut {
+impl Rejections {
     /// Counts a closed connection, if its disconnect reason is an `Obstacle` and not the client's own fault.
     pub(super) fn ended(&self, disconnect_reason: Option<DisconnectReason>) {
         if let Some(obstacle) = disconnect_reason.and_then(Obstacle::of) {
@@ -94,7 +94,7 @@ impl KeptOut {
 impl ClientContext {
     /// Returns why this node cannot accept any client without an existing session now, or `None` if it can.
     pub fn no_room(&self) -> Option<NoRoom> {
-        let is_full = self.kept_out.full_listeners.load(Ordering::Relaxed) > 0;
+        let is_full = self.rejections.full_listeners.load(Ordering::Relaxed) > 0;
         is_full.then_some(NoRoom::Connections).or(self.memory.refuses_connects().then_some(NoRoom::Memory))
     }
 }
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn rejection_caused_by_the_client_itself_is_not_counted() {
-        let kept_out = KeptOut::default();
+        let rejections = Rejections::default();
         for disconnect_reason in [
             DisconnectReason::Broken(Error::Authentication(ReasonCode::BadUserNameOrPassword)),
             DisconnectReason::Broken(Error::Authentication(ReasonCode::ConnectionRateExceeded)),
@@ -115,10 +115,10 @@ mod tests {
             DisconnectReason::Closed(CloseReason::NotAuthorized),
             DisconnectReason::Broken(Error::Authentication(ReasonCode::ServerBusy)),
         ] {
-            kept_out.ended(Some(disconnect_reason));
+            rejections.ended(Some(disconnect_reason));
         }
         assert_eq!(
-            Vec::from_iter(kept_out.counts().filter(|(_, count)| *count > 0)),
+            Vec::from_iter(rejections.counts().filter(|(_, count)| *count > 0)),
             [(Obstacle::LoginsBusy, 1)]
         );
     }
