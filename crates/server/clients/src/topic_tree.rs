@@ -119,6 +119,8 @@ pub struct TopicTree {
     branches: HashMap<Box<str>, TreeBranch>,
     all: Traffic,
     pruned_at: u64,
+    /// Whether a busy client was sampled, so that some of its topics and last values may be missing.
+    has_sampled: bool,
 }
 
 impl TopicTree {
@@ -135,6 +137,7 @@ impl TopicTree {
         let traffic =
             Traffic { at: now, messages: weight as f32, bytes: weight as f32 * payload.len() as f32 };
         self.all.add(traffic);
+        self.has_sampled |= weight > 1;
         let ends = topic.match_indices('/').map(|(end, _)| end).chain([topic.len()]);
         for path in
             ends.take(DEEPEST).take_while(|end| *end <= LONGEST_PATH).filter_map(|end| topic.get(..end))
@@ -178,7 +181,7 @@ impl TopicTree {
     /// The branches of all depths under `prefix`, unsorted and without `has_branches`, and whether topics may be missing.
     pub fn below(&self, prefix: &str, MonotonicTime(now): MonotonicTime) -> (Vec<Branch>, bool) {
         let below = self.branches.iter().filter(|(path, _)| path.starts_with(prefix));
-        (below.map(|(path, branch)| branch.view(path, now)).collect(), self.is_partial())
+        (below.map(|(path, branch)| branch.view(path, now)).collect(), self.is_partial() || self.has_sampled)
     }
 
     /// Returns the direct children of `prefix`, busiest first, and every branch of the tree with more than 1% of all messages.
@@ -258,5 +261,14 @@ mod tests {
             under_empty[0].last,
             Some(LastValue { milliseconds_ago: 5, payload_bytes: 1, text: None })
         );
+    }
+
+    #[test]
+    fn tree_is_partial_once_a_client_was_sampled() {
+        let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
+        for (weight, is_partial) in [(1, false), (SAMPLE, true)] {
+            tree.add("door", b"open", (now, weight));
+            assert_eq!(tree.below("", now).1, is_partial);
+        }
     }
 }
