@@ -135,7 +135,7 @@ fn main() -> std::io::Result<()> {
         login: Default::default(),
         grants: Default::default(),
     })));
-    // Each site has 1,000 devices, and each device has 10 topics.
+    // Set the retained messages. Their topics model sites of 1,000 devices, with 10 values for each device.
     let began = Instant::now();
     for number in 0..topics {
         let (site, device, value) = (number / 10_000, number / 10 % 1_000, number % 10);

@@ -125,8 +125,8 @@ impl Broker {
         }
     }
 
-    /// Internal inconsistencies found since [`take_faults`](Self::take_faults). They are not part of the state: equal states may differ
-    /// in them.
+    /// Counts of the internal inconsistencies (signs of a bug) found since the last [`take_faults`](Self::take_faults). They are not part
+    /// of the replicated state, so equal states may differ in them.
     #[must_use]
     pub fn faults(&self) -> Faults {
         let parts =
@@ -154,14 +154,16 @@ impl Broker {
         faults
     }
 
-    /// The number of the last applied command of a boot (one run of a node). `None` if that boot is unknown or has ended.
+    /// The sequence number of the last command applied from `origin`, which is one run of a node's process. Nodes number their commands so
+    /// that a resent command is applied only once. `None` if that run is unknown or has ended.
     #[must_use]
     pub fn cursor(&self, origin: Origin) -> Option<CommandNumber> {
         let stream = self.cluster.proposal_cursors.get(origin.node)?;
         (stream.alive && stream.boot == origin.boot).then_some(stream.cursor)
     }
 
-    /// The newest known boot (run) of a node, and whether it is still alive. `None` for an unknown node.
+    /// The highest known boot number of a node, which identifies the latest run of its process, and whether that run is still alive. `None`
+    /// for an unknown node.
     #[must_use]
     pub fn highest_boot(&self, node: NodeId) -> Option<(Boot, bool)> {
         let stream = self.cluster.proposal_cursors.get(node)?;
@@ -181,7 +183,7 @@ impl Broker {
         short.map(|(node, _)| node)
     }
 
-    /// The newest boot (run) of every node and whether it is still alive, ordered by node id.
+    /// For each node, ordered by id: the latest run of its process, and whether that run is still alive.
     pub fn boots(&self) -> impl Iterator<Item = (Origin, bool)> {
         self.cluster.proposal_cursors.iter().map(|(node, stream)| {
             let boot = stream.boot;
@@ -225,7 +227,7 @@ impl Broker {
         &self.registry
     }
 
-    /// Sessions, groups, links, streams and work queues.
+    /// Everything that can receive messages: sessions, shared subscriptions, links (bridges to other systems), streams and work queues.
     #[must_use]
     pub fn receivers(&self) -> &Receivers {
         &self.receivers
@@ -248,7 +250,7 @@ impl Broker {
         &self.cluster.settings
     }
 
-    /// The cluster version in force.
+    /// The cluster version in force. It decides which features apply, so that nodes of different releases apply the log in the same way.
     #[must_use]
     pub fn cluster_version(&self) -> u16 {
         self.cluster.cluster_version
@@ -334,7 +336,7 @@ impl Broker {
         &self.counts.counters
     }
 
-    /// The era (id prefix) to use for new message ids. It differs from `era` only when a test has planted a bug.
+    /// The prefix for the ids of new messages. It is the same as `era()`, unless a test has planted a bug here.
     #[must_use]
     pub fn naming_era(&self) -> Option<Era> {
         self.cluster.era.filter(|_| !mutant!(self.cluster.mutants, IdFollowsHandle))
@@ -347,7 +349,7 @@ impl Broker {
         self.cluster.era
     }
 
-    /// The key with which message ids are masked for a tenant's clients.
+    /// The secret key that scrambles message ids before a tenant's clients see them.
     #[must_use]
     pub fn id_mask(&self, tenant: TenantId) -> IdMask {
         IdMask(self.cluster.seed, tenant)

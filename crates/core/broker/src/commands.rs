@@ -1,4 +1,4 @@
-//! Floor 5: what each command does, and the background work at the end of each log entry.
+//! The top layer of this crate: what each command does, and the background work at the end of each log entry.
 //!
 //! Commands are named after the packet or event that causes them. Each node numbers its [`ConnectionCommand`]s, so they are applied once
 //! and in order. [`ClusterCommand`]s have no number: they may be lost, late or repeated.
@@ -106,7 +106,7 @@ pub enum ConnectionCommand {
     Subscribe(Subscribe),
     /// A client unsubscribes from filters.
     Unsubscribe(Unsubscribe),
-    /// The task that runs a link moves messages inside the cluster.
+    /// A link (a bridge to another system) moves messages inside the cluster, for example to its dead-letter queue or to subscribers.
     Relay(Relay),
     /// Replaces the topic permissions that a connection has from its token.
     SetGrants(SetGrants),
@@ -115,9 +115,9 @@ pub enum ConnectionCommand {
 /// A command that belongs to no connection. It may be lost, so the proposer checks whether it was applied, and proposes it again if not.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClusterCommand {
-    /// A node announces a new boot (a run of its process).
+    /// A node announces that a new run of its process has begun.
     NodeUp(NodeUp),
-    /// A node's boot (a run of its process) has ended.
+    /// Declares a node's process stopped or lost, which ends all of its connections.
     NodeDown(NodeDown),
     /// Only advances replicated time, so that expiry and background work continue in an idle cluster.
     AdvanceTime(AdvanceTime),
@@ -139,9 +139,9 @@ pub enum ClusterCommand {
     EndSession(EndSession),
     /// An operator removes retained messages.
     RemoveRetained(RemoveRetained),
-    /// An operator adds, changes or removes a link.
+    /// An operator adds, changes or removes a link (a bridge to another system), a stream or a work queue.
     ChangeLink(ChangeLink),
-    /// A node begins to run a link.
+    /// A node takes over the running of a link (a bridge to another system).
     TakeLink(TakeLink),
     /// Publishes a message without a session, unless its idempotency key was used before.
     PublishOnce(PublishOnce),
@@ -165,7 +165,8 @@ pub enum ClusterCommand {
     RaiseBudget(RaiseBudget),
     /// The leader corrects the cluster's wall-clock date.
     SetDate(SetDate),
-    /// Records whether a promoted cluster keeps serving or yields to another, or that a standby node lags behind.
+    /// Records a fact about failover between sites: whether a promoted standby cluster keeps serving or stops in favour of another cluster,
+    /// or how far a standby node lags behind.
     NoteSite(NoteSite),
     /// An operator publishes messages recovered from a lost site.
     PublishSaved(PublishSaved),

@@ -85,7 +85,8 @@ impl Broker {
                 .word(at.0)
                 .finish();
         }
-        // Each of these digests is 0 while its feature is unused, so that older releases get the same digest.
+        // Later releases added these parts of the state. Each hashes to 0 while its feature is unused, so that old and new nodes compute
+        // the same digest during an upgrade.
         digest ^= self.receivers.full_queues.digest()
             ^ self.store.budget.digest()
             ^ self.receivers.subscriptions.crowds.digest()

@@ -5,7 +5,8 @@ use crate::broker::Broker;
 /// Unless `idempotency_key_memory` is set, keys may use the smallest memory limit among the nodes, divided by this number.
 const MEMORY_DIVISOR: u64 = 8;
 
-/// The minimum of the key table's default capacity, in bytes. It fits the two million keys that earlier releases could hold.
+/// Unless `idempotency_key_memory` is set, idempotency keys may use at least this many bytes. That fits the two million keys that earlier
+/// releases could hold.
 const MIN_DEFAULT_CAPACITY: u64 = 100_000_000;
 
 /// The maximum capacity of the key table in bytes, because its slots have 32-bit numbers.

@@ -30,7 +30,8 @@ impl Broker {
         Inspector { cluster, receivers, store, rights: self.rights() }
     }
 
-    /// Returns [`DiskReads`], a read-only view of what has to be read from disk.
+    /// Returns [`DiskReads`], a read-only view that tells the leader which messages to read from disk and propose, because `apply` cannot
+    /// read the disk.
     #[must_use]
     pub fn disk_reads(&self) -> DiskReads<'_> {
         let Self { cluster, receivers, store, .. } = self;

@@ -67,7 +67,8 @@ impl Acknowledge {
                 match ack.step(session, rules, now) {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
-                        // The send windows of links and tenants are also limited in bytes, so PUBREC already frees a part of them.
+                        // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in
+                        // bytes, as it is for links and for the clients of tenants.
                         freed |=
                             session.link.is_some() || session.outbound.window_limits.byte_units.is_some();
                         effects.push(send(to, packet));
@@ -127,7 +128,8 @@ impl Acknowledge {
         }
     }
 
-    /// The sequence number of the most recently sent job for which this command has a PUBACK or PUBREC.
+    /// Finds the most recently sent work-queue job that this command answers with PUBACK or PUBREC, and returns its position in the
+    /// session's send order.
     fn latest_job(&self, Session { outbound, .. }: &Session) -> Option<u64> {
         let answers = self.acks.iter().filter(|ack| {
             matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
@@ -147,14 +149,16 @@ impl Acknowledge {
     }
 }
 
-/// The outcomes of the messages that one command removes from the session.
+/// What became of the in-flight messages that one `Acknowledge` command finishes. It is collected while the session is borrowed, and acted
+/// on afterwards.
 #[derive(Default)]
 struct MessageOutcomes {
     delivered: u64,
     undelivered: Vec<Undelivered>,
     /// Messages of shared subscriptions that are too large for this client. Another consumer may take them.
     too_large: Vec<(GroupId, Delivery)>,
-    /// The messages that the receiver has accepted. `None` unless a work queue waits for the acknowledgement of a dead letter.
+    /// The messages that the receiver has accepted, collected so that a work queue can delete a failed job once its dead letter has
+    /// arrived. `None` if no work queue waits for that.
     taken: Option<Vec<MessageHandle>>,
 }
 
@@ -196,7 +200,7 @@ enum Step {
     Answer(ServerPacket),
     /// The client has received a QoS 2 message: send this PUBREL, and release the message.
     Received(ServerPacket, MessageHandle),
-    /// A slot in the send window is free. Release the message, if the session still held it.
+    /// A handshake or a batch of replayed messages is finished, so more can be sent. Release the message, if the session still held it.
     Done(Option<MessageHandle>),
     /// The message was not sent, and returns to its shared subscription.
     Back(GroupId, Delivery),
@@ -208,7 +212,8 @@ impl Ack {
     /// The reason code with which a link acknowledges a message that it has filtered out.
     pub const FILTERED: ReasonCode = ReasonCode::NoMatchingSubscribers;
 
-    /// Whether the node did not resend a QoS 2 message because the client may no longer read it.
+    /// Whether this comes from the client's node, and reports that it skipped the resend of a QoS 2 message because the client has lost the
+    /// right to read it.
     fn leaves_out_denied(self) -> bool {
         self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
     }
@@ -237,7 +242,8 @@ impl Ack {
                 outbound.freeing_answers.has_answered |= may_guess;
                 return outbound.freed(self.packet_id, now).map_or(Step::Nothing, Step::Answer);
             }
-            // After a promotion or restore, this identifier is still being freed. The acknowledgement is for a message of the old cluster.
+            // After a restore or a standby's promotion, we send PUBRELs to clear packet ids that the client may still hold. This id is not
+            // cleared yet, so the acknowledgement is for a message of the old cluster, and is ignored.
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
             AckKind::PubAck => outbound.puback(self.packet_id),

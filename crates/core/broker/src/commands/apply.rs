@@ -20,8 +20,9 @@ impl Broker {
         self.counts.copies = 0;
     }
 
-    /// Checks that `number` is the next command number expected from `origin`. After [`Admission::Next`] the number is used up, and the
-    /// command must be applied (or reported as poisoned). After any other result the command must not be applied.
+    /// Makes sure that a node's commands are applied once and in order, by checking that `number` is the next one expected from `origin`.
+    /// After [`Admission::Next`] the number is used up, and the command must be passed to `apply` or `poisoned`. After any other result the
+    /// command must not be applied.
     pub fn admit(&mut self, origin: Origin, number: CommandNumber) -> Admission {
         let mutants = self.cluster.mutants;
         self.cluster.proposal_cursors.admit(origin, number, mutants)

@@ -1,8 +1,8 @@
 //! Background work: work that would take too long for the log entry that caused it. It is done in bounded steps at the end of each entry.
 //!
-//! It comes from fan-outs to very many offline clients, the loss of a node with many connections, mass expiry of sessions and messages,
-//! delayed wills, ended sessions and groups with many messages, replays of retained messages, messages that were returned to a group,
-//! revoked users, a new ACL, lower limits, and `$SYS`.
+//! Background work comes from fan-outs to very many offline clients, the loss of a node with many connections, mass expiry of sessions and
+//! messages, and delayed wills. It also comes from ended sessions and shared subscriptions with many messages, replays of retained
+//! messages, messages returned to a shared subscription, revoked users, a new ACL, lower limits, and `$SYS`.
 //!
 //! The remaining work is part of the state, so every node does the same step at the same index, even after a restart. Queries answer as if
 //! the work were already done: the lost node is down, the ended session is not found, and the expired message is not returned.
@@ -115,7 +115,8 @@ impl Broker {
             || self.next_deadline().is_some_and(|at| at <= self.cluster.time)
     }
 
-    /// When the next session, message, user or ban expires, or the next delayed message, will, job or return of shared messages is due.
+    /// The earliest time at which a timer needs a log entry: a session, message, user or ban expires, a delayed message, will or job is
+    /// due, or an offline client's messages return to their shared subscription.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
         let sessions = [

@@ -14,11 +14,11 @@ use crate::values::timestamp::LogIndex;
 pub struct ReportRoom {
     /// The reporting node and its current boot (the run of its process).
     pub origin: Origin,
-    /// See [`NodeCapacity::disk`].
+    /// The node's disk capacity in bytes, from which the limit for all queued messages is derived. See [`NodeCapacity::disk`].
     pub disk: u64,
-    /// See [`NodeCapacity::short_of_memory`].
+    /// Whether the node is running out of memory. See [`NodeCapacity::short_of_memory`].
     pub short_of_memory: bool,
-    /// See [`NodeCapacity::memory`].
+    /// The node's memory limit in bytes. See [`NodeCapacity::memory`].
     pub memory: u64,
     /// The node's latest measurement of the disk space that queues use. It is ignored unless it is newer than the one in the state.
     pub measured: Option<BacklogMeasure>,
@@ -37,7 +37,8 @@ impl ReportRoom {
     }
 }
 
-/// Raises the disk size from which the disk budget is computed. A lower size changes nothing, so the command may be late or repeated.
+/// Lets queued messages use more disk space, by raising the disk size of which their budget is a percentage. A lower size changes nothing,
+/// so the command may be late or repeated.
 ///
 /// The leader proposes it because `apply` does not know the Raft membership, and so cannot tell whether the node with the smallest disk has
 /// reported yet.

@@ -1,7 +1,7 @@
 //! The commands for nodes, settings and the ACL, and those with which operators remove sessions and retained messages.
 //!
-//! They belong to no connection, have no number, and may be lost, late or repeated. Each identifies its target so exactly that a late or
-//! repeated command does no harm. A *boot* is one run of a node's process, and has a number that only rises.
+//! These commands belong to no connection, have no sequence number, and may be lost, late or repeated. Each identifies its target so
+//! exactly that a late or repeated command does no harm. A *boot* is one run of a node's process, and has a number that only rises.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -92,10 +92,10 @@ impl Configure {
         self.numbered
     }
 
-    /// Lower limits apply to new content only; nothing existing is removed.
+    /// Puts the new settings into force. Lowering a limit removes nothing that is already stored.
     pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
-        // The stored state cannot hold a setting before the cluster version that adds it. The policy settings are the exception, because
-        // release 0.3.0 accepts them at any cluster version.
+        // Reset the settings that the current cluster version lacks, because its storage format cannot hold them. Those of
+        // `Capability::Policies` are always kept, because release 0.3.0 accepts them at any cluster version.
         self.settings =
             self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.since()));
         let queues = self.settings.queue_qos0_messages;
@@ -166,9 +166,10 @@ impl VoteDigest {
 /// Counters are totals since the node's process started. So the next report makes up for a lost one, and a repeated report is counted once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReportNode {
-    /// The reporting node and its current boot number.
+    /// The reporting node, and the number under which it last announced itself with `NodeUp`.
     pub origin: Origin,
-    /// The boot number with which the node's process started, and its counters with it. At most `origin.boot`.
+    /// Identifies the process whose totals are in `counts`, so that a restart can be detected. It is the boot number with which that
+    /// process started, and at most `origin.boot`.
     pub since: Boot,
     /// The report's sequence number since the process started, from 1.
     pub number: u64,
@@ -178,7 +179,7 @@ pub struct ReportNode {
     pub version: Utf8String,
     /// The totals since the process started.
     pub counts: NodeCounts,
-    /// The node's current values.
+    /// The node's gauges at the time of the report, such as its connected clients and heap size.
     pub gauges: NodeGauges,
 }
 
@@ -253,8 +254,8 @@ impl PublishSystem {
             0 => broker.clear_system(),
             _ => broker.refresh_system(),
         }
-        // While nobody subscribes to `$SYS`, the leader may hold this update back until the entry with the first SUBSCRIBE. Publish the
-        // values now, so that this SUBSCRIBE does not get stale ones.
+        // While nobody subscribes to `$SYS`, the leader saves log entries by delaying this update, possibly until the entry with the first
+        // SUBSCRIBE. Publish the values now rather than in the background, so that this SUBSCRIBE does not get stale ones.
         if broker.cluster.has(Capability::QuietLog) && !broker.has_system_subscriber() {
             let mut budget = broker.cluster.settings.work_per_entry;
             broker.publish_system(&mut budget, effects);
@@ -327,8 +328,8 @@ impl EndSession {
 
 /// An operator removes retained messages. Subscribers are not notified, as after an expiry.
 ///
-/// Each message is named by its number. So a late or repeated command does not remove what was published since. Topics are listed one by
-/// one, since a filter could match a million messages within one entry.
+/// Each message is identified by the unique number that it got when it was retained, so a late or repeated command does not remove a newer
+/// message on the same topic. Topics are listed one by one, since a filter could match a million messages within one entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RemoveRetained {
     /// The topics, each with the [`RetainedMessage::number`](crate::stores::retained::RetainedMessage::number) of its message. The proposer
@@ -354,7 +355,8 @@ impl RemoveRetained {
 impl SetDate {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let cluster = &mut broker.cluster;
-        // The correction applies from the next millisecond. Messages of the current one keep their date, which a reader may have seen.
+        // Apply the clock correction from the next millisecond on. Messages published in the current millisecond must keep their date,
+        // because a reader may already have seen it.
         let next = Timestamp(cluster.time.0.saturating_add(1));
         if cluster.has(Capability::Calendar) && cluster.calendar.correct(self, next) {
             cluster.time = next;
