@@ -41,7 +41,8 @@ const MAX_RESUMED_REPLAYS: usize = 64;
 pub struct Connect {
     /// The new connection.
     pub connection: ConnectionId,
-    /// The last log index that the client's node had applied when it read the packet.
+    /// The last log index that the client's node had applied when it read the packet. This CONNECT is rejected as stale if another one with
+    /// the same client id was applied after that index.
     pub read_at: LogIndex,
     /// The client's id, or the one that the node assigned.
     pub client_id: Utf8String,
@@ -167,7 +168,7 @@ impl Connect {
         if superseded && !mutant!(broker.cluster.mutants, NoReadAt) {
             return Some(CloseReason::Superseded);
         }
-        // The client's node checked the login against a registry that may have changed since.
+        // Check the login again: users and bans may have changed since the client's node authenticated it.
         let revocation = broker.registry.refusal(
             self.client_id.as_str(),
             self.principal.0.as_str(),
@@ -195,8 +196,9 @@ impl Connect {
         if will_to_check.is_some_and(|will| !broker.rights().may_publish(client, &will.message.topic)) {
             return Some(CloseReason::WillNotAuthorized);
         }
-        // Ended sessions use memory until background work releases them, so `maximum_sessions` limits them too, separately. A session can
-        // then be replaced at the limit, but a client that ends large sessions quickly cannot fill the node's memory.
+        // Ended sessions use memory until background work releases them, so a client that ends large sessions quickly could fill the node's
+        // memory. `maximum_sessions` therefore limits them too. They are counted apart from live sessions, so that a session can still be
+        // replaced at the limit.
         let max = u64::from(broker.cluster.settings.maximum_sessions);
         let full = session.is_none() && length(broker.receivers.sessions.len()) >= max;
         if full || length(broker.receivers.sessions.indexes().ending()) > max {

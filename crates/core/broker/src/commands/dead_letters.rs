@@ -22,8 +22,8 @@ use crate::values::receiver::QueueName;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::undelivered::Undelivered;
 
-/// The maximum number of dead letters whose acknowledgement a work queue waits for, because each checkpoint writes them all. Beyond it, the
-/// oldest is forgotten and its job stays in the list of failed jobs.
+/// A work queue keeps a failed job until a receiver acknowledges its dead letter. This limits how many such acknowledgements it waits for,
+/// because each checkpoint writes the whole list. Beyond it, the oldest is no longer awaited, and its job stays among the failed jobs.
 const MAX_AWAITED_LETTERS: usize = 32_768;
 
 /// The maximum number of dead letters that one work queue publishes for the same job. This ends the loop when a program or bridge keeps

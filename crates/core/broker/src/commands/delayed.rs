@@ -8,7 +8,8 @@ use crate::stores::cluster::value_dates::ValueName;
 /// An operator cancels delayed messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CancelDelayed {
-    /// The numbers of the messages to cancel. Numbers are never used again. The proposer keeps the list short.
+    /// The unique numbers of the delayed messages to cancel. A number is never reused, so a late command cannot cancel another message. The
+    /// proposer keeps the list short.
     pub numbers: Vec<u64>,
 }
 

@@ -1,8 +1,9 @@
-//! The fallback for a client that does not answer unexpected PUBRELs after a fork (a promotion or a restore).
+//! Chooses packet identifiers after a restore or a standby's promotion, for a client that does not answer PUBRELs for unknown identifiers.
 //!
-//! After a fork, a client may still hold packet identifiers of the old cluster, so the broker frees each with a PUBREL before using it
-//! (`receivers/session/outbound/freeing.rs`). Some clients ignore such a PUBREL, or disconnect. The broker then stops sending these
-//! PUBRELs, and guesses identifiers that the client is unlikely to hold.
+//! After a restore or promotion, a client may still hold QoS 2 packet identifiers of the old cluster, and would take a new message with one
+//! of them for a duplicate. So the broker clears each identifier with a PUBREL before using it (`receivers/session/outbound/freeing.rs`).
+//! Some clients ignore such a PUBREL, or disconnect. The broker then stops sending these PUBRELs, and guesses identifiers that the client
+//! is unlikely to hold.
 
 use quartet_packet::ReasonCode;
 
@@ -16,8 +17,8 @@ use crate::values::effect::effects::Effects;
 use crate::values::receiver::SessionSlot;
 
 impl Broker {
-    /// Switches to guessed packet identifiers if the client ignores unexpected PUBRELs. That is the case if it acknowledges the probe (a
-    /// PUBLISH sent after such a PUBREL) without first answering the PUBREL.
+    /// After a restore or promotion, we send PUBRELs to clear packet ids that the client may still hold. If the client acknowledges a later
+    /// PUBLISH (the probe) without answering the PUBREL, it ignores them. We then switch to ids that it is unlikely to hold.
     pub(super) fn guess_ids_if_pubrel_ignored(&mut self, answers: &Acknowledge, effects: &mut Effects) {
         let session = self.receivers.sessions.get(answers.session);
         let Some(probe) = session.and_then(|session| session.outbound.freeing_answers.probe) else { return };
@@ -31,8 +32,8 @@ impl Broker {
         }
     }
 
-    /// Counts a connection that broke while an unexpected PUBREL was unanswered. After too many in a row, switches to guessed packet
-    /// identifiers, which need no PUBREL before their use.
+    /// Detects a client that disconnects on the PUBRELs with which we clear its old packet ids after a restore or promotion. Once too many
+    /// connections in a row break with such a PUBREL unanswered, we stop sending them, and use ids that the client is unlikely to hold.
     pub(super) fn guess_ids_if_client_keeps_closing(
         &mut self,
         connection: ConnectionId,
@@ -47,7 +48,8 @@ impl Broker {
             return;
         }
         self.guess_ids(slot, None, effects);
-        // Complete the resumed QoS 2 handshakes for the client. It has received these messages, and would disconnect at their PUBRELs too.
+        // This client disconnects on a PUBREL that it does not expect, and would do so for QoS 2 handshakes from earlier connections too.
+        // It has already received those messages, so apply their PUBCOMPs on its behalf.
         let inflight = self
             .receivers
             .sessions

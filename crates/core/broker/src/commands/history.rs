@@ -17,15 +17,16 @@ use crate::values::mark::Mark;
 use crate::values::receiver::QueueName;
 use crate::values::undelivered::Undelivered;
 
-/// The messages in a range of stream positions that match a reader's request. The command includes the request, so a late or repeated
-/// command changes nothing.
+/// Past messages of a stream, which the leader has read from disk for one subscriber. The command includes the request that it answers, so
+/// a late or repeated command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct History {
     /// The request that this command answers. Its range `unread` ends at the position where the leader stopped reading.
     pub request: HistoryRequest,
-    /// The end position of the reader's whole range. If the reader wants only the last messages of each topic, the result depends on it.
+    /// The stream position at which the subscriber's whole replay ends; this command may cover only a part. If the subscriber wants only
+    /// the last messages of each topic, this position decides which are the last.
     pub until: u64,
-    /// The messages, each with [`Mark::Position`].
+    /// The messages that were found, each with its position in the stream as a [`Mark::Position`].
     pub items: Vec<Delivery>,
 }
 

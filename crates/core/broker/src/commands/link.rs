@@ -38,7 +38,7 @@ use crate::values::stream_request::StreamRequest;
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::{LogIndex, NEVER};
 
-/// An operator adds, changes or removes a link.
+/// An operator adds, changes or removes a link (a bridge to another system), a stream or a work queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChangeLink {
     /// The link's name.
@@ -52,9 +52,9 @@ pub struct ChangeLink {
 /// A change to a link. Every change disconnects the task that currently runs the link.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LinkChange {
-    /// Adds the link, or replaces its definition and filters. An existing link keeps its queued messages and its positions.
+    /// Adds the link, or replaces its definition and filters. An existing link keeps its queued messages and its delivery progress.
     Define {
-        /// See [`Link::definition`].
+        /// The link's configuration as text, for the task that runs it. See [`Link::definition`].
         definition: Arc<str>,
         /// The topic filters that the link subscribes to. Shared filters are ignored. The proposer keeps the list short.
         filters: Vec<TopicFilter>,
@@ -67,15 +67,17 @@ pub enum LinkChange {
     Resume,
     /// Deletes the link's session and its dead letters.
     Remove,
-    /// Skips the messages up to this position. When the link next runs, those that its target system lacks become dead letters.
+    /// Gives up delivering the link's messages up to this position in its send order. When the link next runs, those that its target system
+    /// does not have yet become dead letters.
     Skip(u64),
-    /// Adds a stream or a work queue, or replaces its rules. The name in the command must be the one that
-    /// [`link`](crate::receivers::collectors::CollectorKind::link) returns.
+    /// Adds a stream or a work queue, or replaces its rules. Both are stored as links, so `ChangeLink::name` must be the internal name that
+    /// [`link`](crate::receivers::collectors::CollectorKind::link) builds.
     Collect(CollectorRules),
     /// Retries or removes jobs of a work queue, from cluster version 5 on. The queue stores the request number, so that the proposer can
     /// see that the change was applied.
     Jobs(u64, JobChange),
-    /// Stores a key and a value for the next task that runs the link, from cluster version 5 on.
+    /// Stores a key and a value in the link's replicated state, where the next task that runs the link can read them. Needs cluster
+    /// version 5.
     Note(LinkNote),
 }
 
@@ -222,7 +224,7 @@ impl Broker {
         }
     }
 
-    /// Removes a link, its dead letters, and its annotations in the registry.
+    /// Removes a link, its dead letters, and the metadata about it in the registry, such as which of its fields are secret.
     pub(crate) fn remove_link_with_annotations(&mut self, name: &str, effects: &mut Effects) {
         for kind in [AnnotationKind::MadeLink, AnnotationKind::SecretFields] {
             self.registry.delete_annotation(kind.of(name));
@@ -239,7 +241,8 @@ impl Broker {
             return;
         };
         self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        // `end_session` remembers `last_connect`. Setting it to this index prevents a late `Define` from creating the link again.
+        // Record the index of the removal, so that a `Define` proposed before it cannot create the link again. `last_connect` is used
+        // because it is remembered after the session ends.
         self.receivers.sessions.change(slot, |session| session.last_connect = index);
         let holder = link_client_id(name).map(RuleHolder::Session);
         if let Some(holder) = holder.filter(|holder| self.receivers.queue_rules.get(holder).is_some()) {
@@ -308,8 +311,8 @@ pub struct TakeLink {
     pub runner: ConnectionId,
     /// The last log index that the proposer had applied. The command is rejected if the link was taken or changed since.
     pub read_at: LogIndex,
-    /// The maximum number of unacknowledged messages. With 0, a node holds the link while the target system is unreachable. Messages then
-    /// stay in the queue, within its limits.
+    /// The maximum number of unacknowledged messages to send to the task that runs the link. 0 claims the link without receiving any, as
+    /// while the target system is unreachable. Messages then stay in the queue, within its limits.
     pub window: u16,
 }
 
@@ -340,8 +343,8 @@ impl TakeLink {
             session.connection = Some(connection);
             session.left_at = None;
             session.last_connect = index;
-            // The link is taken with a window above 0 once for each connection to the remote broker. So only that counts as a reconnect for
-            // the detection of duplicates.
+            // The detection of duplicate QoS 2 messages must know when a bridge reconnects to its remote broker. Each such connection sends
+            // one `TakeLink` with a window above 0. A window of 0 only claims the link, and is no reconnect.
             if let Some(deduplication) = session.inbound.deduplication_mut().filter(|_| window > 0) {
                 deduplication.connect(skips_silent);
             }

@@ -1,8 +1,8 @@
 //! The removal of a node from the Raft membership. Its id is never given to another node.
 //!
-//! This is not a command. It is applied with the log entry that changes the membership, so no crash can separate the two. It implies
-//! `NodeDown`, and leaves a tombstone: a boot number higher than any run of the node's process can have. So the node's commands are
-//! ignored, and a disk that still has its id is rejected like a disk that was restored from an old copy.
+//! The removal is not a command. It is applied with the log entry that changes the membership, so no crash can separate the two. It implies
+//! `NodeDown`, and sets the node's boot number, which rises with each start, higher than any start can reach. So the node's commands are
+//! ignored, and a node that starts with its id is rejected as if its disk were an old copy.
 
 use crate::broker::Broker;
 use crate::values::connection_id::{Boot, NodeId, Origin};

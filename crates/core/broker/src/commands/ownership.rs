@@ -37,7 +37,8 @@ impl Receivers {
 }
 
 impl Broker {
-    /// Whether this connection owns the session, so that its command may be applied. If not, counts the command as fenced.
+    /// Whether this connection still owns the session, so that its command may be applied. If not, as after a takeover, adds the command to
+    /// the `fenced` counter of ignored commands.
     pub(crate) fn check_owner(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
         let owns = self.receivers.owns(&self.cluster, connection, slot);
         if !owns {

@@ -1,4 +1,4 @@
-//! PUBLISH: one log entry holds the packet identifier, finds the subscribers, queues their copies and retains the message.
+//! PUBLISH: a single log entry records the packet identifier, finds the subscribers, queues their copies and retains the message.
 //!
 //! A QoS 2 message is routed here, once, and its identifier is held until PUBREL [MQTT-4.3.3-10]. So its payload goes through the log once,
 //! and subscribers get it one commit earlier than with routing at PUBREL. The message is delivered even if its publisher never sends
@@ -120,14 +120,14 @@ impl Publish {
             accepted.publish(broker, effects);
             return;
         }
-        // At QoS 0, deliver before answering. The answer lets the connection's next message bypass the log, and overtake this one
-        // otherwise.
+        // At QoS 0, deliver the message before telling the publisher's node that it was routed. That answer lets the connection's next QoS
+        // 0 message bypass the log, so it could otherwise overtake this one.
         accepted.publish(broker, effects);
         effects.push(answer);
     }
 
-    /// Whether the message of an MQTT 3.x client has to wait for space: in a full queue with the policy `Keep`, among the delayed messages,
-    /// or in the table of idempotency keys.
+    /// Whether the PUBLISH of an MQTT 3.x client has to wait, unacknowledged, because there is no space for it. What is full may be a queue
+    /// that must not drop messages (policy `Keep`), the store of delayed messages, or the table of idempotency keys.
     ///
     /// MQTT 3.x cannot reject a message. So the client gets no answer, and its connection proposes the message again. Until that succeeds,
     /// the client's later messages are deferred too, which keeps their order.
@@ -152,7 +152,8 @@ impl Publish {
             broker.count_key_refusal(KeyRefusal::NoRoom);
             None
         } else if let Some(delay) = broker.cluster.delay_of(&self.message.topic) {
-            // Do not defer if only the client's own queue fills the disk budget: a deferred client cannot acknowledge messages to drain it.
+            // Make the publisher wait for disk space only if something besides its own queue uses that space. While it waits, it cannot
+            // acknowledge messages, so its own queue would never drain.
             let may_wait =
                 (!broker.store.delayed.is_empty() || broker.receivers.waiting() > waiting) && is_new(broker);
             let session = broker.receivers.sessions.get(self.session);
@@ -207,8 +208,8 @@ impl Publish {
             content: mutant!(
                 mutants,
                 AlikeContents,
-                // Hash the idempotency key too: a `$once` prefix was stripped from the topic, and two messages may differ only in their
-                // keys.
+                // Include the idempotency key in the hash that detects duplicates. Two different messages may differ only in their keys,
+                // and a key given as a `$once` topic prefix is no longer in the topic.
                 right = inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message),
                 wrong = NonZeroU64::MIN
             ),
@@ -281,7 +282,7 @@ enum Arrival {
 #[derive(Clone, Copy)]
 enum Memory {
     Nothing,
-    /// The content hash that cluster versions before 4 use.
+    /// A hash of the message's content, by which cluster versions before 4 recognise a duplicate.
     OfOldRules(ContentHash),
     Message(KnownMessage),
 }
@@ -301,7 +302,8 @@ impl Answer {
         }
     }
 
-    /// Records that a QoS 2 message was rejected, so that `confirm_repeated_pubrel` does not confirm a PUBREL for it.
+    /// Records that a QoS 2 message was rejected. With the setting `confirm_repeated_pubrel`, a later PUBREL with its packet identifier
+    /// could otherwise be answered with Success.
     fn note_refusal(&self, broker: &mut Broker, slot: SessionSlot) {
         let is_v5 = broker.receivers.sessions.get(slot).is_some_and(|session| session.version.is_v5());
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id)
@@ -312,7 +314,7 @@ impl Answer {
         }
     }
 
-    /// Holds a QoS 2 identifier from PUBREC to PUBREL.
+    /// Marks the packet identifier of a QoS 2 message as in use until its PUBREL, so that a resent PUBLISH is recognised as a duplicate.
     fn hold(&self, broker: &mut Broker, session: SessionSlot, memory: Memory) {
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id) {
             broker.receivers.sessions.change_inbound(session, |inbound| match memory {

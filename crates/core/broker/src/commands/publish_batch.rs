@@ -9,8 +9,8 @@ use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 
-/// Publishes messages in order, until the log entry reaches its limit of copies. The requester gets an outcome for each message that was
-/// handled.
+/// Publishes the messages of one HTTP request in order. It stops early once the log entry has made its maximum number of copies for
+/// subscribers. The requester gets an outcome for each message that was handled.
 ///
 /// When a limit rejects a message, later messages to the same topic are rejected too. Otherwise they would overtake it (invariant 18).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

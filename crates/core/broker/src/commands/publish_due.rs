@@ -1,7 +1,7 @@
 //! [`PublishDue`]: publishes delayed messages that are due, and the dead letters of failed jobs.
 //!
-//! `apply` has neither their topics nor their payloads, so the leader reads them from disk. Each message stops waiting in the same log
-//! entry that publishes it, so a late or repeated command changes nothing.
+//! The topics and payloads of these messages are only on disk, which `apply` cannot read, so the leader reads and proposes them. Each
+//! message stops waiting in the same log entry that publishes it, so a late or repeated command changes nothing.
 
 use alloc::vec::Vec;
 

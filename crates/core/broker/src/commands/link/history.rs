@@ -2,8 +2,8 @@
 //!
 //! Messages stay queued when a link is redefined, and the task that runs the link has to know which filters each message matched.
 //!
-//! Each epoch is stored as a `LinkNote`. The key contains the log index of the change. The value has these parts, separated by NUL: the
-//! date, the number of the next message, the definition, and each subscription.
+//! Each definition is stored with its link as a key-value pair (`LinkNote`). The key contains the log index of the change. The value has
+//! these parts, separated by NUL: the date, the number of the next message, the definition, and each subscription.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -26,9 +26,10 @@ const MAX_EPOCHS: usize = 16;
 pub struct LinkEpoch {
     /// The date at which this definition took effect. 0 if that was before cluster version 6.
     pub since: Timestamp,
-    /// The next message number when this definition took effect. A retained message with a lower number already existed then.
+    /// The number that the next stored message was to get when this definition took effect. Numbers only rise, so a retained message with a
+    /// lower one is older than the definition.
     pub first_message: u64,
-    /// See [`Link::definition`](crate::receivers::link::Link::definition).
+    /// The link's configuration during this period, as text. See [`Link::definition`](crate::receivers::link::Link::definition).
     pub definition: String,
     /// The topic filters that the link subscribed to.
     pub subscriptions: Vec<String>,

@@ -15,15 +15,16 @@ use crate::values::timestamp::Timestamp;
 
 const PREFIX: &str = "tenant/";
 
-/// The maximum number of removed tenants that a link remembers, because each removal reads all of these notes. Beyond it, the oldest is
-/// forgotten.
+/// A link records when each tenant was removed, to tell its queued messages from those of a new tenant with the same name. Only this many
+/// records are kept, the newest, because each removal reads them all.
 const MAX_REMOVED_TENANTS: usize = 1000;
 
-/// The number of link notes that are read for one unit of background work.
+/// Removing a tenant scans each link's records of earlier removals. Scanning this many records costs one unit of a log entry's work budget.
 const NOTES_PER_UNIT: usize = 16;
 
 impl Broker {
-    /// Distinguishes tenants that have had the same name, for a link's message with this topic and date.
+    /// Determines which tenant a message in a link's queue belongs to, given its topic and date. The name in the topic is not enough,
+    /// because the tenant may have been removed and its name reused.
     ///
     /// Returns `None` if the message belongs to no tenant. Otherwise returns the date at which the previous tenant of that name was
     /// removed, or 0 if the link knows of no such removal before the message.
@@ -42,7 +43,8 @@ impl Broker {
         }
     }
 
-    /// Records the date of a tenant's removal in every link. Returns the cost in work units.
+    /// Records the date of a tenant's removal in every link, so that messages still queued there are not attributed to a new tenant with
+    /// the same name. Returns the cost in work units.
     pub(crate) fn note_removed_tenant(&mut self, name: &str) -> u32 {
         let links = self.receivers.linked().filter(|(_, session)| session.kind() == ReceiverKind::Link);
         let mut work = 0;

@@ -23,7 +23,7 @@ impl Publish {
             }
             return Arrival::Known;
         }
-        // Only for clients: the task that runs a link recognises repeated messages itself.
+        // Compare contents to detect resent messages only for clients. A link (a bridge to another system) detects them itself.
         let recognises = session.kind().belongs_to_clients()
             && broker.cluster.has(Capability::Policies)
             && broker.cluster.settings.recognise_repetitions;
