@@ -28,7 +28,8 @@ pub struct PublishOnce {
     pub requester: ConnectionId,
     /// The idempotency key.
     pub key: PublishKey,
-    /// The hash of the message, in the form that is stored with keys from before cluster version 6.
+    /// A hash of the message, which tells a retry from a different message with the same idempotency key. Used only with keys in the format
+    /// from before cluster version 6.
     pub content: u64,
     /// The command is ignored after this time. Otherwise a late duplicate of it could be applied after its key has expired.
     pub valid_until: Timestamp,
@@ -43,13 +44,14 @@ pub struct PublishOnce {
 /// Where the idempotency key of a [`PublishOnce`] comes from, which decides the keys that it is compared with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KeyScope {
-    /// The command was proposed before cluster version 6, and uses the old table of keys.
+    /// The key comes from a request proposed before cluster version 6, and is checked against the older table of idempotency keys.
     Earlier,
     /// The key came with an HTTP request.
     Http,
     /// The request had no key, so the node generated one.
     Unkeyed,
-    /// An operator republishes an MQTT message of a lost site. The original client's key applies instead of [`PublishOnce::key`].
+    /// The key is the one that an MQTT client gave to a message which an operator now republishes, after recovering it from a lost site. It
+    /// applies instead of [`PublishOnce::key`].
     Mqtt {
         /// The original publisher's user name.
         user: Utf8String,
@@ -59,7 +61,7 @@ pub enum KeyScope {
 }
 
 impl Broker {
-    /// Whether a request has used this key before cluster version 6.
+    /// Whether this idempotency key is in the older table, which holds the keys that were used before cluster version 6.
     #[must_use]
     pub fn has_earlier_key(&self, key: PublishKey) -> bool {
         self.store.publish_keys.earlier.get(key).is_some()
@@ -67,7 +69,8 @@ impl Broker {
 }
 
 impl KeyScope {
-    /// Hashes the key for the key table. Returns `None` for `Earlier`, which uses the old table.
+    /// Computes the hashes under which the idempotency key is looked up and stored. Returns `None` for a request from before cluster
+    /// version 6, whose key goes into a separate, older table.
     pub(super) fn keyed(
         &self,
         key: PublishKey,
@@ -116,7 +119,8 @@ impl PublishOnce {
         self.message.published_by.as_ref().filter(|_| self.login.is_some()).map(|by| by.user.as_str())
     }
 
-    /// Looks the key up among those from before cluster version 6. Ignores a key that a removed user with the same name has used.
+    /// Looks for this idempotency key among those used before cluster version 6, so that a retry across the upgrade is recognised. Ignores
+    /// a use by a since removed user with the same name.
     fn earlier_use(&self, broker: &Broker) -> Option<UsedKey> {
         let user = self
             .user()

@@ -18,8 +18,8 @@ use crate::values::message::key::PublishKey;
 use crate::values::publish::{KeyRefusal, SavedOutcome};
 use crate::values::timestamp::Timestamp;
 
-/// Publishes messages recovered from a lost site, in order and each once. It stops at the first message that a limit rejects, or when the
-/// log entry reaches its limit of copies.
+/// Republishes messages recovered from the log of a lost site, in order and each once. It stops at the first message that a limit rejects,
+/// or once the log entry has made its maximum number of copies for subscribers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PublishSaved {
     /// This connection gets a [`SavedOutcome`] for each message that was handled.
@@ -76,8 +76,9 @@ impl SavedMessage {
             Some(_) if is_current => (SavedOutcome::Published, true),
             Some(_) => (SavedOutcome::Outdated, false),
         };
-        // A repeated or expired message is not delivered, but may still change the retained value. An earlier recovery may have published
-        // it without RETAIN, and an expired value must still delete the older value that it had replaced.
+        // A recovered message that is a duplicate or has expired is not delivered, but may still change its topic's retained message. A
+        // duplicate may have been published without RETAIN by an earlier recovery. An expired message must still delete the older retained
+        // message that it had replaced.
         if !is_delivered && (!message.retain || broker.cluster.delay_of(&message.topic).is_some()) {
             return outcome;
         }
@@ -96,8 +97,9 @@ impl SavedMessage {
         }
     }
 
-    /// Chooses the idempotency key, and checks that it is unused. It is the publisher's own key, unless that is missing or was since used
-    /// for different content. Then the message's position in the old log is the key.
+    /// Chooses the idempotency key that keeps a recovered message from being published twice, and checks that it is unused. It is the
+    /// publisher's own key, unless that is missing or was since used for different content. Then the message's position in the lost site's
+    /// log is the key.
     fn new_key(&self, broker: &mut Broker) -> Result<Keyed, KeyRefusal> {
         if broker.store.publish_keys.earlier.get(self.position_hash).is_some() {
             return Err(KeyRefusal::Repeated);
@@ -117,8 +119,8 @@ impl SavedMessage {
     }
 }
 
-/// Subtracts the message's age from its expiry interval, and clears RETAIN if its topic has a newer value. Returns `false` if the message
-/// has expired, or is a delayed message that a newer one has replaced.
+/// Adjusts a recovered message for the time since it was first published: shortens its expiry interval, and clears RETAIN if its topic has
+/// a newer value. Returns `false` if the message has expired, or is a delayed message that a newer one has replaced.
 fn bring_up_to_date(message: &mut Message, Broker { cluster, store, .. }: &Broker) -> bool {
     let now = cluster.date();
     let sent = message.saved_at().unwrap_or(now);
@@ -148,7 +150,7 @@ mod tests {
     use crate::values::settings::Settings;
 
     #[test]
-    fn saved_message_of_a_client_cannot_forge_a_sparkplug_certificate() {
+    fn recovered_client_message_is_denied_on_the_brokers_reserved_sparkplug_topics() {
         let outcome = |topic: &str| {
             let mut broker = Broker::new(1, Settings { sparkplug_aware: true, ..Settings::default() });
             broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;

@@ -68,8 +68,8 @@ impl RefillPart {
         {
             return broker.work_queues().refill_key_queue(slot, backlog, items);
         }
-        // Messages that a work queue has inherited from a shared subscription have no arrival time. Use the time of the oldest part of the
-        // backlog.
+        // A job needs an arrival time, but messages that a work queue took over from a shared subscription have none. Give them the time of
+        // the oldest messages in the queue's on-disk part.
         if broker.cluster.has(Capability::CommonGates)
             && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
             && let Some(run) = broker.receivers.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
@@ -86,7 +86,8 @@ impl RefillPart {
         });
         match queue {
             QueueName::Session(slot) => {
-                // A backlog knows only that it may hold a QoS 0 message. The refill shows if that message was dropped.
+                // New QoS 0 messages must go through the log while older ones are queued for the client. Of the queue's on-disk part we
+                // knew only that it might hold one. If the refill shows that none is left, they may bypass the log again.
                 if held_qos0 && !broker.receivers.has_qos0_for_connection(slot) {
                     effects.push(Effect::Route(RouteChange::Drained { session: slot }));
                 }

@@ -45,7 +45,7 @@ pub struct ChangeRegistry {
     /// The wall-clock time of the node that received the request, for display to operators. Replicated time would lag after a long
     /// downtime.
     pub asked_at: Timestamp,
-    /// The action to record in the audit trail if the change succeeds.
+    /// The operator's action, to be recorded in the audit trail if the change succeeds.
     pub action: Option<Box<AuditAction>>,
     /// The change to make.
     pub change: RegistryChange,
@@ -79,7 +79,7 @@ pub enum RegistryChange {
     Record,
     /// Marks the audit record with this number as failed.
     Failed(u64),
-    /// Sets at most [`MAX_EDITS`] annotations to this text. `None` deletes them.
+    /// Sets at most [`MAX_EDITS`] annotations (metadata about a user, link or other resource) to this text. `None` deletes them.
     Annotate(Vec<AnnotationKey>, Option<Box<str>>),
     /// Adds or changes at most [`MAX_EDITS`] tenants. A new tenant must appear only once in the list.
     EditTenants(Vec<TenantEdit>),
@@ -294,7 +294,8 @@ impl Broker {
         client_ids.iter().for_each(|client_id| self.recheck_client(client_id, effects));
     }
 
-    /// If a user's groups have changed, so have the rights of its sessions. Has queued messages checked against the ACL again in that case.
+    /// Has queued messages checked against the ACL again if the user's groups have changed, because the rights of its sessions depend on
+    /// them.
     fn recheck_if_regrouped(&mut self, name: &str, is_regrouped: bool) {
         if is_regrouped && self.inspect().sessions_of(name).0 > 0 {
             self.registry.set_head(RegistryHead { regrouped_at: self.cluster.index, ..self.registry.head });

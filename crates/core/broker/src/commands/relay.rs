@@ -32,10 +32,12 @@ use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot, link_name};
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
 
-/// A link's dead letters may use the disk budget divided by this number, even if the budget is used up.
+/// When the disk budget for queued messages is used up, a link may still store dead letters, up to the budget divided by this number.
+/// Otherwise one undeliverable message could keep its queue from draining.
 const DEAD_LETTER_BUDGET_DIVISOR: u64 = 16;
 
-/// Moves messages for a link. The steps are applied in order, until a limit rejects one or the log entry reaches its limit of copies.
+/// A link (a bridge to another system) moves messages inside the cluster, for example to its dead-letter queue. The steps are applied in
+/// order, until a limit rejects one or the log entry has made its maximum number of message copies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Relay {
     /// The connection id of the task that runs the link.
@@ -46,10 +48,11 @@ pub struct Relay {
     pub steps: Vec<RelayStep>,
 }
 
-/// One step of a relay: consumes a source, and queues the messages made from it. Either all of them are queued, or none.
+/// One atomic move by a link: marks an input, such as an in-flight message or a Kafka offset, as done, and queues the messages made from
+/// it. Either all of them are queued, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RelayStep {
-    /// What the messages were made from.
+    /// The input from which the link made `messages`. It is marked as done when they are queued.
     pub source: RelaySource,
     /// Who gets the messages.
     pub sink: RelaySink,
@@ -57,35 +60,35 @@ pub struct RelayStep {
     pub messages: Vec<Message>,
 }
 
-/// What a relay step consumes.
+/// The input that a link marks as done in the same log entry that queues the messages made from it, so that it is processed exactly once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RelaySource {
     /// The link's in-flight message with this packet identifier. The step acknowledges it.
     Message(PacketId),
-    /// The link's in-flight message at this position. The step marks it as a dead letter. It stays in flight until the link acknowledges
-    /// it.
+    /// The in-flight message at this position in the link's send order. The step records that it has become a dead letter, so that this
+    /// happens only once. It stays in flight until the link acknowledges it.
     Position(u64),
     /// The records of a Kafka partition before this offset. The step stores the offset.
     Offset(Partition, u64),
-    /// Consumes nothing. The step replays the retained messages that match the link's filters.
+    /// No input: the link only asks to be sent the retained messages that match its filters.
     Retained,
-    /// Consumes nothing. The step stores this note (a key and a value) with the link.
+    /// No input: the link only stores this key and value in its replicated state, so that they survive a restart or failover.
     Note(LinkNote),
 }
 
-/// Who gets the messages of a step.
+/// The destination of the messages that a link moves inside the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RelaySink {
-    /// The messages are published.
+    /// The matching subscribers, as for any published message.
     Subscribers,
-    /// The messages go to the link's dead-letter queue.
+    /// The link's dead-letter queue.
     DeadLetters,
-    /// The messages are dead letters that return to their link for a retry. The value is their original publishing date.
+    /// The queue of the original link, to which dead letters return for a retry. The value is their original publishing date.
     Link(Timestamp),
 }
 
 impl RelayStep {
-    /// The size of the step's messages and note, in bytes.
+    /// The size in bytes of the step's messages, plus that of the value that it stores for the link, if any.
     #[must_use]
     pub fn size(&self) -> usize {
         let note = if let RelaySource::Note(note) = &self.source { note.value.len() } else { 0 };
@@ -146,7 +149,7 @@ impl Relay {
 }
 
 impl RelaySource {
-    /// Whether the source has not been consumed yet. A repeated step is skipped.
+    /// Whether this input has not been processed yet. Otherwise the step is a repetition, and is skipped.
     fn is_new(&self, broker: &Broker, slot: SessionSlot, marks: &LinkMarks) -> bool {
         match self {
             Self::Message(id) => broker
@@ -159,7 +162,7 @@ impl RelaySource {
         }
     }
 
-    /// Consumes the source. For an in-flight message, returns the acknowledgement that the caller must apply.
+    /// Marks this input as processed. For an in-flight message, returns the acknowledgement that the caller must apply.
     fn end(
         self,
         reason: ReasonCode,
@@ -174,7 +177,8 @@ impl RelaySource {
             Self::Offset(partition, next) if let Some(offset) = marks.offsets.get_mut(&partition) => {
                 *offset = next
             }
-            // Only a safeguard: the task that runs the link already rejects more partitions than this.
+            // Store no offsets beyond the maximum number of Kafka partitions. This is only a safeguard: the task that runs the link already
+            // rejects more.
             Self::Offset(..) if marks.offsets.len() >= MAX_PARTITIONS => {}
             Self::Offset(Partition { topic, number }, next) => {
                 marks.offsets.extend([(Partition { topic: topic.detach(), number }, next)])

@@ -1,4 +1,5 @@
-//! [`NoteSite`], and the rule that a promoted cluster accepts no clients after it has yielded.
+//! Failover between sites: the command [`NoteSite`], and the rule that a promoted standby cluster accepts no clients once it has stepped
+//! back in favour of another cluster.
 //!
 //! A cluster that was promoted from a standby site is at first *undecided*. It *stays* once a client or an operator uses it. Until then it
 //! may *yield*: it stops serving in favour of the cluster that it was to replace (invariant 34).
@@ -16,12 +17,14 @@ use crate::values::effect::{CloseReason, Effect};
 /// The operator actions that change the Raft membership. They have no command of their own, so `apply` sees only their audit records.
 const MEMBER_CHANGES: [&str; 4] = ["cluster add", "cluster remove", "cluster replace", "site prefer"];
 
-/// A change of [`SiteState`].
+/// The command that updates the replicated state about failover between sites ([`SiteState`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NoteSite {
-    /// Decides whether a promoted cluster keeps serving or yields to another. Only the first decision applies.
+    /// Decides whether a cluster that was promoted from a standby site keeps serving, or stops in favour of another cluster. Only the first
+    /// decision applies.
     Decide(ForkDecision),
-    /// A standby node lags behind by this gap, or has caught up (`None`). If the command is late, the leader corrects it with another.
+    /// Records how far a standby node lags behind the log, or that it has caught up (`None`). If the command arrives late, the leader
+    /// corrects it with another.
     Gap(NodeId, Option<StandbyGap>),
 }
 
@@ -46,8 +49,8 @@ impl Broker {
         &self.cluster.sites
     }
 
-    /// Whether a promoted cluster may apply this command. The first command of a client or operator commits the cluster to keep serving. If
-    /// the cluster has already yielded to another, such commands are rejected.
+    /// Whether a cluster that was promoted from a standby site may apply this command. The first command of a client or operator commits
+    /// the cluster to keep serving. If it has already stopped in favour of another cluster, such commands are rejected.
     #[cold]
     pub(crate) fn admit_after_promotion(&mut self, command: &Command, effects: &mut Effects) -> bool {
         if !is_use(command) {

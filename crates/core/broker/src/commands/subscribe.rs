@@ -169,7 +169,7 @@ impl Broker {
         effects: &mut Effects,
     ) {
         let old = self.receivers.sessions.subscribe(slot, &filter, subscription);
-        // [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
+        // The Retain Handling option decides whether retained messages are sent: [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11].
         let replays = match subscription.options.retain_handling {
             RetainHandling::Send => true,
             RetainHandling::SendIfNew => old.is_none(),
@@ -184,7 +184,8 @@ impl Broker {
         self.receivers.subscriptions.insert(&filter, slot, subscription);
         if filter.is_shared() {
             self.receivers.groups.begin(&filter, self.registry.tenants.of_share(&filter));
-            // If the subscription was lowered to QoS 0, the group may have no consumer left for which messages can be queued.
+            // A shared subscription queues messages only for members at QoS 1 or 2. Check it again, because its last such member may just
+            // have changed to QoS 0.
             self.shared_groups().settle_group(&filter);
         }
         let session = slot;

@@ -52,7 +52,8 @@ impl Broker {
         self.system.schedule_changes(tree);
     }
 
-    /// Counts a fault if a `$SYS` value that is the difference of two totals would be negative.
+    /// Checks that no part exceeds its total, such as more connected clients than sessions, because `$SYS` publishes their differences. A
+    /// violation is counted as an internal fault.
     fn check_sums(&mut self) {
         let (statistics, retained) = (self.statistics(), &self.store.retained);
         let are_parts =

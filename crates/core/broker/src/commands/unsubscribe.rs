@@ -63,7 +63,7 @@ impl Unsubscribe {
         let packet = ServerPacket::UnsubAck(self.packet_id, codes);
         effects.push(send(self.connection, packet));
         if ended {
-            // Messages that were waiting for a now cancelled replay of retained messages can be sent.
+            // Unsubscribing has cancelled a replay of retained or stream messages, so send the messages that were queued behind it.
             broker.pump(self.session, effects);
         }
         broker.filters_event("unsubscribed", self.session, &removed, effects);

@@ -1,8 +1,8 @@
 //! Closes the connections whose access is revoked, for example because their user was removed, disabled or banned.
 //!
-//! The log entry that makes the change closes as many as its work budget allows. For the rest, and for a ban of addresses, a *sweep* checks
-//! all connections in bounded steps (invariant 12). During a sweep, the sender of each command is checked before the command is applied. So
-//! no command of a revoked connection takes effect after that entry, however many connections there are.
+//! The log entry that revokes access closes as many connections as its work budget allows. For the rest, and for a ban of addresses, a
+//! background *sweep* checks all connections in bounded steps (invariant 12). During a sweep, the sender of each command is checked before
+//! the command is applied. So no command of a revoked connection takes effect after that entry, however many connections there are.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,10 +20,10 @@ use crate::values::principal::Revocation;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
 
-/// The number of connections that are checked for one unit of background work. Closing a connection costs a whole unit.
+/// Checking this many connections for revoked access costs one unit of a log entry's work budget. Closing a connection costs a whole unit.
 const CHECKS_PER_UNIT: u32 = 8;
 
-/// The lowest connection id, at which a sweep over all connections starts.
+/// The lowest possible connection id. The background check of all connections for revoked access starts here.
 const FIRST_CONNECTION: ConnectionId = ConnectionId { node: NodeId(0), boot: Boot(0), serial: 0 };
 
 impl Broker {
@@ -60,9 +60,9 @@ impl Broker {
 
     /// Checks a user's connections after a change, and closes the revoked ones.
     ///
-    /// If `if_no_secret` is set, connections that did not log in with a secret of the registry are closed too, with that reason. They may
-    /// have used the now revoked password through a password file, before the registry had it. The background sweep cannot recognise such
-    /// connections, so those beyond this entry's work budget stay open.
+    /// If `if_no_secret` is set, it is the reason for also closing the user's connections that did not log in with a password stored in the
+    /// registry. They may have used the revoked password through a password file, before the registry had it. Background work cannot
+    /// recognise such connections, so those beyond this entry's work budget stay open.
     pub(crate) fn recheck_user(
         &mut self,
         name: &str,
@@ -99,7 +99,8 @@ impl Broker {
         self.counts.work_left = self.counts.work_left.saturating_sub(work);
     }
 
-    /// Starts a sweep: background work that checks every connection. If a sweep is under way, another one follows it.
+    /// Starts a background pass over all connections, which closes those whose access is revoked. If a pass is under way, another one
+    /// follows it.
     pub(crate) fn begin_sweep(&mut self) {
         let sweep = match self.registry.head.sweep {
             Some(sweep) if sweep.next == FIRST_CONNECTION => sweep,
@@ -169,15 +170,16 @@ impl Broker {
         let keeps = mutant!(self.cluster.mutants, RevokedConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {
             Some((connection, why)) => {
-                // Drop a removed user's will here. The inbound gate would admit it, because a client with a JWT or a certificate needs no
-                // user in the registry.
+                // A removed user's will must not be published, so drop it here. The usual check at publishing would let it through, because
+                // a client with a JWT or a TLS certificate needs no user in the registry.
                 if why == Revocation::Removed
                     && self.cluster.has(Capability::Scopes)
                     && self.revocation(slot).is_none()
                 {
                     self.drop_will(slot, effects);
                 }
-                // Hand the will to the inbound gate now, so that it is rejected. After the will delay, a new user might have the same name.
+                // Try to publish the will now, while the revocation makes sure that it is rejected. After the will delay, a new user might
+                // have the same name, and the will would pass.
                 if self.cluster.has(Capability::WillsEndWithUser)
                     && self.revocation(slot).is_some_and(|why| why != Revocation::SecretEnded)
                 {

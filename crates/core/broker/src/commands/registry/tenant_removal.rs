@@ -1,6 +1,6 @@
 //! Removes a tenant and all its data, in bounded steps (invariant 12).
 //!
-//! The tenant's name stays reserved until the last step. No cursor is needed, because each step deletes the first item that is left.
+//! The tenant's name stays reserved until the last step. The progress is not stored, because each step deletes the first item that is left.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -18,7 +18,8 @@ use crate::values::effect::effects::Effects;
 use crate::values::principal::Revocation;
 use crate::values::tenant::{Tenant, TenantId, TenantState};
 
-/// Removing a queue rule copies the table of rules. Copying this many rules costs one unit of background work.
+/// Deleting one of a tenant's per-queue limits copies the whole table of such rules. Copying this many rules costs one unit of a log
+/// entry's work budget.
 const RULES_PER_UNIT: usize = 64;
 
 impl Broker {
@@ -64,8 +65,8 @@ impl Broker {
 
     /// Deletes one stream, work queue or session of the tenant. Returns the cost in work units, or `None` if none is left.
     ///
-    /// Work queues go before sessions, because ending their workers would create dead letters. A shared subscription ends with its last
-    /// member.
+    /// Work queues are deleted before sessions, because ending a worker's session could fail its jobs and create dead letters. Shared
+    /// subscriptions need no step: each ends with its last member.
     fn delete_receiver_of(&mut self, tenant: &Tenant, effects: &mut Effects) -> Option<u32> {
         let ledger = self.ledger();
         let collector = ledger.collectors_of(tenant.id).find_map(|name| ledger.session(name));

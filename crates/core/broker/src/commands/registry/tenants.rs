@@ -53,8 +53,9 @@ impl TenantEdit {
 }
 
 impl Broker {
-    /// Finds a session, assigned client id, subscription or retained message that already uses the prefix of a tenant called `name`. Wills
-    /// and stored messages have no index by topic, so the proposer searches those itself.
+    /// Checks whether `name` is free for a new tenant, whose topics and client ids get it as their prefix. Returns a session, assigned
+    /// client id, subscription or retained message that already uses the prefix. Wills and stored messages have no index by topic, so the
+    /// proposer searches those itself.
     #[must_use]
     pub fn name_use(&self, name: &str) -> Option<NameUse> {
         let (prefix, share) = (format!("{name}/"), format!("$share/{name}:"));
