@@ -136,7 +136,8 @@ impl<'a> Ledger<'a> {
         }
     }
 
-    /// The disk space of which the budget is a percentage. `None` until it has been determined from the nodes' reports.
+    /// The disk capacity from which the storage budget is computed, as a configured percentage. `None` until it has been determined from
+    /// the capacities that the nodes report.
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
         if self.cluster.has(Capability::BudgetBasis) && !mutant!(self.cluster.mutants, DiskLowersBudget) {
@@ -151,8 +152,8 @@ impl<'a> Ledger<'a> {
     pub fn usage(&self) -> BacklogUse {
         let (in_memory, on_disk) = (self.in_memory().plus(self.key_queues_in_memory()), self.on_disk());
 
-        // Each term is the lower of two overestimates. A sum over queues counts a shared message several times, and the store's totals lag
-        // behind removals.
+        // The exact usage is unknown, so take the lower of two overestimates, for memory and for disk. A sum over queues counts a shared
+        // message several times, and the store's totals lag behind removals.
         let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
             + self.in_backlogs().weight().min(self.store.budget.estimate());
         let (configured, percent) =

@@ -22,8 +22,9 @@ pub(crate) struct CurrentJob {
 }
 
 impl WorkQueues<'_> {
-    /// Records `latest`, the highest send sequence number that a worker has acknowledged, in each work queue from which it has jobs.
-    /// Removes the record from the other work queues. `None` means that nothing new was acknowledged.
+    /// Records how far a worker has acknowledged its jobs, so that jobs that it cannot have started are not charged a failed attempt.
+    /// `latest` is the highest send sequence number just acknowledged, or `None` if there is nothing new. Only the work queues from which
+    /// the worker has jobs keep the record.
     pub(crate) fn note_answered(&mut self, worker: SessionSlot, latest: Option<u64>) {
         let latest =
             latest.max(self.latest_answered(worker)).filter(|_| self.cluster.has(Capability::FairAttempts));
@@ -43,8 +44,8 @@ impl WorkQueues<'_> {
         self.receivers.collectors.queues().filter_map(|(_, queue)| queue.answered.get(&worker).copied()).max()
     }
 
-    /// The first job that was sent to a worker after its latest acknowledged job, or `None` if there is none. Scans the whole in-flight
-    /// window.
+    /// The job that a worker is presumably processing: the first that was sent after its latest acknowledged job. `None` if there is none.
+    /// Scans the whole in-flight window.
     pub(crate) fn current_job(&self, worker: SessionSlot) -> Option<CurrentJob> {
         let session =
             self.receivers.sessions.get(worker).filter(|_| self.cluster.has(Capability::FairAttempts))?;
@@ -61,9 +62,9 @@ impl WorkQueues<'_> {
         })
     }
 
-    /// Whether the worker's `current` job has already ended without its acknowledgement, while the job of `key` has timed out twice at this
-    /// worker. The worker may be stuck, or may have left both jobs unacknowledged on purpose. Only a reconnect shows which, because the job
-    /// of `key` is then sent first.
+    /// Whether a worker seems to hang on `current`, a job that the broker has already ended without its acknowledgement. The sign is that a
+    /// later job, that of `key`, has timed out twice at this worker. The worker may also have left both jobs unacknowledged on purpose.
+    /// Only a reconnect shows which, because the later job is then sent first.
     pub(crate) fn is_at_ended_job(
         &self,
         worker: SessionSlot,
@@ -84,8 +85,9 @@ impl WorkQueues<'_> {
             })
     }
 
-    /// Whether the worker can have started the job with packet identifier `id`, because it was sent no later than `current`. A retry of the
-    /// current job also counts, because many client libraries can fail a job only by not acknowledging it.
+    /// Whether the worker can have started the job with packet identifier `id`. Only then does a timeout or disconnect use up an attempt.
+    /// Workers read in order, so this holds for jobs sent no later than `current`, the job presumably in progress. It also holds for a
+    /// retry of that job, because many client libraries can fail a job only by not acknowledging it.
     pub(crate) fn can_have_begun(
         &self,
         worker: SessionSlot,

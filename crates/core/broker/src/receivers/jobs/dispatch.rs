@@ -26,14 +26,16 @@ use crate::values::message::MessageHandle;
 use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot, makes_worker};
 use crate::values::timestamp::Timestamp;
 
-/// The size that a run (a range of on-disk jobs with one summary in memory) must reach before a new run is started.
+/// Jobs on disk are tracked in ranges, each with one summary in memory. A range must reach this size before the next is started.
 pub(crate) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// Withheld jobs are grouped by the set of workers that cannot receive them. One dispatch skips at most this many groups for which no other
-/// worker is free. The remaining jobs wait until they are offered to all workers again.
+/// Bounds the search for a worker for jobs that some workers cannot receive, because of the ACL or the job's size. Such jobs are grouped by
+/// the workers that they exclude. One dispatch skips at most this many groups for which no other worker is free. The remaining jobs wait
+/// until they are offered to all workers again.
 const MAX_DENIED_SETS: usize = 64;
 
-/// The dispatch steps that each work queue gets directly after an acknowledgement. They are enough to fill the usual window.
+/// After an acknowledgement, each work queue may spend this many steps on sending jobs before the worker's ordinary messages take the free
+/// window slots. That is enough to fill the usual window.
 const STEPS_BEFORE_BACKLOG: u32 = 40;
 
 impl WorkQueues<'_> {
@@ -108,7 +110,7 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Sends each job that some workers cannot receive to one of the other workers.
+    /// Finds another worker for each job that some workers could not receive because of the ACL or the job's size, and sends the job.
     fn offer_withheld(
         &mut self,
         slot: SessionSlot,
@@ -187,7 +189,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Moves the next new job to the end of the queue for its key. Returns false if no new job is in memory, or if it must wait.
+    /// Sorts the next newly published job into the queue for its ordering key, from where it can be sent. Returns false if no new job is in
+    /// memory, or if the job must wait, for example because the per-key queues are full.
     pub(crate) fn fill_key_queues(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
         let has_next = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)

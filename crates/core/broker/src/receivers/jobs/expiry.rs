@@ -26,7 +26,8 @@ impl Delivery {
         Self { mark: Mark::Expiring(key, seconds), expires_at: None, ..self }
     }
 
-    /// Restores the expiry time that [`hide_expiry`](Self::hide_expiry) has moved into `mark`.
+    /// Gives a job its expiry time back when it is sorted into a per-key queue. [`hide_expiry`](Self::hide_expiry) had hidden that time, so
+    /// that the job could not expire without a dead letter.
     pub(crate) fn show_expiry(self) -> Self {
         let Mark::Expiring(key, _) = self.mark else { return self };
         Self { mark: Mark::Key(key), expires_at: self.hidden_expiry(), ..self }
@@ -94,7 +95,8 @@ impl WorkQueues<'_> {
                 None => _ = self.fill_key_queues(slot, effects),
             }
         }
-        // With no new job in memory, this call only requests a read from disk. So jobs expire even while no worker is connected.
+        // Jobs on disk must be loaded before they can expire with a dead letter. Request that read here, so that they expire even while no
+        // worker is connected.
         if self.receivers.dead_letters_expired_jobs(self.cluster, slot)
             && self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| queue.front().is_none())
         {

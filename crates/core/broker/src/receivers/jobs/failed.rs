@@ -70,7 +70,8 @@ impl WorkQueues<'_> {
         );
     }
 
-    /// Removes the failed jobs whose dead letters are among `taken`, the messages that a receiver has just accepted.
+    /// A failed job is kept until a receiver accepts its dead letter. This removes the jobs whose dead letters are among `taken`, the
+    /// messages just accepted.
     pub(crate) fn letters_taken(&mut self, taken: &[MessageHandle], effects: &mut Effects) {
         let awaited = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             taken

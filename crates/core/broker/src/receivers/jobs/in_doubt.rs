@@ -23,25 +23,27 @@ use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// How long a job stays on the in-doubt list. A day gives an operator time to check it.
+/// How long operators can see a job that its worker may have lost by restarting between PUBREC and PUBCOMP. A day gives them time to check
+/// it.
 const LISTED_SECONDS: u32 = 24 * 60 * 60;
 
-/// Jobs expire from the in-doubt list in batches (runs). One batch covers at most this many seconds.
+/// The list of jobs that workers may have lost expires in batches. One batch holds the jobs that were listed within this many seconds.
 const RUN_SPAN_SECONDS: u32 = 10 * 60;
 
-/// The maximum size of a work queue's in-doubt list, enough for a few hundred crashes with a full window. Beyond it the oldest jobs are
-/// removed. The list does not count towards the work queue's limits.
+/// The maximum size of the list of jobs that workers may have lost in a restart, enough for a few hundred crashes with a full window.
+/// Beyond it the oldest jobs are removed. The list does not count towards the work queue's limits.
 const MAX_IN_DOUBT: Amount = Amount { messages: 10_000, bytes: 64 << 20 };
 
 impl WorkQueues<'_> {
-    /// Called when a client has connected. Its jobs with a resumed QoS 2 handshake stop counting towards the window. They also get the work
-    /// queue's timeout, so that they do not block their keys for longer.
+    /// Called when a client has connected. It may have restarted, and may never send the PUBCOMP for QoS 2 jobs from its earlier
+    /// connections. So those jobs stop counting towards the window, and get the work queue's timeout, which limits how long they block
+    /// later jobs of their keys.
     pub(crate) fn worker_resumed(&mut self, worker: SessionSlot) {
         self.time_resumed_jobs(worker, true);
     }
 
-    /// Starts the timeouts of a worker's resumed QoS 2 jobs if it is connected. Otherwise stops them, because the worker may still return
-    /// and process the jobs.
+    /// Starts the timeouts of the QoS 2 jobs for which a reconnected worker still owes a PUBCOMP from an earlier connection. If the worker
+    /// is offline, stops them instead, because it may still return and process the jobs.
     pub(crate) fn time_resumed_jobs(&mut self, worker: SessionSlot, is_connected: bool) {
         let session =
             self.receivers.sessions.get(worker).filter(|session| session.outbound.held().resumed > 0);
@@ -59,7 +61,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Counts a job with a resumed QoS 2 handshake as done, and adds it to the in-doubt list.
+    /// Ends a QoS 2 job whose worker reconnected after PUBREC. The job counts as done, but is listed for operators as in doubt, because the
+    /// worker may have lost it in a restart.
     pub(crate) fn finish_in_doubt(
         &mut self,
         (slot, key): KeyQueueName,
@@ -89,7 +92,7 @@ impl WorkQueues<'_> {
         effects.push(Effect::Spill { backlog: list.id, position, delivery });
     }
 
-    /// Removes the oldest batch of jobs from the in-doubt list, if it has expired.
+    /// Removes the oldest batch from the list of jobs that workers may have lost, once the batch has been listed for a day.
     pub(crate) fn expire_in_doubt(&mut self, slot: SessionSlot) {
         let is_due = |list: &Backlog| list.expires_at().is_some_and(|at| at <= self.cluster.time);
         if self
@@ -105,8 +108,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Retries or purges a job on the in-doubt list for an operator. The job was already counted as delivered, so a retry is counted as a
-    /// newly matched message.
+    /// Retries or deletes, for an operator, a job that its worker may have lost in a restart. The job was already counted as delivered, so
+    /// the delivery counters treat a retry as a new message.
     pub(crate) fn change_in_doubt(
         &mut self,
         slot: SessionSlot,
@@ -136,7 +139,8 @@ impl WorkQueues<'_> {
     }
 }
 
-/// A 16-bit hash of a worker's client id. It is stored with a job in doubt, to detect that another client has reused the session slot.
+/// A 16-bit hash of a worker's client id. A possibly lost job names its worker by session slot, and this hash reveals when another client
+/// has since reused that slot.
 pub(crate) fn short_hash(client_id: &Utf8String) -> u16 {
     let [low, high, ..] =
         DigestHasher::new(DigestKind::Collector).bytes(client_id.as_bytes()).finish().to_le_bytes();

@@ -34,13 +34,14 @@ pub enum JobAction {
 pub enum JobChange {
     /// Retries or deletes these failed jobs. Each is given with its position in the list, as the proposing node read it from disk.
     Failed(JobAction, Vec<(u64, Delivery)>),
-    /// Retries or deletes these jobs from the in-doubt list. Each is given with its position in the list.
+    /// Retries or deletes these jobs, which their workers may have lost in a restart. Each is given with its position in the list of such
+    /// jobs.
     InDoubt(JobAction, Vec<(u64, Delivery)>),
     /// Retries or deletes jobs that are first for their ordering key. Each is identified by the number of its message.
     Current(JobAction, Vec<u64>),
     /// Deletes all failed jobs.
     PurgeFailed,
-    /// Clears the list of jobs in doubt.
+    /// Clears the list of jobs that workers may have lost in a restart.
     PurgeInDoubt,
     /// Deletes all jobs, failed or not. The cost is bounded by the number of jobs in memory.
     PurgeAll,
@@ -67,7 +68,7 @@ impl JobChange {
                         .count(),
                 )
             }
-            // Jobs in doubt were already counted as delivered, so return without counting them as removed.
+            // These possibly lost jobs were already counted as delivered, so return without also counting them as removed.
             Self::InDoubt(action, jobs) => {
                 return jobs
                     .into_iter()

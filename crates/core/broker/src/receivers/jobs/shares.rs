@@ -17,8 +17,8 @@ use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// A new work queue stops taking over in-flight messages once it has this many jobs. That is 256 full windows, and takes a fraction of a
-/// second to apply. Further messages stay with the shared subscription.
+/// When a work queue replaces a shared subscription, it turns the members' in-flight messages into jobs until it has this many. That is 256
+/// full windows, and takes a fraction of a second to apply. Further messages stay with the shared subscription.
 const MAX_INHERITED_JOBS: u64 = 1 << 18;
 
 impl WorkQueues<'_> {
@@ -81,8 +81,8 @@ impl WorkQueues<'_> {
             (Vec::from_iter(core::iter::from_fn(|| group.pop())), group.queue_mut().take_backlog())
         });
         let ((head, backlog), now) = (taken.unwrap_or_default(), self.cluster.time);
-        // The in-memory jobs need the positions directly before the first on-disk job. If members have returned messages, there may be too
-        // few such positions. The surplus jobs then go straight to the per-key queues.
+        // To stay in order, the in-memory jobs need queue positions below that of the first on-disk job. There may be too few, if members
+        // have returned unacknowledged messages to the shared subscription. The surplus jobs then go straight to the per-key queues.
         let free_positions = backlog.as_ref().map_or(length(head.len()), |backlog| backlog.first());
         let mut jobs = head.into_iter().map(|job| Delivery { link_time: now, ..job });
         while length(jobs.len()) > free_positions

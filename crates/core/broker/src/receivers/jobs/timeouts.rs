@@ -55,7 +55,8 @@ impl WorkQueues<'_> {
     /// sequence number `sequence`.
     pub(crate) fn restart_next_timeout(&mut self, worker: SessionSlot, id: PacketId, sequence: u64) {
         let (now, Some(session)) = (self.cluster.time, self.receivers.sessions.get(worker)) else { return };
-        // Find the next job separately for each QoS, because a QoS 2 job has no deadline that later QoS 1 jobs could inherit.
+        // Find the next job separately for each QoS. A QoS 2 job has no timeout, so choosing it would give the QoS 1 jobs after it no extra
+        // time.
         let lanes = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             let counts =
                 [QoS::AtLeastOnce, QoS::ExactlyOnce].into_iter().zip(queue.indexes.open_counts(worker));
@@ -87,8 +88,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Handles the due deadlines of a work queue: paused and withheld jobs become ready, and unacknowledged attempts time out. Returns the
-    /// connections of stuck workers, which must be closed.
+    /// Handles the due timers of a work queue. Jobs that waited for a retry or for a suitable worker become ready to send, and
+    /// unacknowledged attempts time out. Returns the connections of stuck workers, which must be closed.
     pub(crate) fn handle_job_deadlines(
         &mut self,
         slot: SessionSlot,
@@ -121,8 +122,8 @@ impl WorkQueues<'_> {
         stuck
     }
 
-    /// Extends the deadline of each of a worker's jobs to at least that of the preceding job, and times out the jobs that are still
-    /// overdue. Returns the worker's connection if it is stuck and must be closed.
+    /// Times out a worker's overdue jobs. A worker processes jobs in order, so each deadline is first extended to at least that of the
+    /// preceding job. Returns the worker's connection if it is stuck and must be closed.
     fn check_worker_deadlines(
         &mut self,
         slot: SessionSlot,

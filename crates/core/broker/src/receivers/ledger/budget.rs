@@ -18,7 +18,8 @@ pub struct BacklogUse {
     pub used: u64,
     /// The maximum for `used`, in bytes. `None` if there is no limit.
     pub budget: Option<u64>,
-    /// The disk space of which the budget is a percentage. `None` if only `Settings::backlog_budget` determines the budget.
+    /// The disk capacity from which `budget` was computed as a percentage. `None` if only the fixed limit `Settings::backlog_budget`
+    /// applies.
     pub basis: Option<BudgetBasis>,
     /// Queued messages that are not in memory, counted once for each queue.
     pub messages_on_disk: u64,
@@ -52,27 +53,29 @@ impl Ledger<'_> {
         self.store.budget.nodes.iter().any(|(node, capacity)| capacity.short_of_memory && is_alive(*node))
     }
 
-    /// The smallest disk capacity that the nodes have reported, if basing the budget on it would raise the budget.
+    /// The capacity of the smallest disk that the nodes have reported, if it exceeds the capacity from which the storage budget is now
+    /// computed. The budget can then be raised.
     #[must_use]
     pub fn higher_budget_basis(&self) -> Option<BudgetBasis> {
         self.store.budget.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
     }
 
-    /// The capacity that a node with `disk` available bytes should report. Before cluster version 5 every report changes the budget, so the
-    /// value is raised where a lower budget could drop messages.
+    /// The disk capacity that a node with `disk` available bytes should report to the cluster. Before cluster version 5, a low report at
+    /// once shrinks the storage budget and could drop messages, so the value is raised to prevent that.
     #[must_use]
     pub fn disk_to_report(&self, disk: u64) -> u64 {
         if self.cluster.has(Capability::BudgetBasis) { disk } else { disk.max(self.min_basis()) }
     }
 
-    /// Whether `disk` bytes exceed the disk space on which the budget is based. A full disk (0 bytes) never qualifies, because a budget of
-    /// 0 would drop every message.
+    /// Whether computing the storage budget from a disk of `disk` bytes would raise it. A full disk (0 bytes) never qualifies, because a
+    /// budget of 0 would drop every message.
     pub(crate) fn is_raised_by(&self, disk: u64) -> bool {
         self.cluster.has(Capability::BudgetBasis)
             && disk > self.store.budget.basis.map_or(0, |basis| basis.disk)
     }
 
-    /// The minimum disk space in bytes on which the budget can be based without dropping stored messages.
+    /// The storage budget is a percentage of a disk capacity. This is the lowest capacity, in bytes, that is safe to use without dropping
+    /// stored messages.
     pub(crate) fn min_basis(&self) -> u64 {
         let for_stored = || {
             let wanted = self.usage().used.saturating_mul(PERCENT_OF_STORED);

@@ -17,7 +17,7 @@ use crate::values::receiver::QueueName;
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
 
-/// A search with fewer steps than this takes only microseconds, so it is cheap to repeat.
+/// A search for messages to evict that takes fewer steps than this lasts only microseconds, so it is cheap to repeat.
 const SHORT_SEARCH_STEPS: u64 = 256;
 
 /// Describes which receivers may lose messages to make space for a *claimant*, the receiver or user that needs the space.
@@ -25,17 +25,18 @@ const SHORT_SEARCH_STEPS: u64 = 256;
 pub(crate) struct Claim {
     /// Messages may be evicted from receivers that are larger than this many bytes.
     pub(crate) above: u64,
-    /// Replaces `above` for receivers with the policy `drop-oldest`. It can be lower, so that such queues of similar size drop their shared
-    /// messages together.
+    /// The size in bytes above which receivers with the policy `drop-oldest` may lose messages. It can be lower than `above`, so that such
+    /// queues of similar size drop their shared messages together.
     pub(crate) oldest_above: u64,
     /// Whether the queue that needs space has the policy `keep`, so that its publishers are rejected if nothing can be evicted.
     pub(crate) keeps: bool,
-    /// The tenant to whose receivers `above` and `oldest_above` apply, and the threshold in bytes for receivers outside that tenant. With
-    /// `None`, they apply to the receivers that have no tenant.
+    /// The tenant in which messages may be evicted at the two thresholds above, and a separate threshold in bytes for receivers outside it.
+    /// With `None`, the two thresholds apply to the receivers that have no tenant.
     pub(crate) tenant: Option<(TenantId, u64)>,
 }
 
-/// Ranges of positions in one or more queues. Space is freed only when all the ranges are dropped.
+/// One eviction: the positions to drop in each of one or more queues. The queues hold the same messages, which are stored once, so space is
+/// freed only when all of them drop their range.
 pub(crate) type JointDrop = Vec<(QueueName, Range<u64>)>;
 
 /// A receiver from which messages may be evicted.
@@ -50,18 +51,19 @@ struct Candidate {
 #[derive(Default)]
 struct Holders {
     count: u32,
-    /// Whether any holder drops its newest messages, and the greatest distance (in slices) of the shared messages from the end at which a
-    /// holder drops. Holders that drop their newest messages take precedence for the distance.
+    /// Ranks the eviction: messages near the end at which a queue drops go first. The bool says whether any of the queues drops its newest
+    /// messages. The number is the greatest distance from that end, in ranges of messages, among those queues or else among all.
     depth: (bool, usize),
     largest: u64,
-    /// The size in bytes of the smallest holder that drops its newest messages. `None` if all holders drop their oldest.
+    /// The size in bytes of the smallest queue that holds these messages and drops its newest when full. `None` if all these queues drop
+    /// their oldest.
     smallest: Option<u64>,
 }
 
 impl Holders {
-    /// Whether `slice` may be evicted from all its holders. A claim by a `keep` queue always succeeds. Otherwise, holders that drop their
-    /// newest messages must be of similar size, or the largest size divided by the number of holders must exceed the claim's threshold.
-    /// Without this rule, each new queue would take a message from many queues to gain a single message.
+    /// Whether it is fair to evict the messages in `slice` from all queues that hold them. It always is if a `keep` queue needs the space.
+    /// Otherwise the `drop-newest` queues must be of similar size, or the largest size divided by the number of queues must exceed the
+    /// eviction threshold. Without this rule, each new queue would take a message from many queues to gain a single message.
     fn allow_eviction(&self, claim: Claim, slice: &Slice) -> bool {
         claim.keeps
             || self.smallest.is_none_or(|smallest| smallest >= self.largest / 2)
@@ -70,12 +72,13 @@ impl Holders {
 }
 
 impl Ledger<'_> {
-    /// Searches up to `depth` slices (ranges of messages) of each candidate for evictions that free space. Each candidate contributes at
-    /// most one eviction, the nearest to the end at which it drops. Returns the evictions, best first, and the number of steps taken.
+    /// Finds evictions that really free space, given that a message stays stored until all its queues drop it. Examines up to `depth`
+    /// ranges of messages per eligible receiver, from the end at which it drops, and takes at most one. Returns the evictions, best first,
+    /// and the number of steps taken.
     pub(crate) fn joint_drops(&self, claim: Claim, depth: usize) -> (Vec<JointDrop>, u64) {
         let (candidates, mut steps) = self.candidates(claim);
         let slices = |candidate: Candidate| {
-            // The policy `drop-newest` guarantees the older half of a queue, unless a `keep` queue needs the space.
+            // A `drop-newest` queue never loses its older half to eviction, unless a `keep` queue needs the space.
             let mut left =
                 if candidate.drops_oldest || claim.keeps { u64::MAX } else { candidate.weight.div_ceil(2) };
             let is_offered = move |slice: &Slice| {
@@ -135,7 +138,8 @@ impl Ledger<'_> {
         (drops.into_iter().map(|(_, drop)| drop).collect(), steps)
     }
 
-    /// Returns the receivers from which `claim` allows eviction, largest first, and the number of receivers examined.
+    /// Returns the receivers that are large enough to lose messages under the thresholds in `claim`, largest first, and the number of
+    /// receivers examined.
     fn candidates(&self, claim: Claim) -> (Vec<Candidate>, u64) {
         // The size index is sorted only to within an eighth, so scan down to 7/8 of the threshold.
         let is_about =

@@ -16,7 +16,8 @@ use crate::values::tenant::TenantId;
 /// belong to links, and a cluster has fewer links than this.
 pub(super) const MAX_CANDIDATES: usize = 256;
 
-/// A queue with the policy `keep` may also evict from a smaller receiver, if that receiver uses more than `1 / LARGE_PART` of the budget.
+/// Normally a queue can evict only from larger receivers. A queue that must not drop messages (policy `keep`) may also evict from a smaller
+/// receiver that uses more than `1 / LARGE_PART` of the disk budget.
 const LARGE_PART: u64 = 4;
 
 /// The size that a receiver must exceed to lose messages in favour of a receiver of `weight` bytes. Without the margin of 25%, receivers of
@@ -25,8 +26,8 @@ pub(crate) fn clearly_above(weight: u64) -> u64 {
     weight + weight / 4
 }
 
-/// The size above which receivers lose messages in favour of a receiver of `weight` bytes. `shared_limit` is the budget or quota in bytes,
-/// and is passed only if the favoured receiver has the policy `keep`.
+/// When a receiver of `weight` bytes needs space, others lose messages only if they are larger than the returned size. If that receiver has
+/// the policy `keep`, pass the disk budget or quota in bytes as `shared_limit`, which caps the result.
 fn eviction_threshold(weight: u64, shared_limit: Option<u64>) -> u64 {
     clearly_above(weight).min(shared_limit.map_or(u64::MAX, |shared_limit| shared_limit / LARGE_PART))
 }
@@ -115,8 +116,8 @@ impl Ledger<'_> {
         others.filter(|name| weight(name) > threshold && may_lose(name)).chain(queue).max_by_key(weight)
     }
 
-    /// The receivers that hold messages outside their queue, and which the index of queue sizes therefore underestimates: all streams and
-    /// work queues, and up to `groups` of the largest shared subscriptions with returned messages.
+    /// The receivers that a search by queue size could miss, because they also store messages outside their queue. These are all streams
+    /// and work queues, and up to `groups` of the largest shared subscriptions to which consumers have returned messages.
     pub(super) fn beyond_queues(&self, groups: usize) -> impl Iterator<Item = QueueName> {
         let collectors = self.receivers.collectors.iter().map(|(slot, _)| QueueName::Session(slot));
         collectors.chain(self.receivers.groups.with_returned().take(groups).map(QueueName::Group))

@@ -83,8 +83,8 @@ impl Ledger<'_> {
         let of_kind = match session.kind() {
             ReceiverKind::Client | ReceiverKind::SharedGroup => None,
             ReceiverKind::Link | ReceiverKind::DeadLetters => of_links,
-            // A cluster created before 0.4.0 has `Same` although no operator chose it. Jobs may be dropped only by an operator's choice, so
-            // `Same` means `Keep` here.
+            // In a cluster created before 0.4.0, `when_link_queue_full` is `Same` (use the clients' policy) although no operator chose
+            // that. Jobs may be dropped only by an operator's choice, so treat it as `Keep`.
             ReceiverKind::WorkQueue => {
                 of_links.or(self.cluster.has(Capability::CommonGates).then_some(WhenQueueFull::Keep))
             }
@@ -173,7 +173,8 @@ impl Ledger<'_> {
                     )
                 })
             }
-            // Messages that consumers have returned are not counted here, because they were already admitted to the queue once.
+            // For a shared subscription, messages that its consumers have returned unacknowledged are not counted, because they were
+            // already admitted once.
             None => load.over(Limit::SharedQueue, queue.size(), max),
         };
         own.or_else(|| self.over_quota_or_budget(self.tenant_of(name), load, size.weight() / LEFT_FOR_OTHERS))
