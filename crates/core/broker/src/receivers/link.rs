@@ -8,7 +8,7 @@
 //! - Each message has a time and a *position*, which numbers the session's messages from 1 in sending order. A resend changes neither.
 //! - The ACL does not apply.
 //!
-//! The core does not read a link's definition.
+//! A link's definition (its target and options) is opaque text to this crate.
 
 pub(crate) mod notes;
 
@@ -28,13 +28,15 @@ pub const MAX_PARTITIONS: usize = 4096;
 
 /// The task that runs a link gets no more messages while this many bytes are unacknowledged, because it holds them in memory.
 pub const LINK_WINDOW_BYTES: u64 = 16 << 20;
-/// The send window of a link, in messages, after its target has rejected a whole normal window. The link looks further ahead for one
-/// accepted message, which shows that the target works. It exceeds every normal window, and the byte limit lets at least two through.
+/// The enlarged send window, in messages, of a link (a bridge to another system) whose target has rejected a whole normal window. The link
+/// then looks further ahead for one accepted message, which shows that the target works. This exceeds every normal window, and the byte
+/// limit lets at least two messages through.
 pub const SEARCH_WINDOW: u16 = 10_000;
-/// The byte limit of `SEARCH_WINDOW`. It fits a hundred consecutive messages that are slightly too large for Kafka.
+/// The limit on unacknowledged bytes while a link looks past rejected messages for one that its target accepts (`SEARCH_WINDOW`). It fits a
+/// hundred consecutive messages that are slightly too large for Kafka.
 pub(crate) const SEARCH_WINDOW_BYTES: u64 = 128 << 20;
 
-/// The part of a session that makes it a link.
+/// The extra state of a link: a session that the broker serves itself, as a bridge to a database, Kafka or another broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Link {
     /// The link's target and options, as text for the node that runs the link. It contains no secrets.
@@ -49,12 +51,14 @@ pub struct Link {
     pub marks: Arc<LinkMarks>,
 }
 
-/// The progress of a link that its session's queue and window do not record. It is empty before cluster version 4.
+/// The progress that a link needs after a failover, beyond its queue and send window: skipped messages, dead letters and Kafka offsets. It
+/// is empty before cluster version 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LinkMarks {
     /// An operator has skipped the messages up to this position.
     pub skipped: u64,
-    /// The positions of the messages in flight that are already stored as dead letters. The link's send window bounds their number.
+    /// The positions of the in-flight messages that the link has already stored as dead letters, so that a node that takes over knows of
+    /// them. The link's send window bounds their number.
     pub dead_letters: BTreeSet<u64>,
     /// The next offset of each partition that the link reads.
     pub offsets: BTreeMap<Partition, u64>,
@@ -91,7 +95,7 @@ impl Link {
         let hasher =
             DigestHasher::new(DigestKind::Link).word(length(self.definition.len())).flag(self.paused);
         let hasher = hasher.word(self.added_at.0).word(self.changed_at.0);
-        // Empty marks are not hashed, so that older releases get the same digest.
+        // The link's progress is hashed only if any is recorded, so that older releases get the same digest.
         if self.marks.is_empty() { hasher } else { self.marks.mix(hasher) }.finish()
     }
 }

@@ -28,8 +28,8 @@ use crate::values::timestamp::Timestamp;
 /// The maximum number of items in one chunk, about 20 kB. Chunks are small because a chunk that a snapshot shares is copied on write.
 const CHUNK_ITEMS: usize = 256;
 
-/// A queue that is being read is left out of the size indexes while it has fewer bytes than this. Its size changes with every message, so
-/// indexing it would be expensive.
+/// Queues are indexed by size to find the largest for eviction. A queue with a connected consumer is left out while it has fewer bytes than
+/// this, because updating the index for every message would be expensive.
 const MIN_INDEXED_BYTES: u64 = 256 << 10;
 
 /// An item of a queue. Each item is stored with a number for its kind, so that other kinds can be added later.
@@ -103,7 +103,8 @@ struct QueueContent {
     digest: u64,
     /// The part of the queue that is on disk. The fields above describe the part in memory.
     backlog: Option<Box<Backlog>>,
-    /// Expiry changes since [`Queue::take_expiries`].
+    /// The items with an expiry time that were added or removed since the last [`Queue::take_expiries`], which passes them on to the index
+    /// of expiry times.
     expiries: Vec<ExpiryChange<u64>>,
 }
 
@@ -225,7 +226,8 @@ impl Queue {
         self.content.expiries.extend(at.map(|at| ExpiryChange { at, position, is_added }));
     }
 
-    /// Expiry changes since the last call, for the index of expiries.
+    /// Returns the items with an expiry time that were added or removed since the last call, so that the caller can update its index of
+    /// expiry times.
     pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<u64>> {
         self.content.if_used().map(|content| core::mem::take(&mut content.expiries)).unwrap_or_default()
     }
@@ -320,7 +322,8 @@ fn element(position: u64, item: &QueueItem) -> u64 {
     }
 }
 
-/// A queue's key in the size indexes: a logarithm of its size, with eight classes per doubling. 0 means that the queue is not indexed.
+/// A queue's rough size, by which the largest queues are found for eviction. It is logarithmic, with eight classes per doubling. 0 means
+/// that the queue is not indexed.
 pub(crate) fn size_class(queue: &Queue, is_read: bool) -> u32 {
     let weight = queue.size().weight();
     if is_read && weight < MIN_INDEXED_BYTES && queue.backlog().is_none() { 0 } else { weight_class(weight) }

@@ -14,41 +14,46 @@ use crate::values::message::MessageHandle;
 use crate::values::receiver::QueueName;
 use crate::values::settings::WhenQueueFull;
 
-/// Evicting from a single receiver is worthwhile if at least `1 / FREED_PART` of the dropped bytes become free.
+/// Dropping a message frees its bytes only if no other queue holds it. Evicting from a single receiver is worthwhile if at least `1 /
+/// FREED_PART` of the dropped bytes become free.
 const FREED_PART: u64 = 4;
 
-/// A sampled message represents at least `1 / PARTS` of the largest on-disk queue that holds it. So the in-memory summary of a queue grows
-/// only logarithmically with the queue's size.
+/// Only some of the messages that on-disk queues share get a reference count. They are at least `1 / PARTS` of the largest such queue
+/// apart, so the memory for tracking a queue grows only logarithmically with its size.
 const PARTS: u64 = 32;
 
-/// The minimum bytes between sampled messages while most of the budget is free. Most on-disk queues then need only one summary record.
+/// While most of the disk budget is free, at most one shared on-disk message per this many bytes gets a reference count. Most on-disk
+/// queues then need only one summary record in memory.
 const MIN_SAMPLE_BYTES: u64 = 64 << 10;
 
-/// Once a quarter of the budget is used, a short on-disk queue is sampled at this fraction (one eighth) of its size, so that its shared
-/// messages can be evicted too.
+/// Evicting shared messages needs reference counts, which only some on-disk messages get. Once a quarter of the disk budget is used, a
+/// short queue gets one for every eighth of its size, so that it can be evicted from too.
 const PARTS_OF_SHORT: u64 = 8;
 
 /// Identifies stored bytes that several receivers may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SharedBytes {
     InMemory(MessageHandle),
-    /// The on-disk bytes that the sampled message with this number represents.
+    /// A range of shared messages on disk, identified by the number of the one message whose reference count stands for the whole range.
     OnDisk(u64),
 }
 
-/// A unit of eviction: one message in memory, or a range of on-disk messages up to the next sampled (reference-counted) message.
+/// A unit of eviction: one message in memory, or a range of on-disk messages that are assumed to be held by the same queues.
 #[derive(Clone, Debug)]
 pub(crate) struct Slice {
     pub(crate) positions: Range<u64>,
     pub(crate) weight: u64,
-    /// Identifies the slice's shared bytes, with the number of their holders. `None` if that is unknown because no message was sampled.
+    /// Identifies these messages across queues, with the number of queues that hold them. `None` if that is unknown, because none of the
+    /// messages has a reference count.
     pub(crate) shared: Option<(SharedBytes, u32)>,
-    /// The positions that free space when only this receiver drops them. `None` if other holders would have to drop them too.
+    /// The queue positions that this receiver can drop alone to free space. `None` if other queues hold the same messages and would have to
+    /// drop them too.
     pub(crate) exclusive: Option<Range<u64>>,
 }
 
 impl Ledger<'_> {
-    /// A receiver's slices (units of eviction) in the order in which it drops them: oldest first for `drop-oldest`, otherwise newest first.
+    /// A receiver's messages in ranges that can be evicted, in the order in which it drops them: oldest first for `drop-oldest`, otherwise
+    /// newest first.
     pub(crate) fn slices(&self, name: QueueName) -> Box<dyn Iterator<Item = Slice> + '_> {
         let is_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
         let head = self.receivers.queue(name).into_iter().flat_map(|queue| queue.positioned_items());
@@ -84,8 +89,8 @@ impl Ledger<'_> {
             || self.slices(name).next().is_none_or(|slice| slice.exclusive.is_some())
     }
 
-    /// The size in bytes of a queue's newest on-disk messages, as far as fewer queues share them than share its oldest sampled message.
-    /// `None` if no such messages are known.
+    /// Estimates a queue's size in bytes without its old messages, which other queues keep on disk anyway. Counts only the newest on-disk
+    /// messages, which fewer queues hold than hold its oldest. `None` if no such messages are known.
     pub(crate) fn newer_weight(&self, name: QueueName) -> Option<u64> {
         let (runs, holders) = (self.receivers.backlog(name)?.runs(), |run: &BacklogRun| {
             Some(self.store.samples.holders(run.sample?))
@@ -116,7 +121,8 @@ impl Ledger<'_> {
             .map(|sample| (SharedBytes::OnDisk(sample.number), self.store.samples.holders(sample)));
         let frees = frees_enough(all.size.weight(), all.shared)
             || match shared {
-                // With very many holders, the queue items take more space than the shared messages, so dropping items alone helps.
+                // If very many queues hold the messages, their queue entries take more space than the messages themselves. Then it helps
+                // even if only one queue drops them.
                 Some((_, holders)) => {
                     holders == 1
                         || all.size.messages.saturating_mul(ITEM_BYTES * u64::from(holders)) >= all.shared
@@ -132,7 +138,8 @@ impl Ledger<'_> {
         })
     }
 
-    /// The interval, in shared bytes, at which messages are sampled for reference counting in an on-disk queue of `weight` bytes.
+    /// To save memory, only some of the messages that on-disk queues share get a reference count. Returns how many shared bytes apart they
+    /// are, for a queue of `weight` bytes.
     pub(crate) fn sample_interval(&self, weight: u64) -> u64 {
         let usage = self.usage();
         let budget = usage.budget.unwrap_or(u64::MAX);
@@ -140,15 +147,15 @@ impl Ledger<'_> {
         MIN_SAMPLE_BYTES.min(budget / PARTS).min(of_short).max(weight / PARTS)
     }
 
-    /// Whether the sizes of all on-disk queues add up to little more than the disk space in use. If so, messages that were once shared can
-    /// be assumed to have only one holder left.
+    /// Whether on-disk queues share hardly any messages: their sizes add up to little more than the disk space in use. If so, eviction can
+    /// assume that dropping a message from one queue frees it.
     pub(crate) fn shares_little(&self) -> bool {
         let counted = self.in_backlogs().weight();
         counted - counted / PARTS <= self.store.budget.estimate()
     }
 }
 
-/// Whether enough of `weight` bytes are unshared that evicting them from a single receiver is worthwhile.
+/// Whether it is worthwhile for one receiver to drop `weight` bytes, of which `shared` bytes stay stored for other receivers.
 fn frees_enough(weight: u64, shared: u64) -> bool {
     weight - shared >= weight / FREED_PART
 }

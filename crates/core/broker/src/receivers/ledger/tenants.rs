@@ -17,7 +17,8 @@ use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
 
-/// For one eviction, this many of the largest tenants are taken from each size index (sessions, shared subscriptions, delayed messages).
+/// Bounds the search for a tenant to evict from. It compares this many of the largest tenants by each of three sizes: sessions, shared
+/// subscriptions and delayed messages.
 const MAX_COMPARED_TENANTS: usize = 32;
 
 /// The maximum number of other tenants that one eviction tries. The first is enough unless other receivers hold the same messages.
@@ -84,8 +85,9 @@ impl Ledger<'_> {
         collectors.chain(queues.find(|name| self.is_evictable(*name))).max_by_key(weight)
     }
 
-    /// The receivers to evict from when the disk budget is used up, each with the thresholds that apply to it. Receivers of larger tenants
-    /// and a larger receiver without a tenant come first, by size. A larger receiver in the same tenant as `claim` comes last.
+    /// The receivers to evict from when the disk budget is used up, in the order to try, each with its size thresholds. First come
+    /// receivers of larger tenants and a larger receiver without a tenant, by size. Last comes a larger receiver of the tenant that needs
+    /// the space.
     pub(crate) fn budget_victims(&self, claim: Claim) -> Vec<(QueueName, Claim)> {
         let above = claim.tenant.map_or(claim.above, |(_, outside_above)| outside_above);
         let plain = Claim { above, oldest_above: above, tenant: None, ..claim };

@@ -12,45 +12,45 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
-/// The key of the note that holds the date at which a link was added, as a decimal number of milliseconds.
+/// The key under which a link stores the date at which it was added, as a decimal number of milliseconds.
 pub const ADDED_NOTE: &str = "added";
-/// The key of the note that holds the date at which a link got its current definition, as a decimal number of milliseconds.
+/// The key under which a link stores the date at which it got its current definition, as a decimal number of milliseconds.
 pub const DEFINED_NOTE: &str = "defined";
 
-/// The key of the note that holds the cluster version at which a link was added. Links from before cluster version 6 have no such note, and
-/// keep their old defaults.
+/// The key under which a link stores the cluster version at which it was added. Links from before cluster version 6 lack this key, and keep
+/// their old defaults.
 pub const VERSION_NOTE: &str = "version";
 
 /// A key and value that a link remembers across a failover. No limit is enforced here: the code that writes notes must bound them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LinkNote {
-    /// A new note replaces the one with the same key.
+    /// The name under which the value is stored. Writing the same key again replaces the value.
     pub key: String,
-    /// An empty value removes the note.
+    /// The bytes to remember. An empty value deletes the key.
     pub value: Bytes,
 }
 
-/// The values of notes, by the session slot of their link and their key.
+/// The values that links remember across a failover, by the link's session slot and the key.
 pub(crate) type NoteTable = BTreeMap<(SessionSlot, String), Bytes>;
 
 /// The keys and values that all links remember across a failover.
 #[derive(Clone, Debug, Default)]
 pub struct LinkNotes {
     all: NoteTable,
-    /// The hash of all notes. It is 0 if there are none, so that older releases get the same digest.
+    /// The hash of all keys and values. It is 0 if there are none, so that older releases get the same digest.
     digest: u64,
     /// Changes since the last checkpoint.
     changed: NoteTable,
 }
 
 impl LinkNotes {
-    /// The value of a note.
+    /// The value that a link has stored under `key`, if any.
     #[must_use]
     pub fn get(&self, link: SessionSlot, key: &str) -> Option<&Bytes> {
         self.all.get(&(link, key.into()))
     }
 
-    /// The notes of a link whose keys have this prefix, in the order of the keys.
+    /// A link's stored key-value pairs whose keys start with `prefix`, in key order.
     pub fn with_prefix(&self, link: SessionSlot, prefix: &str) -> impl Iterator<Item = LinkNote> {
         self.all
             .range((link, prefix.into())..)
@@ -67,7 +67,7 @@ impl LinkNotes {
         self.set(link, LinkNote { key: key.into(), value: date.0.to_string().into() });
     }
 
-    /// Restores a note from its row.
+    /// Sets a link's key and value without marking them for the next checkpoint, as when they are loaded from disk.
     pub(crate) fn restore(&mut self, link: SessionSlot, LinkNote { key, value }: LinkNote) {
         let key = (link, key);
         self.digest ^= self.all.remove(&key).map_or(0, |old| element(&key, &old));
@@ -87,7 +87,7 @@ impl LinkNotes {
         &self.all
     }
 
-    /// Number of notes with unwritten changes.
+    /// The number of keys that have changed since the last checkpoint.
     pub(crate) fn changed(&self) -> usize {
         self.changed.len()
     }

@@ -24,11 +24,12 @@ use crate::values::timestamp::Timestamp;
 pub struct FullQueue {
     /// When the queue's client was last seen to take a message, or when it disconnected.
     pub since: Timestamp,
-    /// The queue's counter of taken messages at the time `since`.
+    /// How far the client had consumed the queue at the time `since`, as a rising counter. While it stays the same, the client has made no
+    /// progress.
     pub taken: u64,
 }
 
-/// The known full queues.
+/// The full queues that have made publishers wait, each with its last progress, so that the wait for a stuck client can end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FullQueues {
     pub(crate) by_name: BTreeMap<QueueName, FullQueue>,

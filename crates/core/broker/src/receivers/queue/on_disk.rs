@@ -12,8 +12,8 @@ use crate::values::timestamp::Timestamp;
 /// The pseudo-position that represents a queue's whole backlog (its on-disk part) in the expiry index.
 pub(crate) const IN_BACKLOG: u64 = u64::MAX;
 
-/// The maximum gap in positions between a queue's items in memory and its items on disk. With a wider gap, the refill waits until memory is
-/// empty, because a checkpoint deletes the rows of in-memory items one position at a time.
+/// Dropped items can leave a gap in positions between a queue's in-memory and on-disk parts. If it is wider than this, loading from disk
+/// waits until the in-memory part is empty. Otherwise a checkpoint would have to delete rows across the whole gap, one position at a time.
 const MAX_REFILL_GAP: u64 = 4096;
 
 /// A queue with many consumers is refilled from disk when it has fewer items than this in memory. That is twice the
@@ -65,7 +65,7 @@ impl Queue {
         self.change_backlog(|backlog| (backlog.id, backlog.push(delivery, now, shortest_run)))
     }
 
-    /// Moves the first items of the backlog into memory.
+    /// Moves the oldest on-disk items, which have been read as `items`, to the in-memory part of the queue.
     pub(crate) fn refill(&mut self, items: impl Iterator<Item = QueueItem>, samples: &mut Samples) {
         for item in items {
             let position = self.change_backlog(|backlog| {

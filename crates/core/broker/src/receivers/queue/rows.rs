@@ -52,7 +52,8 @@ impl QueueRows {
         if rows.contains(&position) && queue.head_position() <= position {
             self.expired.positions.push(position);
         }
-        // This also applies if the removed item had no row: the queue may now end before the rows of items that expired earlier.
+        // If the last item was removed, new items may reuse positions that already have rows, so those rows must be rewritten. This holds
+        // even if the removed item had no row: the queue may now end before the rows of items that expired earlier.
         let end = queue.positions().end;
         if end <= position {
             self.expired.rewrite_from =

@@ -10,7 +10,8 @@ use crate::values::receiver::RuleHolder;
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::LogIndex;
 
-/// The maximum number of queue rules, because each change hashes and stores all rules.
+/// The maximum number of users, sessions and links with their own queue limits. It is bounded because each change hashes and stores all
+/// these rules.
 pub const MAX_QUEUE_RULES: usize = 10_000;
 
 /// Queue limits that override the cluster's limits. For a field that is `None`, the cluster's limit applies.
@@ -39,7 +40,7 @@ pub struct QueueLimits {
     pub when_full: WhenQueueFull,
 }
 
-/// All queue rules that operators have set. Cloning is cheap, because clones share the map.
+/// The queue limits that operators have set for single users and sessions. Cloning is cheap, because clones share the map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueRules {
     /// The index of the log entry that last changed the rules.

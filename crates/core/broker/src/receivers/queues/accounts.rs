@@ -20,8 +20,8 @@ use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::undelivered::{Undelivered, UndeliveredCounts};
 
 impl Receivers {
-    /// The number of QoS 0 messages that an offline session has missed, but that are so far counted only per filter (see
-    /// `subscriptions/crowds.rs`).
+    /// The number of QoS 0 messages that an offline session has missed and that its own counters do not show yet. For filters with many
+    /// subscribers, misses are first counted once per filter (see `subscriptions/crowds.rs`).
     pub(crate) fn missed_in_crowds(&self, slot: SessionSlot) -> u64 {
         let before = self.sessions.get(slot).map_or(0, |session| session.missed_before);
         self.subscriptions.crowds.missed_by(slot).saturating_sub(before)

@@ -48,8 +48,8 @@ impl Queues<'_> {
         }
     }
 
-    /// Returns whether another expired message may be removed, and charges for that work. `steps` allows one removal per new message. New
-    /// messages may be larger than expired messages, so further removals are charged to the log entry's work limit.
+    /// Limits how many expired messages are removed to make space, and returns whether one more may be. `steps` allows one removal per new
+    /// message. New messages may be larger than expired ones, so further removals are charged to the log entry's work limit.
     fn take_expiry_step(&mut self, steps: &mut u64) -> bool {
         if *steps > 0 {
             *steps -= 1;

@@ -36,7 +36,7 @@ impl Queues<'_> {
         victim.is_some_and(|victim| self.evict_from(victim, excess, effects))
     }
 
-    /// Evicts from a larger receiver in favour of a stream or of a user's delayed messages, whose size is `weight` bytes. Returns false if
+    /// Makes space for a stream, or for a user's delayed messages, of `weight` bytes by evicting from a larger receiver. Returns false if
     /// nothing can be evicted.
     pub(crate) fn evict_from_larger(
         &mut self,
@@ -87,7 +87,7 @@ impl Queues<'_> {
     ) {
         if dropped > 0 && !mutant!(self.cluster.mutants, EvictionUncounted) {
             let is_oldest = self.ledger().limits(victim).when_full == WhenQueueFull::DropOldest;
-            // A session with a stream cursor rereads the dropped messages from the stream, so no gap is recorded for it.
+            // Record the loss, unless the session reads a stream and can reread the dropped messages from there.
             if self.ledger().session(victim).is_some_and(|session| session.outbound.cursors.0.is_empty()) {
                 self.note_drop(victim, if is_oldest { DropNote::Oldest } else { DropNote::Newest });
             }
@@ -170,7 +170,7 @@ impl Queues<'_> {
     }
 
     /// Runs `remove`, which drops unsent messages from a queue. If a connected session then has a new first message, schedules sending. If
-    /// its last queued QoS 0 message is gone, reports that as a route change.
+    /// its last queued QoS 0 message is gone, tells the nodes that its QoS 0 messages may bypass the log again.
     pub(crate) fn shorten<R>(
         &mut self,
         name: QueueName,

@@ -85,8 +85,8 @@ impl Queues<'_> {
         }
     }
 
-    /// Returns whether one more full queue can be tracked. If the table is full, the entry after `name` is removed, provided that its wait
-    /// is over and that forgetting it would not restart the wait.
+    /// Finds space in the bounded table of full queues that publishers wait for, and returns whether there is any. If the table is full,
+    /// tries to remove the entry after `name`. That entry's wait must be over, and forgetting it must not restart the wait.
     fn ensure_tracking_slot(&mut self, name: QueueName) -> bool {
         let queues = &self.receivers.full_queues.by_name;
         if queues.len() < MAX_AWAITED {
