@@ -19,7 +19,8 @@ use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest};
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
 
-/// More messages are read from disk when fewer than two send windows of them are buffered. This is the minimum for that threshold.
+/// For a subscriber that catches up with a stream, more messages are read from disk when fewer than two send windows are buffered, or fewer
+/// than this number.
 const MIN_READ_AHEAD: u64 = 1024;
 
 /// The maximum number of stream messages that are read ahead in one step. Applying them takes about a millisecond.
@@ -124,7 +125,8 @@ impl Reading {
         );
     }
 
-    /// Adds the reading to a hash. Only the first and last item of `ahead` are hashed, so that the cost does not depend on its length.
+    /// Adds the reader's progress to a hash. Only the first and last buffered item are hashed, so that the cost does not depend on the
+    /// buffer's length.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let words = [
             self.backlog.0,
@@ -149,9 +151,9 @@ impl Reading {
 pub enum HistoryItem {
     /// A stored message. Its [`Mark::Position`] holds its position in the stream.
     Message(Delivery),
-    /// Messages before this position were deleted before they were read.
+    /// A notice that the stream deleted messages before this position before the reader got them.
     Missed(u64),
-    /// Live messages follow, from this position on.
+    /// A notice that the reader has all stored messages. Live messages follow, from this position on.
     CaughtUp(u64),
 }
 

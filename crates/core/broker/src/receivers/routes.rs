@@ -52,7 +52,7 @@ pub struct Routes {
     links: BTreeSet<SessionSlot>,
     /// Whether QoS 0 messages are queued for offline sessions.
     queues_qos0: bool,
-    /// Whether sessions get one copy for each subscription identifier.
+    /// Whether a session with overlapping subscriptions gets a message once per Subscription Identifier, instead of once in total.
     copies: bool,
     /// Whether messages may have control characters in their properties.
     control_characters: bool,

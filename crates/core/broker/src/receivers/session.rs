@@ -53,7 +53,8 @@ use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 
-/// The `last_connect` of an imported session whose user is not known. No real CONNECT can have this log index.
+/// Marks a session that was imported from another broker without its user, so that any user may resume it. It is stored as `last_connect`,
+/// and no real CONNECT can have this log index.
 pub(crate) const UNCLAIMED: LogIndex = LogIndex(0);
 
 /// One client's session.
@@ -70,8 +71,8 @@ pub(crate) struct Session {
     pub(crate) session_expiry: u32,
     /// When the session expires. `None` while its client is connected, or if it never expires.
     pub(crate) expires_at: Option<Timestamp>,
-    /// When the client disconnected. It is only recorded if full queues block publishers, or the session has messages
-    /// to return to a shared group.
+    /// When the client disconnected. It is recorded only where a timer needs it: to limit how long publishers wait for its full queue, or
+    /// to return its unacknowledged messages to a shared subscription.
     pub(crate) left_at: Option<Timestamp>,
     /// The session is deleted, and its content is being released.
     pub(crate) ending: bool,
@@ -81,8 +82,8 @@ pub(crate) struct Session {
     pub(crate) overflowed: u64,
     /// Counts the messages that the session will never get, by reason. `None` for most sessions.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
-    /// The baseline for the missed-message counters that this offline session shares with others (`subscriptions/crowds.rs`). The session
-    /// has missed the sum of those counters minus this value.
+    /// Used to compute how many messages the session has missed while offline. Filters with many subscribers count misses once per filter
+    /// (`subscriptions/crowds.rs`). This is the sum of those counters when the client left, so any later growth is the session's loss.
     pub(crate) missed_before: u64,
     /// The Maximum Packet Size of the session's last connection, in bytes. `None` means no limit.
     maximum_packet_size: Option<NonZeroU32>,
@@ -105,7 +106,7 @@ pub(crate) struct Session {
     linked: Option<Box<Receiver>>,
     /// Hash of the principal, for the limits of one user ([`Users`](crate::stores::user_usage::Users)).
     pub(crate) user: u64,
-    /// Hash of client id and principal.
+    /// The cached hash of the client id and the user, for the session's digest.
     identity: u64,
 }
 
@@ -226,7 +227,7 @@ impl Session {
         self.user = in_tenant(self.user, tenant);
     }
 
-    /// Makes this the session of a link.
+    /// Makes this the internal session of a link (a bridge to another system), a stream or a work queue, instead of an MQTT client's.
     pub(crate) fn set_link(&mut self, link: Box<Link>) {
         self.link = Some(link);
         self.linked =
@@ -244,14 +245,16 @@ impl Session {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// The number of the session's messages that the [`Accounts`](crate::stores::counts::Accounts) list as waiting. For an ended session,
-    /// these are only the messages that can return to a shared group. The others were counted as undelivered when it ended.
+    /// The number of the session's messages that the delivery counters ([`Accounts`](crate::stores::counts::Accounts)) treat as neither
+    /// delivered nor lost yet. For an ended session, these are only the messages that can return to a shared subscription. The others were
+    /// counted as undelivered when it ended.
     pub(crate) fn waiting(&self) -> u64 {
         let held = self.outbound.held();
         if self.ending { held.returnable } else { self.outbound.queue().len() + held.messages }
     }
 
-    /// When the client disconnected. `None` unless it is offline with unacknowledged messages that can return to a shared group.
+    /// Since when the client has been offline with unacknowledged QoS 1 messages of a shared subscription, which other consumers could take
+    /// over. `None` if it is connected or has no such messages.
     pub(crate) fn consumer_away_since(&self) -> Option<Timestamp> {
         let is_away = self.connection.is_none() && !self.ending && self.outbound.held().returnable > 0;
         // `left_at` is missing if the client disconnected before cluster version 4.

@@ -16,12 +16,12 @@ use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::Timestamp;
 
-/// The first pass of an eviction search examines this many slices (ranges of messages) per receiver. That is enough when the queues hold
-/// the same messages.
+/// The search for messages to evict first looks only at this many ranges of messages at the end of each queue. That is enough when the
+/// queues hold the same messages.
 const SHALLOW_DEPTH: usize = 2;
 
-/// After an eviction search finds nothing, searches pause for one millisecond per this many steps taken. The steps take much less time than
-/// the pause.
+/// Limits the time spent on futile searches for messages to evict. After a search finds nothing, searches pause for one millisecond per
+/// this many steps taken, which is much longer than the steps took.
 const STEPS_PER_PAUSE_MILLISECOND: u64 = 256;
 
 /// An eviction frees this many bytes per step of its search, so that an expensive search is not repeated for the next messages.
@@ -40,9 +40,9 @@ impl Queues<'_> {
             || (rule == WhenQueueFull::DropOldest && self.drop_own_oldest(name, claim, excess, effects))
     }
 
-    /// Makes space for a `drop-oldest` queue, and returns whether anything was evicted. If other queues hold its oldest messages, they are
-    /// dropped together with queues of similar size. If that fails, the queue first uses the rest of the budget. Then it evicts from others
-    /// as if it held only its newer messages, because the shared older messages cost no extra space.
+    /// Makes space for a `drop-oldest` queue, and returns whether anything was evicted. Dropping its oldest messages frees nothing if other
+    /// queues hold them too, so queues of similar size then drop them together. If that fails, the queue first uses the rest of the disk
+    /// budget. Then it evicts from others as if it held only its newer messages, because the shared older messages cost no extra space.
     fn drop_own_oldest(
         &mut self,
         name: QueueName,
@@ -67,8 +67,8 @@ impl Queues<'_> {
         self.drop_jointly(with_equals, deep, excess, effects)
     }
 
-    /// Evicts from the largest receiver that `claim` allows. If that alone would free no space, searches for messages that all their
-    /// holders can drop. Returns whether anything was evicted.
+    /// Frees disk budget by evicting from the largest receiver above the thresholds in `claim`. If other queues hold the same messages,
+    /// that frees nothing, so it searches for messages that all their queues can drop. Returns whether anything was evicted.
     pub(crate) fn free_budget(&mut self, claim: Claim, excess: Excess, effects: &mut Effects) -> bool {
         self.ledger().budget_victims(claim).into_iter().any(|(victim, claim)| {
             if self.ledger().frees_alone(victim) {
@@ -78,8 +78,9 @@ impl Queues<'_> {
         })
     }
 
-    /// Evicts shared messages from all their holders, and returns whether any were found. The first pass searches only the ends of the
-    /// queues. If it finds nothing and `deep` returns a claim, a second pass searches the whole queues with that claim.
+    /// Evicts messages from all queues that share them, so that their space becomes free. Returns whether any were found. The first pass
+    /// searches only the ends of the queues. If it finds nothing, a second pass searches the whole queues with the thresholds that `deep`
+    /// returns, if any.
     fn drop_jointly(
         &mut self,
         claim: Claim,
@@ -143,8 +144,8 @@ impl Queues<'_> {
         if all.budget.is_some_and(|budget| all.used + u64::from(size) < budget) {
             return true;
         }
-        // A short queue has no sampled message, so the other holders of its messages are unknown. The queue drops old messages in exchange
-        // for the new message, and so does not grow.
+        // A short on-disk queue has no reference counts, so it is unknown which other queues hold its messages. It drops old messages in
+        // exchange for the new message, and so at least does not grow.
         let can_swap = ledger
             .slices(name)
             .next()

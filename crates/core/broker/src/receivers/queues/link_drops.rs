@@ -14,13 +14,14 @@ use crate::values::capability::Capability;
 use crate::values::digest::text_digest;
 use crate::values::receiver::QueueName;
 
-/// The topics of dropped Sparkplug births are hashed into this many records, because publishers can create any number of topics. After a
-/// hash collision, a birth that was not dropped also counts as possibly missed.
+/// A link records which Sparkplug birth messages it has dropped, so that it does not decode data with outdated definitions. Publishers can
+/// create any number of topics, so these are hashed into this many records. After a collision, a birth that was not dropped also counts as
+/// possibly missed.
 const BIRTH_NOTES: u64 = 1 << 16;
 
-/// The maximum number of intervals in a `DropNote::Birth` record.
+/// The maximum number of time intervals that are kept in one record of dropped Sparkplug birth messages.
 const MAX_BIRTH_SPANS: usize = 4;
-/// The maximum number of intervals in every other kind of `DropNote` record.
+/// The maximum number of intervals that are kept in one record of a link's dropped messages, except for Sparkplug births.
 const MAX_SPANS: usize = 64;
 
 /// Drops of new messages that are less than this many milliseconds apart are merged into one interval.
@@ -29,13 +30,14 @@ const MERGE_MILLISECONDS: u64 = 1000;
 /// Selects one of the records of messages that a link's queue has dropped. The value of each record is a list of intervals, [`Spans`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DropNote<'a> {
-    /// The times at which a Sparkplug birth on this topic, or the matching death, was dropped on arrival.
+    /// Selects the record of when a Sparkplug birth on this topic, or the matching death, was dropped instead of queued.
     Birth(&'a str),
-    /// The times at which any message was dropped on arrival.
+    /// Selects the record of when any new message was dropped instead of queued.
     Arrivals,
-    /// The times at which the queue's newest messages were evicted. Their topics are unknown.
+    /// Selects the record of when the queue's newest messages were evicted. Their topics are unknown.
     Newest,
-    /// The positions before which the queue's oldest messages were evicted or expired.
+    /// Selects the record of where the queue's oldest messages were evicted or expired. Each loss is recorded as the position of the next
+    /// message that the link sends.
     Oldest,
 }
 
@@ -47,7 +49,7 @@ impl DropNote<'_> {
     /// The common prefix of the keys under which drops are recorded.
     pub const PREFIX: &'static str = "missed/";
 
-    /// The key under which this record is stored in the link's notes.
+    /// The key of this record among the link's replicated key-value pairs.
     #[must_use]
     pub fn key(self) -> String {
         let prefix = Self::PREFIX;
@@ -96,8 +98,8 @@ impl Spans {
         }
         if spans.len() > if is_birth { MAX_BIRTH_SPANS } else { MAX_SPANS } {
             let [first, last] = spans.remove(0);
-            // An `Arrivals` interval explains a gap in the data, so forgetting it errs on the safe side. The other kinds mark data as
-            // unreliable, so their two oldest intervals are merged instead.
+            // There are too many intervals. One of `Arrivals` only explains a gap in the data, so the oldest is safe to forget. The other
+            // kinds mark data as unreliable, so their two oldest intervals are merged instead.
             if note != DropNote::Arrivals {
                 // The intervals need not ascend: the date can be set back.
                 spans[0] = [first.min(spans[0][0]), last.max(spans[0][1])];
@@ -153,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn merged_interval_covers_both_drops_after_the_date_was_set_back() {
+    fn merged_drop_interval_covers_both_drops_after_the_clock_was_set_back() {
         let mut spans = Spans::default();
         for date in [900, 100].into_iter().chain(1000..).take(MAX_BIRTH_SPANS + 1) {
             spans.add(DropNote::Birth("spBv1.0/plant/NBIRTH/edge"), [date, date]);

@@ -15,15 +15,16 @@ use crate::values::receiver::QueueName;
 /// The assumed average message size, which converts `Settings::queued_in_memory` from messages to a limit in bytes.
 const MESSAGE_BYTES: u64 = 512;
 
-/// The size at which a short on-disk queue starts a new run (a range of items with one summary). Each run costs 72 bytes of memory.
+/// Items on disk are tracked in ranges, each with a summary that costs 72 bytes of memory. A short queue starts a new range at this size.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// A run (a range of on-disk items) that can expire is kept to `1 / EXPIRED_PART` of its queue's limit, because expired items count towards
-/// that limit until their whole run has expired.
+/// Items on disk expire only as a whole range, and count towards their queue's limit until then. So a range that can expire is kept to `1 /
+/// EXPIRED_PART` of that limit.
 const EXPIRED_PART: u64 = 16;
 
 impl Ledger<'_> {
-    /// The number of items that the queue's last run (a range of on-disk items) must reach before `delivery` starts a new run.
+    /// Items on disk are tracked in ranges with one summary each. Returns how many items the queue's last range must have before `delivery`
+    /// starts a new range.
     fn shortest_run(&self, name: QueueName, delivery: &Delivery) -> u64 {
         let usual = (self.cluster.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
         let last_expires =
@@ -110,7 +111,8 @@ impl Queues<'_> {
         to
     }
 
-    /// Credits the bytes of dropped items to the disk budget. Shared bytes are credited only when their last holder drops them.
+    /// Credits the bytes of dropped items to the disk budget. Messages that several queues hold are credited only when the last queue drops
+    /// them.
     pub(crate) fn free(&mut self, dropped: &Removed) {
         let released: u64 = dropped.samples.iter().map(|sample| self.store.samples.release(*sample)).sum();
         self.store

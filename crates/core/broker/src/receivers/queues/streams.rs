@@ -13,8 +13,8 @@ use crate::values::limit::Limit;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::tenant::TenantId;
 
-/// Streams are not trimmed to make space for their new messages while together they use at most `1 / RESERVED_PART` of the disk budget, or
-/// of their tenant's quota.
+/// Streams together have `1 / RESERVED_PART` of the disk budget, or of their tenant's quota, reserved. Within that share, they do not
+/// delete old messages to make space for new ones.
 const RESERVED_PART: u64 = 16;
 
 /// The maximum number of evictions for one new stream message. If more are needed, later messages continue the work.

@@ -27,11 +27,13 @@ pub struct Cursor {
     pub stream: BacklogId,
     /// The stream position of the next live message that the reader needs.
     pub next: u64,
-    /// The queue position after the last queued message of this stream.
+    /// The position in the session's queue after the last queued message of this stream. Once sending gets there, the queue holds nothing
+    /// more of the stream.
     pub queue_end: u64,
     /// Which messages the queue has dropped. `None` if it has dropped nothing.
     pub loss: Option<Loss>,
-    /// The filters that were subscribed after the cursor was created, each with the stream position at which its live messages start.
+    /// The filters that the client subscribed to while messages of this stream were already waiting, each with the stream position at which
+    /// its live messages start. Rereading for such a filter must not start earlier.
     pub joined: Vec<(TopicFilter, u64)>,
 }
 
@@ -44,12 +46,13 @@ pub enum Loss {
     Oldest,
 }
 
-/// The cursors of one session: one for each stream at most.
+/// How far a session has got in each stream that it reads, so that it can reread the messages that its queue drops. At most one entry per
+/// stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cursors(pub(crate) LazyBox<Vec<Cursor>>);
 
 impl Cursor {
-    /// The low 32 bits of a stream's id. `Mark::Live` has only that much space to identify the stream.
+    /// The low 32 bits of a stream's id. A queued message has only that much space (in `Mark::Live`) to name the stream that it came from.
     #[must_use]
     pub fn tag(stream: BacklogId) -> u32 {
         u32::try_from(stream.0 & u64::from(u32::MAX)).unwrap_or(0)
@@ -76,7 +79,7 @@ impl Cursors {
         self.0.iter().any(|cursor| cursor.stream == stream && cursor.loss.is_some())
     }
 
-    /// Returns the cursor for a stream. If there is none, creates it at stream position `next`.
+    /// Returns the record of how far the session has got in a stream. If there is none, creates it at stream position `next`.
     pub(crate) fn of(&mut self, stream: BacklogId, next: u64) -> &mut Cursor {
         let at = self.0.iter().position(|cursor| cursor.stream == stream).unwrap_or_else(|| {
             self.0.push(Cursor { stream, next, queue_end: 0, loss: None, joined: Vec::new() });
@@ -85,7 +88,8 @@ impl Cursors {
         &mut self.0[at]
     }
 
-    /// Records that the queue has dropped messages. Every cursor is marked, because the messages may belong to any stream.
+    /// Records that the queue has dropped messages, so that they are reread from their stream. All of the session's streams are marked,
+    /// because the messages may belong to any of them.
     pub(crate) fn lose(&mut self, loss: Loss) {
         self.iter_mut().for_each(|cursor| cursor.loss = cursor.loss.max(Some(loss)));
     }
@@ -97,7 +101,7 @@ impl Cursors {
             .any(|cursor| cursor.loss == Some(Loss::Oldest) && cursor.position_of(delivery).is_some())
     }
 
-    /// Advances the cursor of a message's stream, after the message has left the front of the queue.
+    /// Records that a stream's message has left the front of the queue, so that any rereading of the stream starts after it.
     pub(crate) fn pass(&mut self, delivery: &Delivery) {
         for cursor in self.iter_mut() {
             cursor.next = cursor.position_of(delivery).map_or(cursor.next, |position| position + 1);
@@ -115,7 +119,7 @@ impl Cursors {
         self.iter_mut().for_each(|cursor| cursor.joined.retain(|(other, _)| other != filter));
     }
 
-    /// Adds the cursors to a hash. Adds nothing if there are none, so that older releases get the same digest.
+    /// Adds the session's positions in streams to a hash. Adds nothing if there are none, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         self.0.iter().fold(mixer, |mixer, Cursor { stream, next, queue_end, loss, joined }| {
             let mixer = mixer

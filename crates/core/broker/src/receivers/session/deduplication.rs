@@ -13,7 +13,7 @@
 //!                        ▲                │
 //!                        └── repetition ──┘
 //! ```
-//! A PUBLISH is a repetition if
+//! A PUBLISH that arrives after PUBREL is treated as a duplicate if
 //!
 //! - it has DUP,
 //! - its identifier is in doubt from the previous connection, and the client sent a new packet on that connection,
@@ -38,8 +38,9 @@ use crate::values::collections::paged_map::PagedMap;
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::faults::{FaultKind, Faults};
 
-/// The maximum number of released messages that one session remembers (80 KiB). It is twice the default `receive_maximum`, for this
-/// connection and the previous one. Further messages are published, but their repetitions are not recognised.
+/// The maximum number of QoS 2 messages that a session remembers after their PUBREL (80 KiB), in case the client wrongly resends the
+/// PUBLISH. It is twice the default `receive_maximum`, for this connection and the previous one. Further messages are published, but such
+/// duplicates of them are not recognised.
 pub(crate) const MAX_IN_DOUBT: usize = 2048;
 
 /// What a session remembers of an incoming QoS 2 message, in order to recognise a repetition. A message that arrived before the cluster had
@@ -68,13 +69,17 @@ pub struct DeduplicationTimes {
     pub now: u64,
     /// When the client's current connection began.
     pub connected: u64,
-    /// When the last packet arrived that had no DUP flag and changed the client's highest packet identifier.
+    /// When the client last sent a clearly new packet: one without DUP that changed its highest packet identifier. Only such a packet shows
+    /// whether the client has restarted.
     pub fresh: u64,
-    /// The start of the connection on which the client began its current series of ascending packet identifiers.
+    /// The start of the connection on which the client's packet identifiers last started over, which suggests that the client had
+    /// restarted.
     pub count_connected: u64,
-    /// The client is assumed to have forgotten the unreleased messages that were last answered before this time.
+    /// A restarted client is assumed to have forgotten the QoS 2 messages that got their PUBREC before this time and still lack a PUBREL. A
+    /// PUBLISH that reuses such an identifier is a new message.
     pub given_up: u64,
-    /// The value that `given_up` had when this connection began.
+    /// The time before which the client is assumed to have forgotten its open QoS 2 handshakes, judged by earlier connections only. It
+    /// replaces `given_up` for a PUBLISH with DUP, which may be a late resend.
     pub given_up_earlier: u64,
 }
 
@@ -83,11 +88,13 @@ pub struct DeduplicationTimes {
 pub struct Deduplication {
     /// The session's logical clock and its saved readings, which put the client's packets and connections in order.
     pub times: DeduplicationTimes,
-    /// Tracks whether the client chooses ascending packet identifiers.
+    /// Tracks whether the client chooses ascending packet identifiers. Such a client does not reuse an identifier soon, so seeing one again
+    /// suggests a resend.
     pub count: IdCount,
-    /// The messages in doubt: the client has released them, but may not have read their PUBCOMP.
+    /// The messages for which the client has sent PUBREL, but may not have read the PUBCOMP. Some libraries resend such a PUBLISH after a
+    /// reconnect.
     pub released: PagedMap<PacketId, KnownMessage>,
-    /// The released messages whose PUBCOMP was sent on this connection, in sending order. Derived from `released`.
+    /// The packet identifiers whose PUBCOMP was sent on this connection but may be unread, in sending order. Derived from `released`.
     unconfirmed: PagedMap<u64, PacketId>,
 }
 
@@ -109,13 +116,13 @@ impl Deduplication {
         self.times.now
     }
 
-    /// Records a new connection, and forgets the released messages that can no longer be repeated. If `skips_silent` is true, a previous
-    /// connection on which the client sent nothing is ignored.
+    /// Records a new connection, and forgets the completed QoS 2 messages whose PUBLISH is no longer expected again. If `skips_silent` is
+    /// true, a previous connection on which the client sent nothing is ignored.
     pub(crate) fn connect(&mut self, skips_silent: bool) {
         let last = self.times.connected;
         if !(skips_silent && self.times.now == last) {
-            // A client with a persistent store resends old messages even after a restart. Only a new packet shows whether its packet
-            // identifiers continue or have restarted.
+            // Keep the completed messages only if the previous connection carried a new packet. Only that shows whether the client's packet
+            // identifiers continue or have restarted, because a client with a persistent store resends old messages even after a restart.
             let shows_count = self.times.fresh > last;
             self.released.retain(|_, message| message.answered > last && shows_count);
         }
@@ -125,7 +132,8 @@ impl Deduplication {
         self.count.connect();
     }
 
-    /// Forgets the released messages after a DISCONNECT, because the next connection probably comes from a restarted client.
+    /// Forgets the completed QoS 2 messages after a DISCONNECT. The next connection probably comes from a restarted client, whose new
+    /// messages must not be mistaken for duplicates.
     pub(crate) fn disconnect(&mut self) {
         (self.released, self.unconfirmed) = Default::default();
     }
@@ -133,7 +141,8 @@ impl Deduplication {
     /// Whether the client has forgotten the unreleased message with this identifier, so that a PUBLISH with the
     /// identifier is a new message.
     pub(super) fn is_given_up(&self, packet_id: PacketId, held: KnownMessage, dup: bool) -> bool {
-        // A PUBLISH with DUP may be a late resend after the reconnect, so only evidence from earlier connections applies to it.
+        // A PUBLISH with DUP may be a late resend after the reconnect. So for it, only a client restart that was detected on an earlier
+        // connection counts.
         let given_up = if dup { self.times.given_up_earlier } else { self.times.given_up };
         held.answered < given_up
             || held.answered < self.times.connected && self.count.has_wrapped_to(packet_id, held.begun)
@@ -148,8 +157,8 @@ impl Deduplication {
         }
     }
 
-    /// If this PUBLISH repeats a released message, removes and returns that message, so that the caller can hold its identifier again.
-    /// `skips_count_check` plants a bug for mutation tests.
+    /// Detects a PUBLISH that the client resends although it has already sent PUBREL. Removes and returns the record of that message, so
+    /// that the caller can wait for PUBREL again without publishing twice. `skips_count_check` plants a bug for mutation tests.
     pub(super) fn take_back(
         &mut self,
         packet_id: PacketId,
@@ -183,15 +192,16 @@ impl Deduplication {
         now
     }
 
-    /// Records the identifier of a QoS 1 PUBLISH, a SUBSCRIBE or an UNSUBSCRIBE, unless the packet may be a resend.
+    /// Records the identifier of a QoS 1 PUBLISH, a SUBSCRIBE or an UNSUBSCRIBE, as evidence of whether the client's identifiers ascend. A
+    /// packet that may be a resend is ignored.
     pub(super) fn pass(&mut self, packet_id: PacketId, dup: bool) {
         if !(dup && self.count.may_be_open(packet_id)) || self.released.contains_key(&packet_id) {
             self.choose(packet_id, dup);
         }
     }
 
-    /// Records a PUBREL. `held` is the message that it releases, or `None` if the identifier was not held. The PUBREL proves that the
-    /// client has read all packets before that message's PUBREC. `ignores_order` plants a bug for mutation tests.
+    /// Records a PUBREL, which proves that the client has read all packets before that message's PUBREC. `held` is the message, or `None`
+    /// if no message with this identifier waited for PUBREL. `ignores_order` plants a bug for mutation tests.
     pub(super) fn release(
         &mut self,
         packet_id: PacketId,

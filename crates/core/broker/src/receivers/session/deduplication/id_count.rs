@@ -4,9 +4,10 @@
 //!   … 4 5 6   [ 7  8  9  10  11  _  13 ]   17  15  16 …
 //!                  └ `idle`          └ the top when this connection began
 //! ```
-//! Identifiers are stored as *positions*, which keep rising when the identifiers wrap from 65,535 to 1. A new packet continues the count if
-//! its position is unused, and is above the first position that the client knows to be free. Gaps and order do not matter: some libraries
-//! use up identifiers for QoS 0, and others send in any order. Any other packet shows that the count has restarted.
+//! Identifiers are stored as *positions*, which keep rising when the identifiers wrap from 65,535 to 1. A new packet continues the
+//! ascending series if its position is unused, and is above the first position whose PUBCOMP the client has read. Gaps and order do not
+//! matter: some libraries use up identifiers for QoS 0, and others send in any order. Any other packet shows that the client has started
+//! its identifiers over.
 //!
 //! A client that chooses a higher identifier although it knows a lower one to be free is counting upwards. It will reuse the lower
 //! identifier before it reuses the higher one.
@@ -22,7 +23,8 @@ const LAP: u64 = 65_535;
 /// messages in any order.
 const MAX_JUMP: u64 = LAP / 4;
 
-/// This many ascending identifiers are unlikely to be chance, even with gaps: only one in 40,320 random series of eight ascends.
+/// A client that skips packet identifiers is trusted to choose them in ascending order only after this many. That is unlikely to be chance:
+/// only one in 40,320 random series of eight ascends.
 const MIN_LENGTH_WITH_GAPS: u64 = 8;
 
 /// A client that reuses an identifier on one connection probably draws from a small pool. It is trusted to count upwards only after this
@@ -39,7 +41,8 @@ pub struct RecentIds {
 }
 
 impl RecentIds {
-    /// Whether the client has used this position. `None` if the position is too far below `top` to be in the bitmap.
+    /// Whether the client has used the packet identifier at `position` (an identifier extended so that it never wraps). `None` if it is too
+    /// old to be in the bitmap.
     fn has(self, position: u64) -> Option<bool> {
         match self.top.checked_sub(position) {
             None => Some(false),
@@ -56,23 +59,26 @@ impl RecentIds {
     }
 }
 
-/// The client's current series of ascending packet identifiers. All times are on the logical clock of
+/// Tracks whether a client chooses ascending packet identifiers, which helps to tell a resent QoS 2 PUBLISH from a new one. It describes
+/// the current ascending series. All times are on the logical clock of
 /// [`Deduplication`](crate::receivers::session::deduplication::Deduplication).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IdCount {
-    /// The most recent packet identifiers of the series.
+    /// Which packet identifiers the client has used recently, up to its highest.
     pub now: RecentIds,
-    /// The value of `now` when the current connection began. Empty if the series began later.
+    /// Which packet identifiers the client had used when its current connection began. Empty if its identifiers have started over since.
     pub before: RecentIds,
-    /// The number of packet identifiers in the series.
+    /// The number of packet identifiers that the client has used since its identifiers last started over.
     pub length: u64,
-    /// When the series began, on the session's logical clock.
+    /// When the client's packet identifiers last started over, on the session's logical clock.
     pub since: u64,
-    /// The position of the first identifier of the series whose PUBCOMP the client is known to have read.
+    /// The first identifier of the ascending series that the client could reuse, because it has read the PUBCOMP. Choosing a higher one
+    /// instead shows that it counts upwards. Stored as a position that never wraps.
     pub idle: Option<u64>,
     /// Since when the client is known to choose ascending identifiers. `None` while there is too little evidence.
     pub known_since: Option<u64>,
-    /// Whether the client has reused an identifier within one connection. A long series without a reuse clears the flag.
+    /// Whether the client has reused a packet identifier within one connection, and so probably draws from a small pool. A long series
+    /// without a reuse clears the flag.
     pub has_reused: bool,
 }
 
@@ -172,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn id_series_continues_across_gaps_reordering_and_wraparound() {
+    fn packet_ids_count_as_ascending_despite_gaps_reordering_and_wraparound() {
         let continuing: [&[u16]; 5] = [
             &[7, 8, 9],
             &[7, 8, 9, 12, 10, 11],
@@ -187,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn reused_or_lower_packet_id_restarts_the_series() {
+    fn reused_or_lower_packet_id_starts_a_new_ascending_series() {
         let ends: [&[u16]; 5] =
             [&[7, 8, 9, 8], &[7, 8, 9, 6], &[7, 8, 9, 0, 9], &[7, 8, 9, 500, 0, 100], &[7, 8, 9, 0, 30_000]];
         for ids in ends {
@@ -196,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn id_series_with_gaps_is_trusted_only_after_eight_ids() {
+    fn packet_ids_with_gaps_count_as_ascending_only_after_eight_ids() {
         assert_eq!(after([5, 9, 17, 20, 21, 22, 23]).known_since, None);
         assert_eq!(after([5, 9, 17, 20, 21, 22, 23, 30]).known_since, Some(8));
     }
