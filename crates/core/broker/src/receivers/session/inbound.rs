@@ -42,7 +42,8 @@ pub(crate) struct Inbound {
     pub(crate) repetitions: Option<Box<Repetitions>>,
     /// The state that recognises repeated messages. `None` before the first QoS 2 message, and for sessions that end with their connection.
     pub(crate) deduplication: Option<Box<Deduplication>>,
-    /// Whether the last message of each identifier was accepted. Only recorded for MQTT 5.0 clients, if `confirm_repeated_pubrel` is on.
+    /// Whether the last message of each packet identifier was accepted, so that a repeated PUBREL gets the right reason code in its
+    /// PUBCOMP. Only recorded for MQTT 5.0 clients, if `confirm_repeated_pubrel` is on.
     pub(crate) outcomes: Outcomes,
 }
 
@@ -62,7 +63,8 @@ pub(crate) struct Arriving {
     pub(crate) packet_id: PacketId,
     pub(crate) content: NonZeroU64,
     pub(crate) dup: bool,
-    /// Whether the settings and the DUP flag allow treating the PUBLISH as a repetition of a message that was already released.
+    /// Whether the settings and the DUP flag allow treating the PUBLISH as a duplicate even after its PUBREL. Some libraries resend PUBLISH
+    /// instead of PUBREL when the PUBCOMP was lost.
     pub(crate) may_repeat: bool,
     /// Whether the session may be resumed by another connection.
     pub(crate) may_return: bool,
@@ -73,11 +75,11 @@ pub(crate) struct Arriving {
 pub(crate) enum Recognised {
     /// A duplicate of a message that still waits for its PUBREL.
     Open,
-    /// A duplicate of a message that the client has already released. Its identifier now waits for a PUBREL again.
+    /// A duplicate of a message for which the client has already sent PUBREL. Its identifier now waits for a PUBREL again.
     Repeated,
-    /// A new message. If it is accepted, [`hold`](Inbound::hold) its identifier.
+    /// A new message. If it is accepted, the caller must reserve its packet identifier until PUBREL with [`hold`](Inbound::hold).
     New(KnownMessage),
-    /// A new message, under an identifier that was held for another message.
+    /// A new message that reuses the packet identifier of a message whose PUBREL never came, for example because the client restarted.
     Replacing(KnownMessage),
 }
 

@@ -60,7 +60,7 @@ pub(crate) struct HeldMessages {
     /// The number of messages that wait for PUBACK or PUBREC.
     pub(crate) messages: u64,
     pub(crate) bytes: u64,
-    /// The number of QoS 1 messages that can return to a shared group.
+    /// The number of QoS 1 messages from shared subscriptions, which another consumer can take over if this client leaves.
     pub(crate) returnable: u64,
     /// The number of jobs from work queues. They are not included in `messages`, because their work queues account for them.
     pub(crate) jobs: u64,
@@ -69,7 +69,8 @@ pub(crate) struct HeldMessages {
     pub(crate) job_bytes: u64,
     /// The number of [resumed](InflightMessage::is_resumed) handshakes, whose PUBREC arrived on an earlier connection.
     pub(crate) resumed: u64,
-    /// The number of open QoS 2 handshakes, without those in `resumed` and those that still wait to be resent.
+    /// The number of QoS 2 handshakes that count towards the window's QoS 2 limit. It excludes those whose PUBREC arrived on an earlier
+    /// connection, and those that still wait to be resent.
     pub(crate) at_qos2: u64,
 }
 
@@ -121,7 +122,7 @@ impl InflightMessage {
         !self.owed && !self.is_resumed && !matches!(self.step, Inflight::AwaitingPubAck(_))
     }
 
-    /// Whether the message can return to a shared group: it came from a group, and was sent at QoS 1.
+    /// Whether another consumer may get this message if the client leaves: it came from a shared subscription, and was sent at QoS 1.
     pub(crate) fn is_returnable(&self) -> bool {
         self.from.is_some() && matches!(self.step, Inflight::AwaitingPubAck(_))
     }

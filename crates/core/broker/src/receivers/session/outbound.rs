@@ -76,8 +76,8 @@ pub(crate) struct Outbound {
     pub(crate) resumed_handshakes: u32,
     /// The identifier to try next.
     next_packet_id: PacketId,
-    /// The number of packet identifiers that the client may still hold from before a fork, such as a restore from a backup
-    /// (`outbound/freeing.rs`).
+    /// After a restore from a backup or a similar loss of state, the client may hold packet identifiers that we do not know of. This is how
+    /// many identifiers must still be cleared with a PUBREL before their next use (`outbound/freeing.rs`).
     unfreed: u16,
     pub(crate) freeing_answers: FreeingAnswers,
     next_sequence: u64,
@@ -99,7 +99,8 @@ struct SentMessages {
     owed: BTreeMap<u64, PacketId>,
     /// Totals over the messages in `inflight`.
     held: HeldMessages,
-    /// The identifiers whose PUBLISH is held back until the client answers a PUBREL that frees the identifier (`outbound/freeing.rs`).
+    /// After a restore, a PUBREL clears each packet identifier at the client before it is reused. These are the identifiers whose PUBLISH
+    /// still waits for the answering PUBCOMP (`outbound/freeing.rs`).
     freeing: LazyBox<BTreeSet<PacketId>>,
     digest: u64,
 }
@@ -172,7 +173,8 @@ impl Outbound {
         }
     }
 
-    /// The queue position for a new item, which comes after all queued items and all replays.
+    /// The queue position for a new item. It comes after all queued items, and after the retained or stream messages that new subscriptions
+    /// are still to get.
     pub(crate) fn next_position(&self) -> u64 {
         self.queue
             .backlog()
@@ -276,7 +278,7 @@ impl Outbound {
         self.replays.put(filter, replay, &mut self.faults);
     }
 
-    /// Removes the replay of an unsubscribed filter. Returns false if the filter had no replay.
+    /// Stops sending retained or stored stream messages for a filter that was unsubscribed. Returns false if none were pending.
     pub(crate) fn end_replay(&mut self, filter: &TopicFilter) -> bool {
         self.cursors.leave(filter);
         self.replays.remove(filter, &mut self.faults)
@@ -287,8 +289,8 @@ impl Outbound {
         self.replays.set_writing(false);
     }
 
-    /// Sends messages until the window is full: first pending resends, then replays that are due, then the messages that have waited
-    /// longest. Returns true if the work budget ran out first.
+    /// Sends messages until the window is full: first pending resends, then the retained or stream messages that are due for new
+    /// subscriptions, then the messages that have waited longest. Returns true if the log entry's work budget ran out first.
     pub(crate) fn pump(
         &mut self,
         to: ConnectionId,
@@ -495,7 +497,8 @@ impl Outbound {
         published.min(granted).max(if self.is_link { QoS::AtLeastOnce } else { QoS::AtMostOnce })
     }
 
-    /// The [`Delivery::link_time`] for a new message: `now` for a link, and 0 for a client.
+    /// The arrival time to store with a new message, as [`Delivery::link_time`]. A link (a bridge to another system) gets `now`. An MQTT
+    /// client needs no time, and gets 0.
     pub(crate) fn link_time(&self, now: Timestamp) -> Timestamp {
         if self.is_link { now } else { Timestamp(0) }
     }

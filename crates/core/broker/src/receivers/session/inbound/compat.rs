@@ -1,5 +1,5 @@
-//! How cluster versions 1 to 3 detect a duplicate QoS 2 message: by the held identifier alone, and in version 3 also by `repetitions.rs`.
-//! This behaviour must not change, because old logs and clusters with 0.3.0 nodes depend on it.
+//! How cluster versions 1 to 3 detect a duplicate QoS 2 message: its packet identifier still waits for PUBREL. Version 3 also detects some
+//! duplicates after PUBREL (`repetitions.rs`). This behaviour must not change, because old logs and clusters with 0.3.0 nodes depend on it.
 
 pub(crate) mod repetitions;
 
@@ -13,8 +13,8 @@ use crate::receivers::session::inbound::compat::repetitions::{ContentHash, Repet
 use crate::values::timestamp::LogIndex;
 
 impl Inbound {
-    /// Checks a PUBLISH whose identifier is free. If it repeats a released message, holds the identifier again and returns true. `content`
-    /// is the message's hash. `None` turns the check off, and clears the remembered messages.
+    /// Detects a QoS 2 PUBLISH that the client resends although it has already sent PUBREL. If so, returns true, and the identifier waits
+    /// for PUBREL again. `content` is the message's hash. `None` turns the check off, and clears the remembered messages.
     pub(crate) fn take_back(
         &mut self,
         packet_id: PacketId,

@@ -95,7 +95,8 @@ impl Outbound {
         }
     }
 
-    /// Removes a message that was withheld from the client from the window. A message from a shared group has to return to that group.
+    /// Removes a message from the window that the node did not send, because the ACL or the client's token now denies it. A message from a
+    /// shared subscription has to return to its group.
     pub(crate) fn withheld(&mut self, packet_id: PacketId) -> Option<Released> {
         let InflightMessage { from, step, .. } = self.take(packet_id)?;
         Some(match (step, from) {
@@ -116,8 +117,8 @@ impl Outbound {
         Some((from.group, step.delivery()?.clone().for_group(from)))
     }
 
-    /// Returns up to `max` QoS 1 messages to their shared groups. A message whose group has ended stays in this session instead. The result
-    /// is the number of messages handled.
+    /// Returns up to `max` unacknowledged QoS 1 messages to their shared subscriptions, so that other consumers get them. A message whose
+    /// group has ended stays in this session instead. The result is the number of messages handled.
     pub(crate) fn return_to_groups(&mut self, max: u32, groups: &mut Groups) -> u32 {
         let returnable = self.sent.inflight.iter().filter(|(_, message)| message.is_returnable());
         let due: Vec<_> = (1..=max).zip(returnable.map(|(packet_id, _)| *packet_id)).collect();
@@ -135,9 +136,9 @@ impl Outbound {
         due.last().map_or(0, |(count, _)| *count)
     }
 
-    /// Turns the messages in flight from a shared group into first attempts of jobs. Returns the packet identifier, delivery QoS and
-    /// message of each job. A QoS 1 message that still waits to be resent is removed from the window instead: its identifier is `None`, and
-    /// the caller takes over its reference.
+    /// Called when a work queue replaces a shared subscription. Turns that subscription's in-flight messages into first attempts of jobs,
+    /// and returns the packet identifier, delivery QoS and message of each. A QoS 1 message that still waits to be resent is removed from
+    /// the window instead: its identifier is `None`, and the caller takes over its reference.
     pub(crate) fn make_jobs_of(&mut self, group: GroupId) -> Vec<(Option<PacketId>, QoS, Delivery)> {
         let of_group = self
             .sent

@@ -23,28 +23,32 @@ use crate::values::effect::{ServerPacket, send};
 use crate::values::message::id::Era;
 use crate::values::timestamp::Timestamp;
 
-/// The stored progress of freeing a client's packet identifiers after a fork (such as a restore): the number of identifiers still to free,
-/// and the identifiers whose PUBREL is unanswered.
+/// After a restore, PUBRELs clear the packet identifiers that a client may still hold. This is the stored progress: the number of
+/// identifiers still to clear, and the identifiers whose PUBREL is unanswered.
 pub(crate) type UnfreedIds = (u16, Vec<PacketId>);
 
-/// After this many consecutive connections end with an unanswered PUBREL, the broker stops freeing the client's identifiers. A few such
-/// disconnects are normal on a bad network.
+/// Some clients disconnect on the unexpected PUBRELs that clear their packet identifiers after a restore. The broker stops sending them
+/// after this many consecutive connections end with one unanswered. A few such disconnects are normal on a bad network.
 const MAX_CLOSES: u8 = 5;
 
-/// Replaces `MAX_CLOSES` for a client that has answered such a PUBREL before. The client may answer only for identifiers that it holds, but
-/// a bad network is the likelier cause.
+/// The higher limit on disconnects, in place of `MAX_CLOSES`, for a client that has already answered an unexpected PUBREL after a restore.
+/// The client may answer only for identifiers that it holds, but a bad network is the likelier cause.
 const MAX_CLOSES_AFTER_ANSWER: u8 = 20;
 
-/// How a client has responded to the PUBRELs that free its packet identifiers after a fork, such as a restore from a backup.
+/// After a restore or a similar loss of state, PUBRELs clear the packet identifiers that a client may still hold. This records the client's
+/// reactions, to detect a library that cannot handle an unexpected PUBREL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FreeingAnswers {
-    /// The number of connections that have ended with an unanswered PUBREL since the client last answered a PUBREL.
+    /// The number of connections that have ended with an unexpected PUBREL unanswered, since the client last answered one. Too many suggest
+    /// that these PUBRELs make it disconnect.
     pub closes: u8,
-    /// Whether the client has answered any PUBREL that frees an identifier.
+    /// Whether the client has answered any of the PUBRELs that clear its packet identifiers after a restore.
     pub has_answered: bool,
-    /// The identifier of the PUBLISH that was sent on this connection despite its unanswered PUBREL, to probe whether the client responds.
+    /// The identifier of a PUBLISH that was sent on this connection although the PUBREL that should clear the identifier is unanswered. A
+    /// client that answers only the PUBLISH evidently ignores unexpected PUBRELs.
     pub probe: Option<PacketId>,
-    /// Whether the broker has stopped freeing identifiers with PUBREL, and uses identifiers that are probably free instead.
+    /// Whether the broker has given up clearing the client's packet identifiers with PUBRELs after a restore, and has jumped to identifiers
+    /// that the client probably does not hold.
     pub is_guessed: bool,
 }
 
@@ -58,10 +62,12 @@ impl Outbound {
         awaited.into_iter().for_each(|packet_id| _ = self.sent.freeing.insert(packet_id));
     }
 
-    /// Decides whether a PUBREL must free the identifier before a new message is sent. If so, adds the identifier to `freeing`.
+    /// After a restore, the client may still hold `packet_id` and would drop a new message as a duplicate. Decides whether a PUBREL must
+    /// clear the identifier first, and if so, marks the PUBLISH as waiting.
     pub(super) fn free_first(&mut self, packet_id: PacketId, qos: QoS) {
         let waits = match self.unfreed {
-            // All identifiers have had their PUBREL, but this message must not overtake messages that still wait for a PUBCOMP.
+            // No identifier is left to clear, but this message must not overtake earlier messages that still wait for their identifier to
+            // be cleared.
             0 => self.sent.freeing.iter().any(|other| self.sent.inflight.contains_key(other)),
             // Start only at the first QoS 2 message, because a client that never gets QoS 2 may not understand PUBREL.
             u16::MAX => qos == QoS::ExactlyOnce,
@@ -80,7 +86,8 @@ impl Outbound {
         self.sent.freeing.contains(&packet_id)
     }
 
-    /// Handles the PUBCOMP that frees an identifier. Returns the PUBLISH that waited for it, or `None` if nothing is to be sent now.
+    /// Handles the PUBCOMP by which a client confirms, after a restore, that it no longer holds `packet_id`. Returns the PUBLISH that
+    /// waited to use the identifier, or `None` if nothing is to be sent now.
     pub(crate) fn freed(&mut self, packet_id: PacketId, now: Timestamp) -> Option<ServerPacket> {
         self.sent.freeing.remove(&packet_id);
         self.sent.freeing.shrink();
@@ -90,8 +97,8 @@ impl Outbound {
         self.first_publish(packet_id, now)
     }
 
-    /// Returns the first held-back PUBLISH, to probe a client that does not answer its PUBREL. `None` if no message is held back, or the
-    /// probe was already sent.
+    /// Tests a client that does not answer the PUBRELs that clear its packet identifiers after a restore: returns the first waiting
+    /// PUBLISH, to be sent anyway. `None` if no PUBLISH waits, or it was already sent.
     pub(crate) fn probe(&mut self, now: Timestamp) -> Option<ServerPacket> {
         let first =
             *self.waiting_for_ids().first().filter(|first| self.freeing_answers.probe != Some(**first))?;
@@ -99,21 +106,23 @@ impl Outbound {
         self.first_publish(first, now)
     }
 
-    /// Whether the client may be surprised by a PUBREL that it has not answered yet. This includes a PUBREL that is resent after a restore,
-    /// because the client may have completed that handshake with the lost cluster.
+    /// Whether a PUBREL is unanswered whose packet identifier the client may not know, which makes some libraries disconnect. This includes
+    /// a PUBREL that is resent after a restore, because the client may have completed that handshake with the lost cluster.
     pub(crate) fn has_unexpected_pubrel(&self) -> bool {
         (self.unfreed > 0 && self.sent.held.resumed > 0) || !self.waiting_for_ids().is_empty()
     }
 
-    /// Counts a connection that ended with an unexpected PUBREL unanswered. Returns true if the caller should give up and call `guess_ids`.
+    /// Counts a connection that ended without answering an unexpected PUBREL after a restore. Returns true if this has happened so often
+    /// that the caller should stop such PUBRELs with `guess_ids`.
     pub(crate) fn count_close(&mut self) -> bool {
         self.freeing_answers.closes = self.freeing_answers.closes.saturating_add(1);
         self.freeing_answers.closes
             >= if self.freeing_answers.has_answered { MAX_CLOSES_AFTER_ANSWER } else { MAX_CLOSES }
     }
 
-    /// Stops freeing identifiers with PUBREL, jumps to identifiers that are probably free, and sends the held-back messages. Returns the
-    /// old and the new identifier of each QoS 2 message.
+    /// After a restore, PUBRELs clear the packet identifiers that the client may still hold. This gives that up, for a client that does not
+    /// answer them: it jumps to identifiers that are probably unused, and sends the waiting messages. Returns the old and the new
+    /// identifier of each QoS 2 message.
     pub(crate) fn guess_ids(
         &mut self,
         era: Option<Era>,
@@ -124,8 +133,8 @@ impl Outbound {
         let (waiting, probe) = (self.waiting_for_ids(), self.freeing_answers.probe.filter(|_| to.is_some()));
         (self.unfreed, self.sent.freeing) = Default::default();
         self.freeing_answers = FreeingAnswers { is_guessed: true, ..FreeingAnswers::default() };
-        // The jump depends on the era, which changes at each fork. With a fixed jump, a second fork could land on the identifiers that were
-        // used just before or after the first jump.
+        // Derive the distance from the era, a number that changes whenever the cluster continues from an older state. With a fixed
+        // distance, a second restore could land on the identifiers that were used just before or after the first jump.
         let [low, high, ..] = era.map_or(0, |era| era.0.get()).to_le_bytes();
         let distance = (1 << 14) + u16::from_le_bytes([low, high]) / 2;
         self.next_packet_id =
@@ -148,7 +157,8 @@ impl Outbound {
         moved
     }
 
-    /// The identifiers of the messages that are held back until a PUBCOMP frees their identifier, in sending order.
+    /// The packet identifiers whose PUBLISH waits, after a restore, for the client to confirm with PUBCOMP that it no longer holds them. In
+    /// sending order.
     fn waiting_for_ids(&self) -> Vec<PacketId> {
         let waits = |id: &PacketId| {
             self.sent.inflight.get(id).is_some_and(|message| message.step.delivery().is_some())
@@ -163,7 +173,7 @@ impl Outbound {
         Some(self.publish(packet_id, message.sequence, message.step.delivery()?, false, now))
     }
 
-    /// Adds the progress of freeing identifiers to a hash. Adds nothing if freeing never started, so that older
+    /// Hashes the progress of clearing the client's packet identifiers after a restore. Adds nothing if that never started, so that older
     /// releases get the same digest.
     pub(super) fn mix_unfreed(&self, mixer: DigestHasher) -> DigestHasher {
         let FreeingAnswers { closes, has_answered, probe, is_guessed } = self.freeing_answers;

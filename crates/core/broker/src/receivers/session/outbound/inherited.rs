@@ -26,7 +26,7 @@ impl Outbound {
         self.next_sequence += 1;
     }
 
-    /// Sets the identifier to try next.
+    /// Sets the packet identifier to try for the next message of a session that was imported from another broker.
     pub(crate) fn continue_with(&mut self, packet_id: PacketId) {
         self.next_packet_id = packet_id;
     }

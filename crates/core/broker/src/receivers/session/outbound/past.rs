@@ -23,7 +23,7 @@ use crate::values::tenant::namespace::Namespace;
 pub(super) struct StreamReader<'a> {
     pub(super) filter: &'a TopicFilter,
     pub(super) subscription: &'a Subscription,
-    /// The namespace of the client's tenant. Notices show names as that tenant sees them.
+    /// The namespace of the client's tenant, so that `missed` and `caught-up` notices name the stream and filter as that tenant sees them.
     pub(super) namespace: Option<Namespace<'a>>,
 }
 
@@ -42,7 +42,8 @@ impl Outbound {
         Some((filter, replay.reading.as_deref().filter(|_| self.replay_is_due())?))
     }
 
-    /// The number of stream messages that have been read from disk and wait for the send window. Only the first reading buffers messages.
+    /// The number of stream messages that have been read from disk and wait for the send window. Only the subscription that is next to be
+    /// served buffers any.
     pub(crate) fn read_ahead(&self) -> u64 {
         if self.replays.is_empty() {
             return 0;
@@ -50,7 +51,7 @@ impl Outbound {
         self.due_reading().map_or(0, |(_, reading)| length(reading.ahead.len()))
     }
 
-    /// Changes the reading that `due_reading` returns. `None` if no reading is due.
+    /// Changes the progress of the stream subscription whose stored messages are next to be sent. `None` if anything else comes first.
     pub(crate) fn change_reading<R>(&mut self, change: impl FnOnce(&mut Reading) -> R) -> Option<R> {
         let reached = self.front_position();
         let (filter, mut replay) = self.replays.take_due(reached, &mut self.faults)?;
@@ -59,7 +60,8 @@ impl Outbound {
         result
     }
 
-    /// Sends a reading's buffered messages and notices, until the send window or the QoS 0 batch is full.
+    /// Sends the buffered messages and notices to a subscriber that is catching up with a stream, until the send window or the QoS 0 batch
+    /// is full.
     pub(super) fn send_history(
         &mut self,
         to: ConnectionId,
@@ -80,8 +82,8 @@ impl Outbound {
                 Some(HistoryItem::Message(delivery)) => {
                     Some(delivery).filter(|delivery| !delivery.expired(context.now))
                 }
-                // A link gets no notices, because its target would mistake them for data. The operator sees a gap in
-                // the counters and the log.
+                // A link (a bridge to another system) gets no `missed` or `caught-up` notices, because its target would mistake them for
+                // data. The operator sees a gap in the counters and the log.
                 other => other.filter(|_| !self.is_link).and_then(|past| past.notice(filter, namespace)).map(
                     |message| {
                         let (handle, size) = (context.messages.allocate_handle(), message.size());

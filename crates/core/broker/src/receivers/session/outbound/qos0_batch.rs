@@ -16,7 +16,8 @@ const MAX_BATCH_MESSAGES: u32 = 256;
 /// The maximum bytes of a batch, so that it fits into a connection's mailbox. The first message of a batch may be larger.
 const MAX_BATCH_BYTES: u64 = 1 << 20;
 
-/// Counts the QoS 0 messages that one call of `Outbound::pump` has sent.
+/// The size of the batch of QoS 0 messages that is being sent. QoS 0 has no send window, so bounded batches keep a slow connection from
+/// being flooded.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Qos0Batch {
     messages: u32,

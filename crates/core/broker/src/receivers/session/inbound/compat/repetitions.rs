@@ -37,25 +37,27 @@ use crate::values::faults::{FaultKind, Faults};
 use crate::values::message::Message;
 use crate::values::timestamp::LogIndex;
 
-/// The maximum number of messages that one session remembers (about 64 KiB), equal to the default `receive_maximum`.
-/// That is enough, because the remembered messages were all unreleased at the same time. Further messages are
-/// published, but their repetitions are not recognised.
+/// The maximum number of QoS 2 messages that a session remembers (about 64 KiB) to detect a PUBLISH that is resent after PUBREL. It equals
+/// the default `receive_maximum`, which is enough because these messages were all in flight at the same time. Further messages are
+/// published, but such duplicates of them are not recognised.
 pub(crate) const MAX_REMEMBERED: usize = 1024;
 
-/// What a session remembers of its client's QoS 2 messages under cluster version 3, in order to recognise repetitions.
+/// What a session remembers under cluster version 3 to detect a QoS 2 PUBLISH that its client resends after PUBREL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repetitions {
     /// A logical clock that counts the client's packets from 1. All times in this state are values of this clock.
     pub clock: u64,
     /// The log index of the CONNECT of the client's last connection.
     pub connected: LogIndex,
-    /// True until the first new QoS 2 message arrives on the client's last connection. Repetitions are only recognised until then.
+    /// True until the first new QoS 2 message arrives on the client's last connection. Clients resend before they send anything new, so
+    /// only until then can a PUBLISH be a duplicate of a completed message.
     pub opening: bool,
     /// The messages that wait for PUBREL, or whose PUBCOMP the client may not have read.
     pub messages: PagedMap<PacketId, RememberedMessage>,
-    /// Tracks whether the client chooses ascending packet identifiers.
+    /// Tracks whether the client chooses ascending packet identifiers. Only then is an identifier that returns after its PUBREL taken as a
+    /// sign of a resend.
     pub counting: PacketIdRun,
-    /// The released messages whose PUBCOMP was sent on this connection, in sending order. Derived from `messages`.
+    /// The packet identifiers whose PUBCOMP was sent on this connection but may be unread, in sending order. Derived from `messages`.
     unconfirmed: PagedMap<u64, PacketId>,
 }
 
@@ -116,7 +118,8 @@ impl Repetitions {
         }
     }
 
-    /// Returns true if this PUBLISH repeats a released message. The message then waits for a PUBREL again.
+    /// Returns true if this PUBLISH is a duplicate of a message for which the client has already sent PUBREL. The message then waits for a
+    /// PUBREL again.
     pub(crate) fn take_back(
         &mut self,
         packet_id: PacketId,
@@ -140,7 +143,8 @@ impl Repetitions {
     /// Records the identifier of a new QoS 2 message. If the message is accepted, call [`hold`](Self::hold) next.
     pub(crate) fn begin(&mut self, packet_id: PacketId, unreleased: &PagedMap<PacketId, KnownMessage>) {
         if core::mem::take(&mut self.opening) {
-            // The client repeats its messages before it sends new ones ([MQTT-4.6.0-1]).
+            // A client resends old messages before it sends new ones ([MQTT-4.6.0-1]). So the messages completed on earlier connections
+            // will not come again, and can be forgotten.
             self.messages.retain(|_, message| !message.released || message.answered > 0);
         }
         self.choose(packet_id, unreleased);
@@ -154,7 +158,8 @@ impl Repetitions {
         }
     }
 
-    /// Records the identifier of a SUBSCRIBE, an UNSUBSCRIBE or a QoS 1 PUBLISH. The PUBLISH may be a resend.
+    /// Records the identifier of a SUBSCRIBE, an UNSUBSCRIBE or a QoS 1 PUBLISH, as evidence of whether the client's identifiers ascend. A
+    /// possible resend is not counted as evidence.
     pub(crate) fn pass(
         &mut self,
         packet_id: PacketId,

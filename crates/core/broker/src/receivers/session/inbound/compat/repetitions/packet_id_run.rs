@@ -15,31 +15,34 @@ use quartet_packet::PacketId;
 
 use crate::values::digest::DigestHasher;
 
-/// Successive identifiers of an ascending run must be closer than this, which is the number of bits in [`PacketIdRun::seen`]. Gaps arise
-/// when packets are lost with their connection, and reordering when a client sends from several threads. Two random identifiers are this
-/// close once in 500 times, and a run needs three identifiers.
+/// A client's successive packet identifiers count as ascending only if they are closer than this, the number of bits in
+/// [`PacketIdRun::seen`]. Gaps arise when packets are lost with their connection, and reordering when a client sends from several threads.
+/// Two random identifiers are this close once in 500 times, and a series needs three identifiers.
 const DISTANCE_LIMIT: u16 = 64;
 
-/// This many ascending identifiers are unlikely to be chance, even with gaps: only one in 40,320 random series of eight ascends. A shorter
-/// run is trusted only if it has no gaps.
+/// A client that skips packet identifiers is trusted to choose them in ascending order only after this many: only one in 40,320 random
+/// series of eight ascends. A shorter series is trusted only if it has no gaps.
 const MIN_LENGTH_WITH_GAPS: u32 = 8;
 
-/// The client's current run: a series of ascending packet identifiers, each used once.
+/// The client's current series of ascending packet identifiers, each used once. It helps to tell a resent QoS 2 PUBLISH from a new message
+/// that reuses the identifier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PacketIdRun {
-    /// The run's first identifier.
+    /// The packet identifier with which the client's ascending series began.
     pub first: PacketId,
-    /// The run's highest identifier.
+    /// The highest packet identifier that the client has used in this series.
     pub top: PacketId,
-    /// The identifier that was chosen last.
+    /// The packet identifier of the client's latest new packet. It is below `top` if packets arrived out of order.
     pub last: PacketId,
     /// A bitmap of the used identifiers: bit `n` is set if the client has used `top - n`.
     pub seen: u64,
-    /// When the run began, on the session's logical clock.
+    /// When this series of ascending identifiers began, on the session's logical clock.
     pub since: u64,
-    /// The lowest identifier above `first` that was still in use when the run began. The run ends when it reaches this identifier.
+    /// The lowest identifier above `first` that an older message still used when this ascending series began. The series ends when it
+    /// reaches this identifier.
     pub open: Option<PacketId>,
-    /// An identifier that the client knows to be free, and since when.
+    /// An identifier that the client could reuse because it has read the PUBCOMP, and since when that is known. Choosing a higher one
+    /// instead shows that the client counts upwards.
     pub idle: Option<(PacketId, u64)>,
 }
 
@@ -49,7 +52,7 @@ impl PacketIdRun {
         Self { first, top, last, seen: 1, since, open, idle: None }
     }
 
-    /// Records the identifier of a new packet. Returns false if the identifier does not continue the ascending run.
+    /// Records the identifier of a new packet. Returns false if it does not continue the client's series of ascending identifiers.
     pub(super) fn choose(&mut self, packet_id: PacketId) -> bool {
         // `rise` is 0 for an identifier at or below `top`.
         let rise = packet_id.get().saturating_sub(self.top.get());
@@ -65,7 +68,8 @@ impl PacketIdRun {
         fits
     }
 
-    /// Whether a packet with this identifier may be a resend: the identifier was used in this run, and is not known to be free.
+    /// Whether a packet with this identifier may be a resend: the client has used the identifier recently, and is not known to have
+    /// completed its handshake.
     pub(super) fn may_repeat(&self, packet_id: PacketId) -> bool {
         self.was_chosen(packet_id) == Some(true) && self.idle.is_none_or(|(idle, _)| idle != packet_id)
     }
@@ -77,8 +81,8 @@ impl PacketIdRun {
         }
     }
 
-    /// Whether the client knew a lower identifier to be free when it chose `packet_id` at time `begun`. Such a client counts upwards, so it
-    /// would reuse the lower identifier first.
+    /// Whether the client chose `packet_id`, at time `begun`, although it knew a lower identifier to be free. Such a client counts upwards
+    /// and would reuse the lower identifier first, so seeing `packet_id` again suggests a resend.
     pub(super) fn has_passed(&self, packet_id: PacketId, begun: u64) -> bool {
         let passed = |(idle, since)| idle < packet_id && since < begun;
         packet_id <= self.last && self.idle.is_some_and(passed) && self.is_significant()
@@ -89,7 +93,7 @@ impl PacketIdRun {
         !has_gaps || self.seen.count_ones() >= MIN_LENGTH_WITH_GAPS
     }
 
-    /// Whether the client has used this identifier in the run. `None` if the identifier is outside the bitmap `seen`.
+    /// Whether the client has used this identifier in its current ascending series. `None` if the identifier is outside the bitmap `seen`.
     fn was_chosen(&self, packet_id: PacketId) -> Option<bool> {
         let bit = self.bit(packet_id);
         (bit != 0).then_some(self.seen & bit != 0)
@@ -118,14 +122,14 @@ mod tests {
         PacketId::new(packet_id).expect("not 0")
     }
 
-    /// The run after a client has used the identifiers in `choices`. `None` if any identifier ended the run.
+    /// The state after a client has used the packet identifiers in `choices`. `None` if they do not form one ascending series.
     fn run(open: Option<u16>, choices: &[u16]) -> Option<PacketIdRun> {
         let mut counting = PacketIdRun::new(id(choices[0]), 1, open.map(id));
         choices[1..].iter().all(|choice| counting.choose(id(*choice))).then_some(counting)
     }
 
     #[test]
-    fn run_continues_only_with_nearby_unused_ids_above_its_first() {
+    fn ascending_series_accepts_only_nearby_unused_packet_ids_above_its_first() {
         for continuing in [&[7, 8, 9][..], &[7, 9, 8], &[7, 8, 12, 10, 11, 13], &[7, 70, 100, 160, 101]] {
             assert!(run(None, continuing).is_some(), "{continuing:?}");
         }
@@ -138,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn id_proves_counting_only_if_chosen_after_a_lower_id_was_freed() {
+    fn packet_ids_count_as_ascending_only_once_the_client_passes_over_a_free_lower_id() {
         let mut counting = run(None, &[7, 8, 9]).expect("it rises");
         assert!(!counting.has_passed(id(9), 5), "none is known to be free");
         counting.know_free(id(8), 4, 10);
