@@ -42,8 +42,8 @@ use crate::values::receiver::{SessionSlot, makes_worker};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::Timestamp;
 
-/// The maximum number of sessions with an outdated hash. At this limit they are all rehashed, which takes a few milliseconds. A cluster
-/// with fewer clients does not pay that cost.
+/// Changed sessions are rehashed lazily for the state's digest. When this many are outdated, they are all rehashed, which takes a few
+/// milliseconds. A cluster with fewer clients does not pay that cost.
 const MAX_STALE_HASHES: usize = 16_384;
 
 /// A session with the bookkeeping for its hash, its checkpoint rows and its expiring messages.
@@ -52,13 +52,14 @@ struct Slot {
     session: Arc<Session>,
     /// The hash that the digest currently contains for this session.
     element: u64,
-    /// Whether `element` is up to date with the session.
+    /// False if the session has changed since its hash, `element`, was computed.
     is_hashed: bool,
     /// Whether the session has ever had a filter that can make it a worker of a work queue.
     may_be_worker: bool,
-    /// Whether the session is in `Sessions::changed_workers`.
+    /// Whether the session is already in `Sessions::changed_workers`, the list of workers that work queues must rank again. Avoids listing
+    /// it twice.
     is_listed: bool,
-    /// Tracks changes to the session's rows.
+    /// Tracks what the next checkpoint has to write for this session.
     mark: SessionMark,
     /// The expiry time and position of each queued message that can expire. It is kept outside the session, so that it is not copied when a
     /// session that a snapshot shares changes.
@@ -78,7 +79,8 @@ pub(crate) struct Sessions {
     digest: u64,
     /// Sessions whose hash in the digest is outdated. Some may be gone, up to date, or listed twice.
     stale_hashes: Vec<SessionSlot>,
-    /// The changed sessions that may be workers of a work queue. The list is emptied in each log entry.
+    /// The changed sessions that may be workers, so that work queues can update their ranking of who gets the next job. The list is emptied
+    /// in each log entry.
     changed_workers: Vec<SessionSlot>,
     marks: SessionMarks,
     pub(crate) faults: Faults,
@@ -119,7 +121,7 @@ impl Sessions {
         self.get(slot)?.outbound.load()
     }
 
-    /// The changed sessions that may be workers of a work queue.
+    /// The possible workers whose sessions have changed, and which work queues must therefore rank again.
     pub(crate) fn changed_workers(&self) -> &[SessionSlot] {
         &self.changed_workers
     }
@@ -253,7 +255,8 @@ impl Sessions {
         now: Timestamp,
         effects: &mut Effects,
     ) {
-        // A message that is sent at once changes no index, except for the load of a group's consumer.
+        // Fast path: a message that is sent at once changes no index. The exception is a consumer of shared subscriptions, which is indexed
+        // by its number of messages in flight.
         let changes_no_index =
             |session: &Session| session.outbound.sends_at_once() && session.filters.shared_len() == 0;
         if let Some(to) = to
@@ -261,7 +264,7 @@ impl Sessions {
             && self.get(slot).is_some_and(changes_no_index)
             && let Some(session) = self.mark_changed(slot)
         {
-            // If `begin` records a fault, the next call of `change` collects it from the session.
+            // If `begin` detects an internal inconsistency, it stays recorded in the session until the next call of `change` collects it.
             Arc::make_mut(session).outbound.begin(delivery, None, to, now, effects);
             self.indexes.totals.inflight += 1;
             self.indexes.totals.waiting += 1;
@@ -329,8 +332,8 @@ impl Sessions {
         let entry = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
         let entry = self.faults.expect(entry, FaultKind::Session)?;
         entry.may_be_worker |= makes_worker(filter);
-        // Register the consumer with its current state. If the new filter changes that state, `change` updates it in
-        // all the consumer's groups.
+        // Add the session to the shared subscription with its current connection and load. If the new filter changes how it is ranked,
+        // `change` below updates it in all its groups.
         if filter.is_shared() && !entry.session.ending {
             let consumer_state = consumer_state(&entry.session);
             if let Some(old) = entry.session.filters.get(filter) {

@@ -23,10 +23,11 @@ pub(crate) struct Pulls<'a> {
     slot: SessionSlot,
     groups: &'a mut Groups,
     subscriber: &'a Subscriber<'a>,
-    /// The first message of each of the session's groups. The set is only built once searching the index of all groups
-    /// has become more expensive.
+    /// The first waiting message of each of the session's shared subscriptions, oldest first. `None` while it is cheaper to find the oldest
+    /// in the cluster-wide index of shared subscriptions.
     fronts: Option<BTreeSet<(MessageHandle, GroupId)>>,
-    /// How many more unrelated groups the search may skip in the index of all groups, before it builds `fronts` instead.
+    /// The search for the session's oldest shared message first scans the shared subscriptions of the whole cluster. After skipping this
+    /// many more unrelated ones, it lists the session's own in `fronts` instead.
     skips_left: u32,
 }
 
@@ -37,7 +38,7 @@ pub(crate) enum PullOutcome {
     Message(Delivery, GroupSource),
     /// No group has a message, or the first message of the session's own queue has waited longer.
     Nothing,
-    /// An expired message is next, and the work budget is used up.
+    /// The next message has expired, and the log entry has no work budget left to drop it.
     OutOfWork,
 }
 

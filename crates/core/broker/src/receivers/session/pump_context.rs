@@ -26,7 +26,8 @@ pub(crate) struct PumpContext<'a> {
     pub(crate) effects: &'a mut Effects,
 }
 
-/// The remaining work budget, and counters of the work done. Dropping an expired message costs one unit, and so does one step of a replay.
+/// Bounds the work that one log entry spends on filling a send window, and counts what was done. Dropping an expired message costs one
+/// unit, and so does one step of the search for retained messages.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WorkBudget {
     pub(crate) left: u32,
@@ -40,7 +41,8 @@ pub(crate) struct WorkBudget {
     pub(crate) skipped: u64,
     /// The number of messages that were sent at QoS 0.
     pub(crate) sent_at_qos0: u64,
-    /// For a link that reads a stream: the link's position after each gap, where stream messages had been deleted or had expired.
+    /// Where a link (a bridge to another system) has missed stream messages that were deleted or had expired. Each entry is the position of
+    /// the next message that the link sends.
     pub(crate) gaps: Vec<u64>,
 }
 
@@ -49,7 +51,7 @@ pub(crate) struct Subscriber<'a> {
     pub(crate) filters: &'a Filters,
     pub(crate) client: ClientIdentity<'a>,
     pub(crate) access: Rights<'a>,
-    /// The seed with which the client ids of publishers are hashed.
+    /// The seed with which retained messages hash their publisher's client id, which the No Local check needs.
     pub(crate) seed: u64,
 }
 

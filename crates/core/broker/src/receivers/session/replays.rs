@@ -1,8 +1,8 @@
 //! The replays of a session. A *replay* sends the matching retained messages, or the stored messages of a stream, to a new subscription.
 //!
-//! A replay is a cursor and contains no messages. It has a position in the queue: after everything that was queued before its SUBSCRIBE,
-//! and before everything later. It sends the messages that were retained before that SUBSCRIBE and not replaced since. Messages that are
-//! retained later are queued after the replay.
+//! A replay stores only its progress, not the messages. It has a position in the queue: after everything that was queued before its
+//! SUBSCRIBE, and before everything later. It sends the messages that were retained before that SUBSCRIBE and not replaced since. Messages
+//! that are retained later are queued after the replay.
 //!
 //! ```text
 //!            SUBSCRIBE                 all before it in the queue is sent
@@ -43,7 +43,7 @@ pub struct Replay {
     pub reading: Option<Box<Reading>>,
 }
 
-/// All replays of a session.
+/// A session's new subscriptions that are still to get their retained or stored stream messages, each with its progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replays {
     /// The replays in sending order, by queue position and filter.
@@ -68,7 +68,7 @@ impl Replays {
         restored
     }
 
-    /// Adds a replay, which replaces the filter's earlier one.
+    /// Schedules retained or stored stream messages for a filter, replacing any that were still pending for it.
     pub(crate) fn put(&mut self, filter: TopicFilter, replay: Replay, faults: &mut Faults) {
         self.remove(&filter, faults);
         self.digest ^= element(&filter, &replay);
@@ -76,7 +76,7 @@ impl Replays {
         self.due.insert((replay.position, filter), replay);
     }
 
-    /// Removes a filter's replay. Returns false if the filter had no replay.
+    /// Cancels the retained or stored stream messages that are pending for a filter. Returns false if there were none.
     pub(crate) fn remove(&mut self, filter: &TopicFilter, faults: &mut Faults) -> bool {
         let Some(position) = self.positions.remove(filter) else {
             return false;
@@ -89,7 +89,8 @@ impl Replays {
         true
     }
 
-    /// Removes and returns the first replay, if its position is at or before `queue_front`, the position of the first queued item.
+    /// Removes and returns the first replay (of retained or stream messages), unless queued messages must be sent before it. `queue_front`
+    /// is the position of the first queued item.
     pub(crate) fn take_due(
         &mut self,
         queue_front: u64,
@@ -111,7 +112,8 @@ impl Replays {
         }
     }
 
-    /// Whether the first replay's position is at or before `queue_front`, the position of the first queued item.
+    /// Whether retained or stream messages for a new subscription are next to be sent, ahead of the first queued item at position
+    /// `queue_front`.
     pub(crate) fn is_due(&self, queue_front: u64) -> bool {
         self.due.first_key_value().is_some_and(|((position, _), _)| *position <= queue_front)
     }
@@ -138,7 +140,7 @@ impl Replays {
         self.due.len()
     }
 
-    /// All replays in order.
+    /// The filters that are still to get retained or stored stream messages, each with its progress, in sending order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&TopicFilter, &Replay)> {
         self.due.iter().map(|((_, filter), replay)| (filter, replay))
     }

@@ -112,14 +112,15 @@ impl IndexedProperties {
         let UserUsage { sessions, connections, queued, .. } = usage;
         Contribution {
             counts: SessionCounts { slots: self.tenant.is_some().into(), sessions, connections },
-            // Unlike `by_size`, this includes short queues of connected clients. Otherwise nothing would ever be evicted from a tenant with
-            // many stalled readers.
+            // Index even the short queues of connected clients, which the cluster-wide size index omits. Otherwise nothing would ever be
+            // evicted from a tenant with many stalled readers.
             queue: (queued, weight_class(queued.weight())),
             is_collector: self.is_link && !self.ending,
         }
     }
 
-    /// The session's key in `by_user_and_size`. `None` if the session is anonymous, or its queue is too small to be indexed.
+    /// The session's key in the index that finds a user's largest queues for eviction. `None` if the session is anonymous, or its queue is
+    /// too small to be indexed.
     fn user_size(&self, slot: SessionSlot) -> Option<(u64, bool, u32, SessionSlot)> {
         (self.size_class > 0 && self.user != ANONYMOUS).then_some((
             self.user,
@@ -153,12 +154,13 @@ pub(crate) struct Indexes {
 }
 
 impl Indexes {
-    /// The slot that a connection owns.
+    /// The slot of the session that this connection uses, if any.
     pub(crate) fn owned_by(&self, connection: ConnectionId) -> Option<SessionSlot> {
         self.attached.get(&connection).copied()
     }
 
-    /// The first session that is connected to `origin`, which is one run of a node's process.
+    /// The first session whose connection belongs to the node process `origin`. Used to disconnect the sessions of a node that has died or
+    /// restarted.
     pub(crate) fn first_of_boot(&self, origin: Origin) -> Option<SessionSlot> {
         let of = |serial| ConnectionId { node: origin.node, boot: origin.boot, serial };
         let mut owned = self.attached.range(of(0)..=of(u64::MAX));
@@ -193,13 +195,13 @@ impl Indexes {
         self.unpumped.first().copied()
     }
 
-    /// Chooses which of the sessions with pending sends is served in this log entry. The choice is the log index times the golden ratio,
-    /// which spreads evenly over the slots and needs no stored cursor.
+    /// Chooses which of the sessions with pending sends is served in this log entry. Multiplying the log index by the golden ratio spreads
+    /// the choices evenly over the slots, without storing whose turn is next.
     pub(crate) fn unpumped_at(&self, index: LogIndex) -> Option<SessionSlot> {
         let (first, last) = (self.unpumped.first()?.0, self.unpumped.last()?.0);
         let fraction = index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
-        // A session's chance is proportional to the gap before its slot. The first session has no such gap, so add a
-        // gap of average size for it.
+        // A point is picked in the range of slots, and the next waiting session wins. So a session's chance is proportional to the gap
+        // before its slot. The first session has no such gap, so add one of average size for it.
         let span = u64::from(last - first);
         let circle = span + span / (length(self.unpumped.len()) - 1).max(1);
         let from =
@@ -222,7 +224,7 @@ impl Indexes {
         &self.stuck
     }
 
-    /// The sessions by the size class of their queues.
+    /// The sessions ordered by the rough size of their queues, to find the largest for eviction.
     pub(crate) fn by_size(&self) -> &BTreeSet<(u32, SessionSlot)> {
         &self.by_size
     }

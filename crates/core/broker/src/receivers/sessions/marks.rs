@@ -41,7 +41,7 @@ pub(crate) struct SessionMark {
 }
 
 impl SessionMark {
-    /// The mark of a session that was just loaded from a checkpoint, and so has no unwritten changes.
+    /// Starts tracking a session that was just loaded from a checkpoint, and so has no unwritten changes.
     pub(crate) fn written(session: &Session) -> Self {
         Self { changed_for: 0, rows: QueueRows::written(session.outbound.queue()) }
     }
@@ -105,7 +105,8 @@ impl SessionMarks {
         self.changed.len() + self.freed.len()
     }
 
-    /// Starts a checkpoint, for which all changed sessions become due. Returns the slots whose rows must be deleted.
+    /// Starts a checkpoint, which has to write all sessions that have changed so far. Returns the slots of removed sessions, whose rows
+    /// must be deleted.
     pub(crate) fn begin(&mut self) -> FreedSlots {
         self.next_checkpoint += 1;
         self.due.append(&mut self.changed);

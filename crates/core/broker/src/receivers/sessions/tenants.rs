@@ -24,7 +24,7 @@ pub(crate) struct SessionCounts {
 #[derive(Clone, Copy)]
 pub(super) struct Contribution {
     pub(super) counts: SessionCounts,
-    /// The size and the size class of a client's queue.
+    /// The exact size of a client's queue, and the rough size by which the tenant's queues are ordered for eviction.
     pub(super) queue: (Amount, u32),
     pub(super) is_collector: bool,
 }

@@ -158,8 +158,8 @@ impl SharedGroups<'_> {
 }
 
 impl Receivers {
-    /// Returns the choice for a group's next message, and the consumers that were skipped because they lack the right to read it. `None` if
-    /// the group does not exist or has no consumers.
+    /// Chooses the consumer for a shared subscription's next message. Also returns the consumers that were skipped because they lack the
+    /// right to read it. `None` if the group does not exist or has no consumers.
     pub(crate) fn find_consumer(
         &self,
         cluster: &ClusterState,

@@ -1,4 +1,4 @@
-//! Continues a replay: moves retained messages into the window (QoS 1 and 2), or sends them in batches (QoS 0).
+//! Sends retained messages to a new subscription: through the send window at QoS 1 and 2, or in batches at QoS 0.
 
 use quartet_packet::{QoS, TopicFilter};
 
@@ -27,7 +27,8 @@ pub(super) enum ReplayPause {
 }
 
 impl Outbound {
-    /// Sends more messages of the first replay, which must have reached the front of the queue.
+    /// Continues sending retained or stored stream messages to a new subscription. Everything that was queued before its SUBSCRIBE must
+    /// have been sent.
     pub(super) fn continue_replay(
         &mut self,
         to: ConnectionId,

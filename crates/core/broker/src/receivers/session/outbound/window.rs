@@ -22,8 +22,8 @@ use crate::values::tenant::{Quota, Tenant};
 /// The initial and minimum number of open QoS 2 handshakes in a send window that adapts to the client's speed.
 pub const SMALLEST_READER_WINDOW: NonZeroU16 = NonZeroU16::new(20).expect("not 0");
 
-/// The maximum number of handshakes from earlier connections that take no window slot. It is bounded because a CONNECT resends all their
-/// PUBRELs in one log entry.
+/// A restarted client may never send the PUBCOMP for handshakes from earlier connections, so up to this many take no window slot. The
+/// number is bounded because a CONNECT resends all their PUBRELs in one log entry.
 const MAX_RESUMED: u16 = 8192;
 
 /// The unit and the minimum of a send window's byte limit. A lower limit would slow down even a reader of small messages.
@@ -32,7 +32,8 @@ const BYTE_UNIT: u64 = 64 << 10;
 /// Adjustments to the send window of one connection. All fields have their default value while the session is offline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WindowLimits {
-    /// The number of extra window slots for QoS 2 handshakes whose PUBREC arrived on an earlier connection.
+    /// The number of extra window slots for QoS 2 handshakes whose PUBREC arrived on an earlier connection. A restarted client may never
+    /// complete them, and they must not block new messages.
     pub for_resumed: u16,
     /// The maximum number of open QoS 2 handshakes, which adapts to the client's speed. `None` if the window does not adapt.
     pub at_qos2: Option<NonZeroU16>,
@@ -76,14 +77,16 @@ impl WindowTerms {
     }
 }
 
-/// One session's share of its tenant's storage quota, in units of `BYTE_UNIT`. `None` if the tenant has no such quota.
+/// The limit on one session's unacknowledged bytes: an equal share of its tenant's storage quota, in units of `BYTE_UNIT`. `None` if the
+/// tenant has no such quota.
 fn byte_units(tenant: &Tenant) -> Option<NonZeroU16> {
     let share = tenant.quota(Quota::StoredBytes)? / tenant.quota(Quota::Sessions).unwrap_or(1).max(1);
     NonZeroU16::new(u16::try_from(share / BYTE_UNIT).unwrap_or(u16::MAX).max(1))
 }
 
 impl WindowLimits {
-    /// The adjustments for a new connection. `released` is the number of handshakes that still wait for PUBCOMP.
+    /// The send window's limits for a new connection. `released` is the number of handshakes from earlier connections that still wait for
+    /// PUBCOMP.
     pub(super) fn new(terms: WindowTerms, released: u64) -> Self {
         let spare = terms.receive_maximum.saturating_sub(terms.window).min(MAX_RESUMED);
         let resumed = if terms.notes_resumed { u16::try_from(released).unwrap_or(u16::MAX) } else { 0 };
@@ -94,7 +97,7 @@ impl WindowLimits {
         }
     }
 
-    /// Adds the adjustments to a hash. Adds nothing for the default value, so that older releases get the same digest.
+    /// Adds the window's limits to a hash. Adds nothing for the default value, so that older releases get the same digest.
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
         let mixer =
             self.byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
@@ -106,8 +109,8 @@ impl WindowLimits {
 }
 
 impl Outbound {
-    /// The free window slots, ignoring the adaptive QoS 2 limit. Messages that wait to be resent take no slot. The subtraction saturates
-    /// because the window may have shrunk below the number of messages in flight.
+    /// The free window slots for the jobs of work queues, ignoring the QoS 2 limit that adapts to the client's speed. Messages that wait to
+    /// be resent take no slot. The subtraction saturates because the window may have shrunk below the number of messages in flight.
     fn free_slots_for_jobs(&self) -> u64 {
         let window =
             u64::from(self.window) + self.sent.held.resumed.min(self.window_limits.for_resumed.into());
@@ -155,7 +158,8 @@ impl Outbound {
         self.sends_at_once().then(|| self.active_inflight())
     }
 
-    /// Like `load`, but for a job of a work queue: the adaptive QoS 2 limit and the byte limits do not apply.
+    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `load`, the adaptive QoS 2
+    /// limit and the byte limits do not apply.
     pub(crate) fn load_for_job(&self) -> Option<u64> {
         (self.nothing_waits() && self.free_slots_for_jobs() > 0).then(|| self.active_inflight())
     }
@@ -184,7 +188,8 @@ impl Outbound {
         resumed > 0 && resumed >= u64::from(self.window) + u64::from(self.window_limits.for_resumed)
     }
 
-    /// Sets the adaptive QoS 2 limit to the value that the client's node has measured. Returns true if the limit has risen.
+    /// Sets the limit on open QoS 2 handshakes, which the client's node has derived from the client's speed. Returns true if the limit has
+    /// risen.
     pub(crate) fn follow_reader(&mut self, max: NonZeroU16) -> bool {
         self.window_limits.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, max) < max)
     }
