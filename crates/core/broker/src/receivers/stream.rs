@@ -23,19 +23,23 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::{NEVER, Timestamp};
 
-/// Old messages are deleted in runs (ranges of consecutive messages). A run spans at most the retention time divided by this number.
+/// A stream deletes old messages a whole range at a time. A range spans at most the retention time divided by this number, which bounds how
+/// late a message is deleted.
 const RUNS_PER_RETENTION: u64 = 64;
 
-/// A run (a range of consecutive messages) grows to at least this size, unless its age closes it. Each run costs 72 bytes of memory.
+/// A stream tracks its messages in ranges, each with a summary that costs 72 bytes of memory. A range grows to at least this size, unless
+/// it gets too old first.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// An upper bound for the number of messages that a stream can accept per millisecond.
+/// An upper bound for the messages that a stream can accept per millisecond. A restored stream uses it to skip all positions that may have
+/// been used since the backup.
 const MAX_MESSAGES_PER_MILLISECOND: u64 = 1000;
 
 /// The number of extra positions that a stream skips after a restore from a backup, in case a clock is wrong.
 const MIN_GAP: u64 = 1_000_000_000;
 
-/// A stream never skips beyond this position. Stored positions and JavaScript numbers are exact only below 2^53, which is twice as much.
+/// A restored stream skips ahead so that it reuses no position, but never beyond this one. Stored positions and JavaScript numbers are
+/// exact only below 2^53, which is twice as much.
 const MAX_GAP_END: u64 = 1 << 52;
 
 /// The settings that an operator gives a stream.
@@ -147,8 +151,8 @@ impl MessageStream {
             return Some(Timestamp(0));
         }
         let first = self.items.runs().first().filter(|_| self.rules.keep != NEVER)?;
-        // A run from before a change of the retention time may span any time. But its last message is never newer than
-        // the start of the next run.
+        // The oldest range of messages is deleted when its newest message is too old. A range from before a change of the retention time
+        // may span any time, but it never ends after the next range starts.
         let newest = self.items.runs().get(1).map_or(self.last_time, |next| next.since);
         Some(first.expires_by.map_or(newest, |last| last.min(newest)).plus_seconds(self.rules.keep))
     }
@@ -157,8 +161,8 @@ impl MessageStream {
         let span = u64::from(self.rules.keep) * 1000 / RUNS_PER_RETENTION;
         let is_old = self.items.runs().last().is_some_and(|run| now.0 - run.since.0 > span);
         self.last_time = now;
-        // A stream keeps expired messages, so that its positions stay consecutive. The expiry field holds the arrival time instead, which
-        // makes a run's `expires_by` the time of its last message.
+        // A stream keeps expired messages, so that its positions stay consecutive. Pass the arrival time as the expiry time instead, so
+        // that the summary of each range of messages (`expires_by`) records when its last message arrived.
         self.items.push_to(
             &Delivery { expires_at: Some(now), ..item.clone() },
             now,
@@ -166,7 +170,8 @@ impl MessageStream {
         )
     }
 
-    /// Drops the oldest messages: the excess bytes if the stream is too large, or else the first run. Call it when `next_deadline` is due.
+    /// Drops the oldest messages: the excess bytes if the stream is too large, or else the oldest range, whose retention time has ended.
+    /// Call it when `next_deadline` is due.
     pub(crate) fn shorten(&mut self) -> Removed {
         match self.bytes().saturating_sub(self.rules.maximum) {
             0 => self.items.drop_oldest(Amount { messages: u64::MAX, bytes: 0 }),

@@ -130,7 +130,8 @@ impl Subscriptions {
         });
     }
 
-    /// Records whether a session is offline. This takes one step for each crowd (filter with many subscribers) that the session is in.
+    /// Records whether a session is offline, so that QoS 0 messages can skip it. This takes one step for each of its filters that has many
+    /// subscribers.
     pub(crate) fn set_offline(&mut self, session: SessionSlot, is_offline: bool) {
         if !self.crowds.set_offline(session, is_offline) {
             return;
@@ -174,8 +175,8 @@ impl Subscriptions {
         removed.is_some() && self.prune(node_index)
     }
 
-    /// Visits the subscriptions and shared subscriptions that match a topic, in no particular order. For a crowd (a filter with many
-    /// subscribers), `visit` gets only the online sessions, and `visit_crowd` gets the crowd's id.
+    /// Visits the subscriptions and shared subscriptions that match a topic, in no particular order. For a filter with many subscribers,
+    /// `visit` gets only the online sessions, and `visit_crowd` gets an id that stands for all the offline ones.
     pub(crate) fn matching(
         &self,
         topic: &Topic,
@@ -445,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn disjoint_device_filters_add_only_one_to_the_max_receivers_of_a_message() {
+    fn thousand_disjoint_filters_add_only_one_to_the_bound_on_receivers_per_message() {
         let mut trie = Subscriptions::new(7);
         for device in 0..1000 {
             for filter in [alloc::format!("devices/{device}/#"), alloc::format!("halls/{}/+", device / 10)] {

@@ -45,7 +45,8 @@ pub(crate) const MAX_JOBS_IN_MEMORY: u64 = 32_768;
 const SHORTEST_KEY_QUEUE: u64 = 2;
 const LONGEST_KEY_QUEUE: u64 = 256;
 
-/// The maximum number of previous filters that a work queue remembers. Each filter adds a lookup to every search for workers.
+/// After an operator changes a work queue's filter, workers may still subscribe with an old one. At most this many old filters are
+/// remembered, because each adds a lookup to every search for workers.
 const MAX_FORMER_FILTERS: usize = 8;
 
 pub(crate) const ALL_IDS: RangeInclusive<PacketId> = PacketId::MIN..=PacketId::MAX;
@@ -70,8 +71,8 @@ pub struct WorkQueue {
     pub in_doubt: Option<Box<Backlog>>,
     /// The work queue's previous filters, oldest first. Workers that subscribe with `$share` may still use them.
     pub former_filters: Vec<TopicFilter>,
-    /// The attempts that have timed out but still occupy their worker's in-flight window, which bounds their number. The value is `Some`
-    /// once the attempt's job has been moved to `failed`.
+    /// The deliveries that have timed out but that their worker may still acknowledge, by worker and packet identifier. The in-flight
+    /// windows bound their number. If the job has since failed permanently, the value locates it in `failed`.
     pub unanswered: BTreeMap<(SessionSlot, PacketId), Option<FailedJob>>,
     /// For each worker that has jobs, the highest send sequence number that it has acknowledged. This shows which jobs the worker can have
     /// started (see `jobs/begun.rs`).
@@ -116,13 +117,15 @@ pub struct WorkProgress {
     /// The index of the log entry in which a job was last sent; 0 before cluster version 5. When work queues share workers, the queue with
     /// the lowest value is served first.
     pub served_at: u64,
-    /// The request number of the last applied [`LinkChange::Jobs`](crate::commands::link::LinkChange::Jobs); 0 if there was none.
+    /// The request number of the last applied operator command that retries or deletes jobs
+    /// ([`LinkChange::Jobs`](crate::commands::link::LinkChange::Jobs)). 0 if there was none.
     pub last_request: u64,
 }
 
 /// Marks the first job that was queued after the ordering key changed. Jobs from there on wait until all earlier jobs have ended.
 ///
-/// Neither field is enough alone: positions can be reused after drops, and a will keeps the message number that it got at CONNECT.
+/// The job is identified by both queue position and message number, because neither is enough alone. Positions can be reused after drops,
+/// and a will keeps the message number that it got at CONNECT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Barrier {
     /// The next free position in the queue of new jobs when the ordering key changed.
@@ -186,7 +189,8 @@ impl WorkQueue {
         length(self.indexes.open.len())
     }
 
-    /// The size of the failed jobs and of the on-disk parts of the per-key queues. Jobs in doubt are not included.
+    /// The size of the failed jobs and of the on-disk parts of the per-key queues. The list of possibly lost jobs (`in_doubt`) is not
+    /// included.
     pub(crate) fn on_disk(&self) -> Amount {
         self.indexes.on_disk.plus(self.failed.as_deref().map(Backlog::size).unwrap_or_default())
     }
@@ -203,7 +207,7 @@ impl WorkQueue {
         self.failed.as_ref().map_or(0, |failed| failed.end - 1).saturating_sub(self.letters.acknowledged)
     }
 
-    /// The on-disk list of failed jobs or of jobs in doubt. `None` if the list has never had a job.
+    /// The on-disk list of failed jobs, or of jobs that a worker may have lost in a restart. `None` if the list has never had a job.
     #[must_use]
     pub fn list(&self, list: JobList) -> Option<&Backlog> {
         match list {
@@ -236,7 +240,7 @@ impl WorkQueue {
         Some(self.change(self.longest_key_queue()?, |key_queue| key_queue.evict(is_oldest, wanted)))
     }
 
-    /// Whether `worker` has an open or timed-out attempt from this work queue.
+    /// Whether `worker` has an unacknowledged job from this work queue, even one that has timed out.
     pub(crate) fn has_jobs_at(&self, worker: SessionSlot) -> bool {
         self.open_at(worker, ALL_IDS).next().is_some() || self.unanswered_at(worker, ALL_IDS).next().is_some()
     }
@@ -340,7 +344,8 @@ impl WorkQueue {
         core::iter::once(&self.rules.filter).chain(&self.former_filters)
     }
 
-    /// Remembers the current filter before `next` replaces it.
+    /// Remembers the current filter before `next` replaces it, so that clients that subscribed to `$share` with the old filter remain
+    /// workers.
     pub(crate) fn remember_filter(&mut self, next: &TopicFilter) {
         self.former_filters.push(self.rules.filter.clone());
         self.former_filters.retain(|former| former != next);

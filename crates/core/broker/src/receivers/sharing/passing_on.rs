@@ -21,7 +21,8 @@ use crate::values::timestamp::{NEVER, Timestamp};
 use crate::values::undelivered::Undelivered;
 
 impl Receivers {
-    /// The offline consumer whose unacknowledged messages return to their groups next, and when that is due.
+    /// The next time at which an offline consumer has to give its unacknowledged QoS 1 messages back to its shared subscriptions, and that
+    /// consumer.
     pub(crate) fn next_return(&self, cluster: &ClusterState) -> Option<(Timestamp, SessionSlot)> {
         let (left_at, slot) = self.sessions.indexes().first_consumer_away()?;
         let seconds = cluster.settings.return_shared_messages_after;

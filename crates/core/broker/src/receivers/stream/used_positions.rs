@@ -16,8 +16,8 @@ const MAX_NAMES: usize = 1024;
 pub struct UsedPositions {
     /// The next position of each removed stream, by the hash of its name. A hash collision only makes a stream skip more positions.
     pub by_name: BTreeMap<u64, u64>,
-    /// The lowest first position of any new stream. It covers the streams that were evicted from `by_name`, or lost in
-    /// a restore from a backup.
+    /// Every new stream starts at this position or later. That avoids reusing the positions of streams whose names are no longer known,
+    /// because `by_name` overflowed or a backup was restored.
     pub of_others: u64,
 }
 

@@ -14,15 +14,15 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 
-/// The number of subscribers at which a filter's offline sessions are stored separately. Visiting fewer sessions costs
-/// less than handling the message itself.
+/// Once a filter has this many subscribers, its offline sessions are stored separately, so that a QoS 0 message can skip them all at once.
+/// Visiting fewer sessions costs less than handling the message itself.
 pub(super) const CROWD: usize = 64;
 
-/// The maximum number of filters with counters of missed messages, because each checkpoint writes all counters. For further filters, each
-/// offline session is visited and counts its missed messages itself.
+/// The maximum number of filters that count missed messages once for all their offline subscribers. It is bounded because each checkpoint
+/// writes all counters. For further filters, each offline session is visited and counts its missed messages itself.
 const MAX_COUNTED_FILTERS: usize = 16_384;
 
-/// Identifies a crowd by its filter: the trie node at which the filter ends, and whether a `#` follows.
+/// Identifies a filter with many subscribers: the trie node at which the filter ends, and whether a `#` follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CrowdId(pub(super) NodeIndex, pub(super) bool);
 
@@ -41,8 +41,9 @@ struct Crowd {
     offline: [Members; 2],
 }
 
-/// The offline sessions of all filters with many subscribers. Only `missed` is replicated state. The rest can differ between nodes: a crowd
-/// that has shrunk still exists on a running node, but may not be rebuilt when the state is loaded.
+/// The offline sessions of all filters with many subscribers, kept apart so that QoS 0 messages can skip them at once. Only `missed` is
+/// replicated state. The rest can differ between nodes: a filter that has lost subscribers stays here on a running node, but may be left
+/// out when the state is loaded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Crowds {
     by_id: BTreeMap<CrowdId, Crowd>,
@@ -52,8 +53,8 @@ pub(crate) struct Crowds {
     pub(crate) missed: MissedByCrowds,
 }
 
-/// How many of the two sets in `Crowd::offline` miss a message with this QoS. Both sets miss a QoS 0 message. Only the QoS 0 subscribers
-/// miss other messages.
+/// Offline subscribers are kept in two sets: first those with QoS 0, then those with QoS 1 or 2. Returns how many sets miss a message with
+/// this QoS: both miss a QoS 0 message, and only the first misses others.
 fn kinds_that_miss(qos: QoS) -> usize {
     if qos == QoS::AtMostOnce { 2 } else { 1 }
 }
@@ -77,7 +78,8 @@ impl Crowds {
         self.by_id.remove(&id).and_then(|crowd| self.missed.remove(&crowd.filter));
     }
 
-    /// Adds a session to a crowd. Returns true if the session is offline: then the crowd stores the subscription, and the caller must not.
+    /// Adds a session to a filter with many subscribers. Returns true if the session is offline: then the subscription is stored here, and
+    /// the caller must not store it.
     pub(super) fn join(&mut self, id: CrowdId, session: SessionSlot, subscription: Subscription) -> bool {
         self.by_session.insert((session, id));
         let (is_offline, kind) =
@@ -86,7 +88,8 @@ impl Crowds {
         crowd.map(|crowd| crowd.offline[kind].insert(session, subscription)).is_some()
     }
 
-    /// Removes a session from a crowd. Returns its subscription if the session was stored among the offline members.
+    /// Removes a session from a filter with many subscribers. Returns its subscription if that was stored here because the session is
+    /// offline.
     pub(super) fn leave(&mut self, id: CrowdId, session: SessionSlot) -> Option<Subscription> {
         self.by_session.remove(&(session, id));
         self.by_id.get_mut(&id)?.offline.iter_mut().find_map(|members| members.remove(&session))
@@ -97,13 +100,13 @@ impl Crowds {
         all.map_while(move |(other, id)| (*other == session).then_some(*id))
     }
 
-    /// The offline members of a crowd.
+    /// The offline sessions of a filter with many subscribers, in two sets: subscribed at QoS 0, and at QoS 1 or 2.
     pub(crate) fn offline(&self, id: CrowdId) -> &[Members] {
         self.by_id.get(&id).map_or(&[], |crowd| &crowd.offline)
     }
 
-    /// Splits a crowd's offline sessions into two parts: the sessions that a message with this QoS skips, and the
-    /// sessions that it must visit.
+    /// Splits a popular filter's offline subscribers for a message with this QoS. The first part would get it at QoS 0, and is skipped as a
+    /// whole. The second part must be visited one by one.
     pub(crate) fn split(&self, id: CrowdId, qos: QoS) -> (&[Members], &[Members]) {
         let Some(Crowd { filter, offline }) = self.by_id.get(&id) else { return (&[], &[]) };
         let (skipped, visited) = offline.split_at(kinds_that_miss(qos));
@@ -111,7 +114,7 @@ impl Crowds {
         if can_count && count(skipped) >= CROWD { (skipped, visited) } else { (&[], offline) }
     }
 
-    /// Increments a crowd's counters of missed messages, after a message with this QoS has skipped its offline sessions.
+    /// Counts a message with this QoS as missed, once for all the offline subscribers of a filter that it has skipped.
     pub(crate) fn miss(&mut self, id: CrowdId, qos: QoS) {
         if let Some(crowd) = self.by_id.get(&id) {
             let counts = self.missed.entry(crowd.filter).or_default();
@@ -119,7 +122,8 @@ impl Crowds {
         }
     }
 
-    /// The sum of the missed-message counters of all filters of an offline session.
+    /// The sum of the missed-message counters of an offline session's filters. Its growth since the disconnect is the number of messages
+    /// that the session has missed through them.
     pub(crate) fn missed_by(&self, session: SessionSlot) -> u64 {
         let of_crowd = |id| {
             let crowd = self.by_id.get(&id)?;

@@ -12,11 +12,13 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::MAX_COLLECTORS;
 use crate::values::stream_request::STREAM_PREFIX;
 
-/// An upper bound for the subscriptions that one message matches. For each filter shape (pattern of wildcards), it adds the subscribers of
-/// the most popular filter. The bound only guides how work is divided, and never affects the replicated state.
+/// An upper bound for the subscriptions that one message matches. Among filters of the same length with the same wildcards at the same
+/// levels, a topic matches at most one, so only the most popular is counted. The bound only guides how work is divided, and never affects
+/// the replicated state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reach {
-    /// The number of filters for each pair of shape (hash of the wildcard pattern) and subscriber count.
+    /// The number of filters, by the hash of their wildcard pattern and their number of subscribers. Used to find the most popular filter
+    /// of each pattern.
     filters: BTreeMap<(u64, usize), usize>,
     sum: usize,
     /// The number of readers of each stream.

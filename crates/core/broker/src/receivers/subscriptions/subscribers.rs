@@ -15,7 +15,8 @@ use crate::values::subscription::Subscription;
 /// The subscribers of one pattern.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Subscribers {
-    /// The subscribed sessions. If `crowd` is set, only the online sessions are here, and `Crowds` stores the offline sessions.
+    /// The subscribed sessions. For a filter with many subscribers (`crowd` is set), only the online sessions are here, so that QoS 0
+    /// messages need not visit the others.
     pub(super) sessions: SmallMap<SessionSlot, Subscription>,
     pub(super) crowd: Option<CrowdId>,
     pub(super) shares: BTreeMap<TopicFilter, Share>,
@@ -46,7 +47,8 @@ impl Subscribers {
             .or_else(|| Some(self.sessions.remove_entry(&session)?.1))
     }
 
-    /// Moves the offline sessions into `crowds`, so that QoS 0 messages can skip them. `filter` is the hash of the topic filter.
+    /// Starts storing this filter's offline sessions separately, so that QoS 0 messages can skip them all at once. `filter` is the hash of
+    /// the topic filter.
     pub(super) fn become_crowd(&mut self, id: CrowdId, filter: u64, crowds: &mut Crowds) {
         crowds.begin(id, filter);
         self.crowd = Some(id);
@@ -76,7 +78,8 @@ impl NodeSubscribers {
         matches!(self, Self::None)
     }
 
-    /// Calls `visit` with the subscribers of the pattern that `multi` selects. The call may be skipped if there are no subscribers.
+    /// Calls `visit` with the subscribers of this node's filter, such as `a/b`, or of `a/b/#` if `multi` is true. The call may be skipped
+    /// if there are no subscribers.
     pub(super) fn visit(&self, multi: bool, visit: impl FnOnce(&Subscribers)) {
         match *self {
             Self::One { multi: stored, session, subscription } if stored == multi => {
@@ -91,7 +94,7 @@ impl NodeSubscribers {
         }
     }
 
-    /// Changes the subscribers of one pattern.
+    /// Changes the subscribers of this node's filter, such as `a/b`, or of `a/b/#` if `multi` is true.
     pub(super) fn change<R>(&mut self, multi: bool, change: impl FnOnce(&mut Subscribers) -> R) -> R {
         let mut both = mem::take(self).unpack();
         let result = change(&mut both[usize::from(multi)]);

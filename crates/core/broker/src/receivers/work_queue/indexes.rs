@@ -19,12 +19,13 @@ use crate::values::timestamp::Timestamp;
 pub(crate) struct Indexes {
     /// The keys whose first job is waiting for a worker, oldest job first.
     pub(crate) ready: BTreeSet<(MessageHandle, u64)>,
-    /// The keys whose first job some workers cannot receive, ordered by the set of those workers and then by the job's age.
+    /// The ordering keys whose first job some workers cannot receive, because of the ACL or its size. Sorted by the set of those workers,
+    /// and then by the job's age.
     pub(crate) withheld: BTreeSet<(Vec<ConnectionId>, MessageHandle, u64)>,
     pub(crate) open: BTreeMap<(SessionSlot, PacketId), u64>,
     /// The number of open jobs per worker and QoS. Jobs whose QoS 2 handshake was resumed after a reconnect are not counted.
     counts: BTreeMap<(SessionSlot, QoS), u64>,
-    /// The key of each attempt that has timed out but may still be acknowledged, by worker and packet identifier.
+    /// Finds the job for a late acknowledgement: maps the worker and packet identifier of each timed-out attempt to the job's ordering key.
     pub(crate) late: BTreeMap<(SessionSlot, PacketId), u64>,
     pub(crate) deadlines: BTreeSet<(Timestamp, u64)>,
     /// The keys whose first job is waiting and can expire, ordered by expiry time.
@@ -32,7 +33,8 @@ pub(crate) struct Indexes {
     pub(crate) dead: BTreeSet<(MessageHandle, u64)>,
     /// The keys that need more jobs loaded from disk, by the id of their on-disk queue.
     pub(crate) needing_refill: BTreeMap<BacklogId, u64>,
-    /// The keys that have evictable jobs, ordered by [`KeyQueue::size_class`].
+    /// The ordering keys that have evictable jobs, sorted by the rough size of their queues ([`KeyQueue::size_class`]), so that eviction
+    /// finds the largest.
     pub(super) by_size: BTreeSet<(u32, u64)>,
     pub(super) in_memory: Amount,
     pub(super) on_disk: Amount,

@@ -40,8 +40,8 @@ pub struct Handling {
     pub since: Option<Timestamp>,
     /// The attempts that have timed out but may still be acknowledged. The workers' in-flight windows bound their number.
     pub late: Vec<(SessionSlot, PacketId)>,
-    /// Whether a timed-out attempt was acknowledged while a newer attempt was open. The job then completes when the newer attempt ends, so
-    /// that its key never has two jobs open at once.
+    /// Whether a worker acknowledged the job after its timeout, when a retry was already in flight. The job then completes only when the
+    /// retry ends, so that two jobs with the same ordering key are never in flight at once.
     pub is_done: bool,
     /// The connections of the workers that cannot receive the job because of the ACL or its size, in ascending order.
     pub denied: Vec<ConnectionId>,
@@ -70,7 +70,8 @@ pub enum Stage {
     Open(OpenJob),
     /// An attempt has failed, and the job is retried at this time.
     Paused(Timestamp),
-    /// Some workers cannot receive the job, so it waits for another worker. At this time it is offered to all workers again.
+    /// Some workers cannot receive the job because of the ACL or its size, so it waits for another worker. At the given time it is offered
+    /// to all workers again.
     Withheld(Timestamp),
     /// The job has failed permanently. It waits for the leader to read its message, which is needed for the dead letter.
     Dead(JobFailure),
@@ -125,8 +126,8 @@ impl KeyQueue {
             .then(|| self.in_memory().plus(self.on_disk()).weight().max(1).ilog2())
     }
 
-    /// Evicts from the oldest end if `is_oldest`, otherwise from the newest end. Returns either one job removed from memory, or the amount
-    /// dropped from disk. The queue must have a [`size_class`](Self::size_class).
+    /// Evicts the oldest jobs if `is_oldest`, otherwise the newest, but never the first job. Returns either one job removed from memory, or
+    /// the amount dropped from disk. The queue must have an evictable job (see [`size_class`](Self::size_class)).
     pub(super) fn evict(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
         let in_memory = self.jobs.len();
         let dropped = match (&mut self.backlog, is_oldest) {

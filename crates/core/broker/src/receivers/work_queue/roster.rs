@@ -18,8 +18,8 @@ use crate::stores::cluster::ClusterState;
 use crate::values::connection_id::Origin;
 use crate::values::receiver::SessionSlot;
 
-/// The worker with the lowest rank gets the next job. The rank is (jobs in flight, 0), or for `JobKey::All` (timed-out jobs, log index of
-/// the worker's CONNECT).
+/// The worker with the lowest rank gets the next job. Normally that is the least loaded: (jobs in flight, 0). If one worker gets all jobs
+/// (`JobKey::All`), the rank is (timed-out jobs, log index of the worker's CONNECT).
 type Rank = (u64, u64);
 
 /// A cache of one work queue's workers, in the order in which they get jobs.
@@ -42,7 +42,7 @@ pub(crate) struct Rosters {
     pub(crate) by_queue: BTreeMap<SessionSlot, Roster>,
     /// The version of the access rights and the cluster version for which the cache is valid.
     pub(crate) versions: (u64, u16),
-    /// The live boots (runs of a node's process) for which the cache is valid.
+    /// The node processes that were alive when the cache was built. It becomes invalid when a node starts, dies or restarts.
     pub(crate) boots: Vec<Origin>,
 }
 
@@ -100,7 +100,7 @@ impl Rosters {
     }
 }
 
-/// The current boot (run of the process) of each live node.
+/// Identifies the running process of each live node. The result changes when a node starts, dies or restarts.
 pub(crate) fn living_boots(cluster: &ClusterState) -> impl Iterator<Item = Origin> {
     let living = cluster.proposal_cursors.iter().filter(|(_, stream)| stream.alive);
     living.map(|(node, stream)| Origin { node, boot: stream.boot })

@@ -21,8 +21,8 @@ pub(crate) struct Worker {
     pub(crate) timed_out: u64,
     /// The number of timed-out jobs that belong to other queues.
     pub(crate) timed_out_elsewhere: u64,
-    /// The numbers of the worker's QoS 1 and QoS 2 jobs that have timed out or belong to other work queues. `None` before cluster version
-    /// 6, where every in-flight message counts as a job.
+    /// The worker's load besides its current jobs from this queue: the numbers of QoS 1 and QoS 2 jobs that have timed out or belong to
+    /// other work queues. `None` before cluster version 6, where every in-flight message counts as a job.
     pub(crate) other_jobs: Option<[u64; 2]>,
 }
 
@@ -64,7 +64,8 @@ impl WorkQueue {
                 && session.session_expiry == 0
                 && matches!(self.indexes.open_counts(worker.slot), [_, at_qos2] if at_qos2 > 0)
         };
-        // If an operator has set a window (`one_in_doubt` is false), that window replaces the session's adaptive QoS 2 limit.
+        // A session normally limits its open QoS 2 handshakes according to the client's speed. A window that an operator has set for the
+        // work queue (`one_in_doubt` is false) replaces that limit.
         let load = match (worker.other_jobs, self.indexes.open_counts(worker.slot)) {
             (Some(other), here) => {
                 let (jobs, at_qos2) = (here.iter().chain(&other).sum(), here[1] + other[1]);
