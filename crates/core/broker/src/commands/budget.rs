@@ -14,11 +14,11 @@ use crate::values::timestamp::LogIndex;
 pub struct ReportRoom {
     /// The reporting node and its current boot (the run of its process).
     pub origin: Origin,
-    /// The node's disk capacity in bytes, from which the limit for all queued messages is derived. See [`NodeCapacity::disk`].
+    /// The bytes available to on-disk queues on this node, including those that they already use. See [`NodeCapacity::disk`].
     pub disk: u64,
-    /// Whether the node is running out of memory. See [`NodeCapacity::short_of_memory`].
+    /// Whether the node's memory use is far above its soft limit. See [`NodeCapacity::short_of_memory`].
     pub short_of_memory: bool,
-    /// The node's memory limit in bytes. See [`NodeCapacity::memory`].
+    /// The node's soft memory limit in bytes, or 0 if it has none. See [`NodeCapacity::memory`].
     pub memory: u64,
     /// The node's latest measurement of the disk space that queues use. It is ignored unless it is newer than the one in the state.
     pub measured: Option<BacklogMeasure>,
