@@ -1,4 +1,4 @@
-//! Floor 4: the checks that every message passes, and its fan-out to the receivers.
+//! The checks that every message passes, and its fan-out to the receivers. This is the fourth of the crate's five layers.
 //!
 //! There is one gate for messages that come in, and one for messages that go out to a client (invariant 28):
 //!
@@ -6,8 +6,8 @@
 //!   client, will, delayed, dead letter, link, HTTP ─► Broker::admit_message ─► Permit ─► FanOut::run
 //!   live, retained, shared, replayed, job ─► AccessState::authorize_delivery ─► Cleared ─► the client's connection
 //! ```
-//! Only a gate can create a `Permit` or a `Cleared`, and no message is routed or sent without one. Both gates decide by
-//! [`ClientRights`](crate::stores::acl::client_rights::ClientRights), and so do `quartet acl test` and `quartet why`.
+//! A message needs a `Permit` to be routed and a `Cleared` to be sent, and only the inbound and outbound checks can create these values.
+//! Both checks decide by [`ClientRights`](crate::stores::acl::client_rights::ClientRights), and so do `quartet acl test` and `quartet why`.
 //!
 //! | module | what it does |
 //! | --- | --- |

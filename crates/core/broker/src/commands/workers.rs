@@ -10,8 +10,8 @@ use crate::values::effect::effects::Effects;
 use crate::values::receiver::worker_filter;
 use crate::values::subscription::Subscription;
 
-/// The number of jobs that are moved for one unit of background work. A job costs about as much as a PUBLISH, and a log entry can hold
-/// thousands of those.
+/// How many jobs a work queue may process for each unit of `work_per_entry`, the limit on a log entry's background work. A job costs about
+/// as much as a PUBLISH, and a log entry can hold thousands of those.
 const JOBS_PER_UNIT: u32 = 16;
 
 impl Broker {
@@ -36,8 +36,8 @@ impl Broker {
         for (_, slot, mut steps) in queues {
             if let Some(stuck) = self.work_queues().dispatch(slot, &mut steps, effects) {
                 self.close(stuck, CloseReason::JobsUnanswered, effects);
-                // The closed worker's other jobs and its will may affect queues that were already served. Use up the budget, so that the
-                // leader proposes another entry.
+                // Disconnecting a stuck worker frees its other jobs and may publish its will, which can create work for queues that this
+                // loop has already passed. Mark the budget as used up, so that the leader proposes another entry for that work.
                 steps = 0;
             }
             if self
@@ -52,8 +52,8 @@ impl Broker {
         }
     }
 
-    /// Gives the workers of a removed queue their original `$share/…` filter back. Before cluster version 5, a work queue replaced that
-    /// filter by `$queue/NAME/share`.
+    /// Turns the workers of a removed work queue back into members of an ordinary shared subscription. Before cluster version 5, their
+    /// `$share/…` filter was stored as `$queue/NAME/share`, which would now get no messages.
     pub(crate) fn restore_members(&mut self, queue: &WorkQueue, effects: &mut Effects) {
         let Some((old, share)) = worker_filter(&queue.name, true).zip(queue.shares().next()) else { return };
         let mut members = Vec::new();

@@ -74,7 +74,8 @@ impl Broker {
     /// Returns the reason code if the session may not subscribe to `filter`, and `None` if it may.
     ///
     /// The client's node has already checked the filter against the client's token. Here the token matters only for a shared subscription
-    /// to Sparkplug certificates, which also needs the right to read the original birth topics.
+    /// to `$sparkplug/certificates/…`. Those topics hold copies of Sparkplug birth messages, so the client must also be allowed to read the
+    /// originals.
     pub(crate) fn subscription_refusal(
         &mut self,
         slot: SessionSlot,

@@ -1,7 +1,7 @@
 //! [`Certificate`]: the retained copy of a Sparkplug birth message. A Sparkplug Aware cluster publishes it (Sparkplug 3.0, chapter 10).
 //!
-//! A user who may publish the birth needs no further right, and the copy counts towards that user's limits. A subscriber needs the right to
-//! read both topics, so the copy cannot be used to bypass the ACL.
+//! A user who may publish a Sparkplug birth message needs no further right for its retained copy, which counts towards that user's limits.
+//! A subscriber must be allowed to read both the copy's topic and the original's, so the copy cannot be used to bypass the ACL.
 
 use alloc::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::gate::inbound::{Content, Publisher};
 use crate::values::effect::effects::Effects;
 use crate::values::message::{Message, PublishedBy};
 
-/// The retained copy of a Sparkplug birth. It is published after the birth, in the same log entry.
+/// A retained copy of a Sparkplug birth message, which lets later subscribers learn a device's metrics. It is published under
+/// `$sparkplug/certificates/` after the original, in the same log entry.
 pub(crate) struct Certificate {
     message: Message,
     /// The hash of the user whose limits the retained copy counts towards.
@@ -21,7 +22,8 @@ pub(crate) struct Certificate {
 }
 
 impl Certificate {
-    /// Creates the certificate for a birth message. Returns `None` if the certificate's topic would be too long.
+    /// Builds the copy of a Sparkplug birth message that is retained under `$sparkplug/certificates/`. Returns `None` if that topic would
+    /// be too long.
     #[cold]
     pub(crate) fn of(birth: &Message, user: u64) -> Option<Self> {
         let topic = Topic::try_from(certificate_of(birth.topic.as_str()).as_str()).ok()?;
@@ -40,15 +42,15 @@ impl Certificate {
         let topic = self.message.topic.clone();
         let earlier = broker.store.retained.get(&topic).map(|retained| retained.number);
         broker.publish(Publisher::Certificate { user: self.user }, Content::New(self.message), effects).ok();
-        // If the earlier certificate is still retained, a limit has rejected the new one. Remove the earlier certificate, because it would
-        // map the new birth's metric aliases to wrong names.
+        // If the copy of the previous Sparkplug birth is still retained, a limit has rejected the new copy. Remove the old one, because
+        // subscribers would use it to map the device's new metric aliases to wrong names.
         if let Some(stale) = earlier.and_then(|number| broker.store.retained.remove_numbered(&topic, number))
         {
             broker.store.messages.release(stale, effects);
         }
     }
 
-    /// If `message` is a certificate that this cluster has created, returns the topic of the original birth message.
+    /// If `message` is this cluster's retained copy of a Sparkplug birth message, returns the topic of the original.
     pub(crate) fn original(message: &Message) -> Option<Topic> {
         message.published_by.as_ref().filter(|by| by.is_republished)?;
         birth_of(message.topic.as_str())?.as_str().try_into().ok()

@@ -63,7 +63,8 @@ impl Broker {
                 .ok_or(Limit::BacklogBudget);
         }
         let owner = self.delayed_owner(user, &delay.topic);
-        // The replaced message's bytes are credited only if it belongs to the same user, or is from a release that stored no owner.
+        // When a delayed message replaces one with the same key, the old one's size is deducted in the limit check. That applies only if it
+        // belongs to the same user, or was stored by a release that recorded no owner.
         let replaced =
             replaced.filter(|old| old.by.is_none() || *old.owner() == *owner.user).map(|old| old.size);
         if replaced.is_none()
@@ -120,7 +121,8 @@ impl Broker {
         let since = saved_at.map_or(self.cluster.time, |date| self.cluster.calendar.due_time(date));
         let Some(due) = delay.due(since) else { return Ok(()) };
         if let Some((by, sent)) = message.published_by.as_mut().zip(saved_at) {
-            // A delayed message from a lost site keeps an old date only if it is overdue. Otherwise it will be published on time.
+            // This delayed message was recovered from a lost site. If it is overdue, date it to when it should have been published.
+            // Otherwise clear its old date, because it will be published on time.
             Arc::make_mut(by).saved_at =
                 delay.due(sent).max(saved_at).filter(|due| *due < self.cluster.date());
         }
@@ -131,7 +133,8 @@ impl Broker {
             due,
             is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
             size,
-            // An overdue message from a lost site has already fired there. It gets no key, so that a later message cannot replace it.
+            // A message recovered from a lost site after its due time counts as already published there. So it loses its key, by which a
+            // later message could still replace or cancel it.
             key: key.filter(|_| message.saved_at().is_none()),
             by,
         });

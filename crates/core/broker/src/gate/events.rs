@@ -32,7 +32,7 @@ pub(crate) const NODE_LOST: &str = "node-lost";
 /// Why a session ends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SessionEnd {
-    /// The session's expiry interval is 0.
+    /// The connection has ended, and the Session Expiry Interval is 0.
     WithConnection,
     Expired,
     CleanStart,

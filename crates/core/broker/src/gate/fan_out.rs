@@ -58,7 +58,8 @@ pub(crate) struct FanOut {
     matched: Matched,
     /// Whether the message is a `$SYS` value. Such values are not queued for offline sessions.
     system: bool,
-    /// Whether the message may use the reserve above a full queue's limit, because its publisher cannot be rejected.
+    /// Whether the message may go into the extra space above a full queue's limit, because its MQTT 3.x publisher cannot be sent a
+    /// rejection.
     takes_reserve: bool,
     admitted: Option<Admitted>,
     /// The original publishing time of a message that moves to or from a link's dead letters. `None` means now.
@@ -78,7 +79,8 @@ pub(crate) enum Custody {
     Kept,
 }
 
-/// The extra data for the fan-out of a Sparkplug birth or death message.
+/// The extra data for the fan-out of a Sparkplug birth or death message. A link that drops such a message must record which device it was
+/// for, and a birth may need a retained copy.
 struct Birth {
     /// The topic of the birth message. For a death message, the topic of the corresponding birth.
     topic: Topic,
@@ -86,7 +88,8 @@ struct Birth {
 }
 
 impl Birth {
-    /// For a Sparkplug death message that a link receives, returns the corresponding birth. Returns `None` for all other messages.
+    /// If a link receives a Sparkplug death message on `topic`, identifies the birth that the death ends, so that a drop can be recorded
+    /// for that device. Returns `None` for all other messages.
     fn ended_by(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
         if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
             return None;
@@ -102,9 +105,9 @@ enum Retention {
     Deleted(Topic),
     Set {
         topic: Topic,
-        /// Hash of the publisher's client id.
+        /// The hash of the publisher's client id, for the No Local option.
         publisher: u64,
-        /// Hash of the publisher's user, for the limits of one user.
+        /// The hash of the publisher's user, whose limits the retained message counts towards.
         user: u64,
     },
 }
@@ -169,7 +172,8 @@ impl FanOut {
         }
         let retention =
             Retention::of(broker, message.retain, !message.payload.is_empty(), &message.topic, publisher);
-        // A birth message recovered from a lost site gets no certificate: edge nodes publish a new birth when they reach the new site.
+        // Make no retained copy of a Sparkplug birth message that was recovered from a lost site: edge nodes publish a new birth when they
+        // reach the new site.
         let is_aware = broker.cluster.settings.sparkplug_aware && message.saved_at().is_none();
         let is_birth = || {
             broker.registry.tenants.sparkplug(&message.topic).is_some_and(sparkplug::SparkplugTopic::is_birth)
@@ -311,8 +315,9 @@ impl FanOut {
             holds_reference: !is_new,
             custody: Custody::Nobody,
         };
-        // Postpone copies, and queue those that earlier fan-outs postponed, before delivering this message. Queueing them may evict
-        // messages, which is safe only while all references are counted in the store.
+        // With very many receivers, leave the copies for offline sessions to background work. Then give the other receivers any earlier
+        // messages left that way, to keep their order. Both come before any delivery, because queueing may evict messages, which is safe
+        // only while the store's reference counts are up to date.
         if is_spread {
             self.matched
                 .sessions
@@ -375,11 +380,13 @@ struct FanOutRun<'a> {
     link_time: Option<Timestamp>,
     /// For a Sparkplug birth or death message, the topic of the birth.
     birth: Option<&'a Topic>,
-    /// Whether `handle` is the store's next free handle, which `finish` still has to allocate.
+    /// Whether the message was not in the store before this fan-out. `handle` is then only the store's next free handle, which `finish`
+    /// allocates if the message gets stored.
     is_new: bool,
-    /// The message, until a `Store` effect has taken it.
+    /// The message's content, until the first receiver needs it and it moves to the message store.
     unstored: Option<Message>,
-    /// The handle of the on-disk copy that all backlogs share. `None` until a backlog needs it.
+    /// The handle under which the message is stored on disk, once for all queues that keep it there. `None` until the first such queue
+    /// needs it.
     in_backlogs: Option<MessageHandle>,
     sharing: Sharing,
     /// The number of new references to the message that the store has not counted yet.

@@ -1,7 +1,7 @@
 //! The part of a fan-out that serves collectors (streams and work queues).
 //!
-//! A collector subscribes through an internal session, as a link does. A stream appends the message, and its readers get copies. A work
-//! queue gets the message as a job, marked with the job's ordering key.
+//! A stream or work queue subscribes through an internal session. A stream appends the message, and its readers get copies. A work queue
+//! gets the message as a job, marked with the job's ordering key.
 
 use alloc::vec::Vec;
 
@@ -34,7 +34,7 @@ pub(super) enum CopyKind {
     Plain,
     /// The session belongs to a work queue. The value is the hash of the job's ordering key, if the job has one.
     Job(Option<u64>),
-    /// The session reads the stream in this slot.
+    /// The session subscribes to a stream that stores the message. The value identifies the stream by the slot of its internal session.
     Read(SessionSlot),
 }
 
@@ -158,8 +158,8 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// Makes space in a reader's queue, and returns the mark that gives the copy its stream position. Returns `None` if the queue is full
-    /// or the reader lags behind. The reader then gets this position from the stream later.
+    /// Makes space for a new stream message in a subscriber's queue, and returns the `Mark` that tags the copy with its stream position.
+    /// Returns `None` if the queue is full or the subscriber lags behind. It then reads the message from the stream's storage later.
     fn make_space_for_reader(
         &mut self,
         slot: SessionSlot,
@@ -181,7 +181,8 @@ impl FanOutRun<'_> {
             return Some(Mark::Position(position));
         }
         let ledger = self.broker.ledger();
-        // Treat the queue as full if only dropping the reader's own messages would free space: it would have to read them again.
+        // Do not make space by dropping this subscriber's older messages: it would only have to read them from the stream again. Treat its
+        // queue as full instead.
         let drops_own = |limit: Limit| {
             ledger.limits(name).when_full == WhenQueueFull::DropOldest
                 && ledger.eviction_victim(name, limit).is_none()

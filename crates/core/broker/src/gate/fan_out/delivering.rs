@@ -35,7 +35,8 @@ impl FanOutRun<'_> {
 
         self.broker.queues().count_matched(1);
         match (qos, to) {
-            // Links queue even QoS 0 messages. Their publishers cannot be rejected, so drop the copy before it fills the disk.
+            // A link (a bridge to another system) queues even QoS 0 messages. Their publishers cannot be rejected, so drop the copy while a
+            // node is short of disk.
             _ if qos > self.qos && self.broker.cluster.proposal_cursors.short_of_disk() => {
                 self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk)
             }
@@ -53,7 +54,8 @@ impl FanOutRun<'_> {
         self.note_drop(receiver);
     }
 
-    /// If the receiver is a link, records that its queue has missed this message.
+    /// If the receiver is a link (a bridge to another system), records that it has missed this message. After a missed Sparkplug birth, for
+    /// example, it must not decode data with the definitions of an older birth.
     pub(super) fn note_drop(&mut self, receiver: QueueName) {
         self.broker.queues().note_drop(receiver, DropNote::Arrivals);
         if let Some(topic) = self.birth {
@@ -156,7 +158,8 @@ impl FanOutRun<'_> {
 
     /// Makes space for the message in a queue, by eviction where that is allowed. Returns the exceeded limit if it still does not fit.
     pub(super) fn limit(&mut self, name: QueueName) -> Option<Limit> {
-        // Eviction may drop a copy that this fan-out has just queued, so first count the new references in the store.
+        // Making space may evict a copy that this fan-out has just queued, which lowers the message's reference count. So bring that count
+        // up to date first.
         if self.references > 0 {
             let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
             self.broker.store.messages.add_references(
@@ -171,7 +174,8 @@ impl FanOutRun<'_> {
         }
         let was_checked =
             self.admitted.is_some_and(|admitted| admitted.exempt.map(QueueName::Session) != Some(name));
-        // Wills, events and the like have no publisher to reject, so they may use the reserve above the queue's limit.
+        // This queue must not drop messages, but wills, events and the like have no publisher that could be rejected instead. So they may
+        // use some extra space above the queue's limit.
         let load = QueueLoad { takes_reserve: self.qos > QoS::AtMostOnce, ..self.load() };
         (!was_checked).then(|| self.broker.queues().queue_limit(name, load, 0, self.effects)).flatten()
     }
@@ -186,7 +190,8 @@ impl FanOutRun<'_> {
             false => delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age),
         };
         let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
-        // The message of a postponed copy is stored only on disk, so such a copy always goes to the backlog.
+        // Keep the copy in memory unless the queue has to continue on disk. A copy that a very large fan-out left to background work always
+        // goes to disk, because its message is stored only there.
         if self.in_backlogs != Some(self.handle) && !self.broker.ledger().spills(name) {
             return Some(self.refer(delivery));
         }
@@ -204,7 +209,7 @@ impl FanOutRun<'_> {
         delivery
     }
 
-    /// Stores the message on disk, once for all backlogs, and returns the handle of that copy.
+    /// Stores the message on disk, once for all queues and streams that keep it there, and returns the handle of that copy.
     pub(super) fn store_for_backlogs(&mut self) -> MessageHandle {
         if let Some(handle) = self.in_backlogs {
             return handle;
@@ -236,7 +241,8 @@ impl FanOutRun<'_> {
     /// Sends the message to one consumer of a shared subscription, or queues it until a consumer takes it.
     pub(super) fn share(&mut self, id: GroupId) {
         let name = QueueName::Group(id);
-        // Before cluster version 4, space was made in the queue even for a message that a consumer takes immediately.
+        // Before cluster version 4, the queue's limit was enforced, possibly by eviction, even for a message that a consumer takes
+        // immediately. Those versions must still behave that way.
         let early = (!self.broker.cluster.has(Capability::Backlogs)).then(|| self.limit(name));
         let broker = &mut *self.broker;
         let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
@@ -269,8 +275,8 @@ impl FanOutRun<'_> {
                 if let Some(delivery) = self.queue(name, self.as_published()) {
                     self.broker.receivers.groups.change(id, |group| group.push(delivery));
                 }
-                // Eviction may have removed the older messages that an idle consumer was waiting for. Mark the group for a delivery
-                // attempt.
+                // A consumer may be idle while it waits for older messages of this shared subscription, and making space may just have
+                // evicted those. Have background work try to send, so that the new message is not stuck.
                 if early.is_none()
                     && matches!(
                         self.broker.shared_groups().choose_consumer(id, self.qos),

@@ -1,8 +1,8 @@
 //! Chooses the receiver for shared subscriptions that were granted without an ACL check (see the setting `when_subscription_denied`).
 //!
-//! A message in a group's queue may go to any consumer, so only consumers that may read all topics of the filter take part in the group. If
-//! there is no such consumer, each message goes straight to the session of one consumer that may read its topic. A message that no consumer
-//! may read is dropped, because clients without rights must not fill a queue.
+//! A message in a shared subscription's queue may go to any consumer, so only consumers that may read all topics of the filter take
+//! messages from that queue. If there is no such consumer, each message goes straight to the session of one consumer that may read its
+//! topic. A message that no consumer may read is dropped, because clients without rights must not fill a queue.
 
 use alloc::vec::Vec;
 
@@ -16,11 +16,11 @@ use crate::values::receiver::SessionSlot;
 
 /// Who gets a message of a shared subscription.
 pub(super) enum ShareReceiver {
-    /// The group, which chooses a consumer.
+    /// The usual case: the shared subscription as a whole, which then picks a consumer or queues the message.
     Group,
     /// This consumer gets the message directly, as if its subscription were not shared.
     Consumer(SessionSlot, MessageCopy),
-    /// A work queue has replaced the group, and gets the message through its own subscription.
+    /// The work queue that has replaced this shared subscription. It gets the message through its own subscription.
     WorkQueue,
     /// No consumer may receive the message.
     Nobody,

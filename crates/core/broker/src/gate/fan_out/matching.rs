@@ -28,7 +28,8 @@ pub(super) struct Matched {
     pub(super) denied: Vec<QueueName>,
     /// The streams, sorted by slot. Their readers are in `sessions`.
     pub(super) streams: Vec<(SessionSlot, TopicSignature)>,
-    /// The offline subscribers that miss the message at QoS 0 and are counted in bulk.
+    /// The offline subscribers of very popular filters that would get the message at QoS 0, and so miss it. They are only counted, to save
+    /// visiting each session.
     pub(super) skipped: Option<Box<SkippedSubscribers>>,
     /// Whether a link, a stream or a work queue is among the receivers.
     pub(super) has_link: bool,
@@ -50,7 +51,8 @@ pub(super) fn matching(
         |slot, subscription| found.push((slot, *subscription)),
         |filter, share| match filtered_share::receiver(broker, filter, share, topic) {
             ShareReceiver::WorkQueue => {}
-            // If the sessions of all consumers have ended, the filter stays in the trie until they are cleaned up, but has no group.
+            // The lookup may find nothing: a shared subscription ends with its last member's session, but its filter stays in the trie
+            // until background work has cleaned that session up.
             ShareReceiver::Group => matched.groups.extend(broker.receivers.groups.find(filter)),
             ShareReceiver::Consumer(slot, copy) => consumers.push((slot, filter.clone(), copy)),
             ShareReceiver::Nobody => {

@@ -20,20 +20,21 @@ use crate::values::settings::WhenQueueFull;
 /// The result of checking a message against the queues of its receivers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueueAdmission {
-    /// The message is delivered. Full queues that do not push back on publishers drop a message.
+    /// The message is accepted. A receiver's queue may still be full, but then it drops a message instead of holding up the publisher.
     Free,
-    /// A queue is full, but an MQTT 3.x publisher cannot be rejected. The message goes into the reserve above the queue's limit, and the
-    /// publisher is throttled.
+    /// The message is accepted although a queue is full, because MQTT 3.x cannot reject it. It goes into extra space above the queue's
+    /// limit, and the publisher is throttled.
     Reserve,
     /// The message is rejected because of this limit, and no receiver gets it.
     Full(Limit),
 }
 
-/// Shows that a message has passed [`FanOut::queue_admission`]. Queues with the policy `Keep` then accept it, even if other copies have
-/// used up the space since.
+/// Shows that a message was checked against its receivers' queue limits ([`FanOut::queue_admission`]). Queues that must not drop messages
+/// (policy `Keep`) then accept it, even if other copies have used up the space since.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Admitted {
-    /// The session whose queue was exempt from the check: that of an MQTT 3.x publisher itself.
+    /// The publisher's own session, if it uses MQTT 3.x. Its queue was not checked, because a throttled client could never drain its own
+    /// queue.
     pub(super) exempt: Option<SessionSlot>,
 }
 
@@ -72,14 +73,14 @@ impl FanOut {
         }
     }
 
-    /// Marks the message as if it had passed [`queue_admission`](Self::queue_admission). This is for a message that was checked earlier,
-    /// such as one of a batch.
+    /// Skips the check for full queues ([`queue_admission`](Self::queue_admission)), and treats it as passed. This is for a message that
+    /// was checked earlier, such as one of a batch.
     pub(crate) fn admitted(self) -> Self {
         Self { admitted: (self.qos > QoS::AtMostOnce).then_some(Admitted { exempt: None }), ..self }
     }
 
-    /// Returns the limit that a receiver of `topic` with the policy `Keep` already exceeds, if any. Delayed messages are queued beyond such
-    /// a limit when they are due, so no new ones are accepted for the topic meanwhile.
+    /// Returns the exceeded limit, if a subscriber of `topic` has an overfull queue that must not drop messages (policy `Keep`). New
+    /// delayed messages for the topic are rejected meanwhile, because once they are due they are queued regardless of the limit.
     pub(crate) fn exceeded_keep_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
         let (ledger, matched) = (
             broker.ledger(),
@@ -94,7 +95,8 @@ impl FanOut {
         })
     }
 
-    /// Returns the limit of a full queue with the policy `Keep`, if there is one for which an MQTT 3.x `publisher` has to wait.
+    /// Returns the exceeded limit if an MQTT 3.x `publisher` has to wait, because a receiver's queue is full and must not drop messages
+    /// (policy `Keep`).
     pub(crate) fn blocking_limit(
         &self,
         publisher: SessionSlot,
@@ -104,8 +106,8 @@ impl FanOut {
         self.full_queue(Some(publisher), true, broker, effects)
     }
 
-    /// Returns the limit of the first full queue that pushes back on the publisher. The queue of `exempt` is ignored. With `only_keeping`,
-    /// only queues with the policy `Keep` are checked.
+    /// Finds a receiver whose full queue rejects or throttles publishers, and returns the exceeded limit. The queue of `exempt` is ignored.
+    /// With `only_keeping`, only queues that never drop messages (policy `Keep`) are checked.
     fn full_queue(
         &self,
         exempt: Option<SessionSlot>,
@@ -124,7 +126,8 @@ impl FanOut {
             WhenQueueFull::Refuse => !only_keeping,
             WhenQueueFull::Drop | WhenQueueFull::DropOldest => false,
         };
-        // The copies that earlier sessions in this loop will queue, by user. They count towards the user's limits too.
+        // Several receivers may belong to one user and share its limits. So count, for each user, the copies that the sessions checked so
+        // far will queue.
         let mut others = BTreeMap::new();
         for copies in self.matched.sessions.chunk_by(|(one, ..), (other, ..)| one == other) {
             let Some((slot, ..)) =
@@ -134,7 +137,8 @@ impl FanOut {
             };
             let is_link = broker.receivers.sessions.get(*slot).is_some_and(|session| session.link.is_some());
             let keeps = broker.ledger().limits(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
-            // A link acknowledges every message, whatever its filter asks for.
+            // Count only the copies that must not be dropped: those at QoS 1 or 2, and all copies for a link with the policy `Keep`,
+            // because a link acknowledges every message whatever the QoS of its filter.
             let kept =
                 copies.iter().filter(|(_, merged, _)| merged.qos > QoS::AtMostOnce || (is_link && keeps));
             let count = length(kept.count());

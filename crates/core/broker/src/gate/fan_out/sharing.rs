@@ -1,7 +1,8 @@
 //! Accounts for a message that is stored once and shared by several backlogs (the on-disk parts of queues).
 //!
-//! Each backlog records which of its bytes are shared. Only some shared messages, the *samples*, have a reference count. A sample stands
-//! for the shared bytes before it, and shows when they become free (`stores/samples.rs`).
+//! The disk space of a shared message becomes free only when the last queue drops it, but counting references to every message would take
+//! unbounded memory. So only some messages, the *samples*, have a reference count. Each stands for the shared bytes before it, and shows
+//! when they become free (`stores/samples.rs`).
 
 use core::num::NonZeroU64;
 
@@ -12,12 +13,14 @@ use crate::values::backlog::Sample;
 use crate::values::capability::Capability;
 use crate::values::receiver::QueueName;
 
-/// The backlogs (on-disk parts of queues) that hold the message of one fan-out.
+/// Tracks which queues keep one fan-out's message on disk. The message is stored only once, so its space is not free until all of them have
+/// dropped it.
 #[derive(Default)]
 pub(super) struct Sharing {
-    /// Each queue that holds the message, with the message's position in its backlog.
+    /// Each queue that keeps the message on disk, with the message's position in that queue.
     holders: SmallVec<[(QueueName, u64); 2]>,
-    /// The size in bytes and the name of the largest backlog that gets the message, including those whose copy is postponed.
+    /// The size in bytes and the name of the largest on-disk queue that gets the message, now or through background work. That queue
+    /// decides whether the message gets a reference count.
     largest: Option<(u64, QueueName)>,
     is_shared: bool,
 }
@@ -29,8 +32,8 @@ impl Sharing {
 }
 
 impl FanOutRun<'_> {
-    /// Call before adding the message to a backlog. Returns whether another backlog has it too, and marks the first holder's copy as shared
-    /// if so.
+    /// Returns whether another queue also keeps this message on disk, so that they share its bytes. If so, marks the first queue's copy as
+    /// shared too. Call it before appending the message to a queue on disk.
     pub(super) fn share_bytes(&mut self) -> bool {
         if let (false, Some((first, position))) = (self.sharing.is_shared, self.sharing.holders.first()) {
             self.broker.receivers.change_backlog(*first, |backlog| backlog.mark_shared(*position, self.size));
@@ -39,21 +42,22 @@ impl FanOutRun<'_> {
         self.sharing.is_shared
     }
 
-    /// Records that the message was just appended to this queue's backlog.
+    /// Records that the message was just appended to the on-disk part of this queue, for the accounting of disk space that queues share.
     pub(super) fn note_holder(&mut self, name: QueueName) {
         if let Some(end) = self.track_largest(name) {
             self.sharing.holders.push((name, end - 1));
         }
     }
 
-    /// Records that this queue's backlog gets a postponed copy of the message (see `spreading.rs`).
+    /// Treats the message's disk space as shared between queues, because this queue gets its copy from a very large fan-out that continues
+    /// in background work (see `spreading.rs`).
     pub(super) fn note_postponed(&mut self, name: QueueName) {
         self.sharing.is_shared = self.broker.cluster.has(Capability::SharedBytes);
         self.track_largest(name);
     }
 
-    /// Updates `largest` with this queue's backlog, and returns the backlog's end position. Returns `None` if the queue has no backlog, or
-    /// if the cluster version does not track shared bytes.
+    /// Remembers this queue if its on-disk part is the largest so far to get the message, and returns that part's end position. Returns
+    /// `None` if the queue has nothing on disk, or if the cluster version does not track the bytes that queues share.
     fn track_largest(&mut self, name: QueueName) -> Option<u64> {
         let backlog = self
             .broker
@@ -64,8 +68,9 @@ impl FanOutRun<'_> {
         Some(backlog.end)
     }
 
-    /// Makes a shared message a sample (a message whose references are counted) if the largest backlog that holds it has received enough
-    /// shared bytes since its last sample. Call it after all copies are delivered.
+    /// To estimate when disk space shared by several queues becomes free, only an occasional message (a sample) gets a reference count.
+    /// This picks the current message if the largest of its queues has received enough shared bytes since the last pick. Call it after all
+    /// copies are delivered.
     pub(super) fn take_sample(&mut self) {
         let Some(handle) = self.in_backlogs.filter(|_| self.sharing.is_shared) else { return };
         let (size, sample_bytes) = (
@@ -95,7 +100,8 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// Records the sample in each backlog that holds the message, and counts these references.
+    /// Counts a reference to this message for each queue that keeps it on disk. When the last of them drops it, the shared disk space that
+    /// `sample` stands for counts as free.
     pub(super) fn mark_sample(&mut self, sample: Sample) {
         for (name, position) in &self.sharing.holders {
             if self.broker.receivers.change_backlog(*name, |backlog| backlog.mark_sample(*position, sample))

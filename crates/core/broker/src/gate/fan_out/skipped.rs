@@ -1,6 +1,7 @@
 //! Skips offline subscribers that would get a message at QoS 0, and counts their missed copies in bulk.
 //!
-//! This is done only for *crowds*. A crowd is the subscribers of one very popular filter (`receivers/subscriptions/crowds.rs`).
+//! Subscribers are skipped only for very popular filters. The subscribers of one such filter are called a *crowd*
+//! (`receivers/subscriptions/crowds.rs`).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -16,19 +17,22 @@ use crate::values::digest::length;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
-/// The offline subscribers that a fan-out does not visit.
+/// The offline subscribers of very popular filters that would get a message at QoS 0. They miss it anyway, so the fan-out saves time by
+/// counting them instead of visiting each.
 #[derive(Default)]
 pub(super) struct SkippedSubscribers {
     crowds: Vec<CrowdId>,
-    /// The number of skipped subscriptions, including those of `excepted`.
+    /// The number of offline subscriptions that were skipped. It includes those whose session is visited anyway through another filter
+    /// (`excepted`).
     copies: usize,
-    /// The skipped sessions that also match through another filter, and so are visited after all. Each is listed once for each crowd.
+    /// The offline sessions that also match through another filter, so that they are handled individually and must not be counted in bulk
+    /// too. A session appears once for each of its skipped subscriptions.
     excepted: Vec<SessionSlot>,
 }
 
 impl SkippedSubscribers {
-    /// Adds the offline subscribers of the `matched` crowds (popular filters) to `found`, except those that would get the message at QoS 0.
-    /// Returns these skipped subscribers, or `None` if there are none.
+    /// Splits the offline subscribers of the very popular filters in `matched`. Those for which the message may have to be queued are added
+    /// to `found`. The others would get it at QoS 0 and so miss it; they are returned to be counted in bulk, or `None` if there are none.
     pub(super) fn of(
         broker: &Broker,
         matched: &[CrowdId],
@@ -62,7 +66,8 @@ impl SkippedSubscribers {
         Some(Box::new(skipped))
     }
 
-    /// Counts the skipped copies as undelivered, in the cluster's totals and for each filter.
+    /// Adds the QoS 0 copies that these offline subscribers miss to the counts of undelivered messages, for the cluster and for each
+    /// filter.
     pub(super) fn count(self, qos: QoS, broker: &mut Broker) {
         self.crowds.into_iter().for_each(|id| broker.receivers.subscriptions.crowds.miss(id, qos));
         let (copies, counters) = (length(self.copies - self.excepted.len()), &mut broker.counts.counters);
