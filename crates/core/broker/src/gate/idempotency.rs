@@ -25,7 +25,8 @@ use crate::values::publish::KeyRefusal;
 /// The name of the user property that carries an idempotency key.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// The user hash under which the keys of all operators are counted.
+/// The table of idempotency keys tracks its usage per user. All operators count as one user, with this value in place of the hash of a
+/// name.
 const OPERATORS: NonZeroU64 = NonZeroU64::MIN;
 
 /// The hashes of an idempotency key, of its message and of its publisher.
@@ -34,7 +35,7 @@ pub(crate) struct Keyed {
     key: PublishKey,
     /// The hash of the message. It distinguishes a repeated message from a different message with the same key.
     content: u64,
-    /// The hash of the user whose share of the key table this key uses.
+    /// The hash of the publisher's user, to which the key's space in the table of idempotency keys is charged.
     user: Option<NonZeroU64>,
     /// The hash of the publishing client. When the table is full, the client with the most keys loses its oldest ones.
     holder: NonZeroU64,
@@ -76,8 +77,8 @@ impl Broker {
         key: &[u8],
         message: &Message,
     ) -> Keyed {
-        // The `$delayed/…` prefix is not hashed, because a repeated message may have a shorter delay. A cancellation keeps its prefix, so
-        // that it is not taken for a repeat of the message that it cancels.
+        // Hash the topic without its `$delayed/…` prefix, because a retry of a delayed message may ask for a shorter delay. A cancellation
+        // keeps its prefix, so that it is not taken for a retry of the message that it cancels.
         let delay = self.cluster.delay_of(&message.topic).filter(|delay| !delay.cancels());
         let topic = delay.as_ref().map_or(&message.topic, |delay| &delay.topic);
         Keyed {
@@ -134,8 +135,8 @@ impl Broker {
         } += 1;
     }
 
-    /// Removes expired keys. `budget` applies only to keys from before cluster version 6. The key table has its own work budget, so that
-    /// expiry keeps up under any load.
+    /// Removes expired idempotency keys. Only those stored before cluster version 6 use `budget`. Newer keys have a separate work budget,
+    /// so that their expiry keeps up under any load.
     pub(crate) fn expire_keys(&mut self, budget: &mut u32) {
         let (capacity, now, keys) =
             (self.key_table_capacity(), self.cluster.time, &mut self.store.publish_keys);
@@ -143,7 +144,8 @@ impl Broker {
         keys.table.expire(capacity, now, &mut self.cluster.settings.work_per_entry.max(1));
     }
 
-    /// The date at which this user was added, as bytes to hash. 0 if the user is not in the registry.
+    /// The date at which this user was added, or 0 if it is not in the registry. It is hashed into idempotency keys, so that a new user
+    /// with the same name does not inherit the old user's keys.
     fn added(&self, name: &str) -> [u8; 8] {
         self.registry.users.get(name).map_or(0, |user| user.added_at().0).to_le_bytes()
     }

@@ -24,47 +24,49 @@ use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
-/// A command with several messages stops once its log entry has delivered this many copies, which bounds the entry's work (invariant 12).
-/// The proposer sends the remaining messages again.
+/// A command with several messages stops once its log entry has made this many copies for subscribers, which bounds the time to apply the
+/// entry (invariant 12). The proposer sends the remaining messages again.
 pub const MAX_COPIES_PER_ENTRY: u64 = 16_384;
 
-/// Proof that a message has passed the inbound gate. Only this module can create one.
+/// Proof that a message was checked against its publisher's rights and the limits. A fan-out requires one, and only this module can create
+/// it.
 pub(crate) struct Permit(());
 
 /// Where a message comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Publisher {
-    /// A PUBLISH of this session.
+    /// The client of this session, with a PUBLISH.
     Client(SessionSlot),
-    /// The will of this session.
+    /// The client of this session, through its will.
     Will(SessionSlot),
-    /// A delayed message that is due. The fields are those of its [`DelayedBy`](crate::stores::delayed::DelayedBy).
+    /// The original publisher of a delayed message that is now due. Its rights are checked again, using the date at which its user was
+    /// added and its IP address ([`DelayedBy`](crate::stores::delayed::DelayedBy)).
     Delayed { added: Option<u32>, address: Option<IpAddr> },
-    /// The dead letter of a work queue's job that has failed permanently.
+    /// A work queue, which publishes a permanently failed job as a dead letter.
     DeadLetter,
-    /// A message that this link republishes, or has read from Kafka.
+    /// This link (a bridge to another system), which republishes a message or has read it from Kafka.
     Link(SessionSlot),
-    /// A message that a link moves to its dead letters, or back for a retry. Only the session `to` gets it, with the publishing time
-    /// `time`.
+    /// A link that moves a message to its dead-letter queue, or back for a retry. Only the session `to` gets the message, with the
+    /// publishing time `time`.
     Moved { to: SessionSlot, time: Timestamp },
-    /// An operator's request over HTTP. The node has already authorized the operator.
+    /// An operator, over HTTP. The node has already authorized the request.
     Http,
-    /// A user's request over HTTP. The message names the user.
+    /// A user, over HTTP. The user's name is in the message's `published_by`.
     HttpUser(Login),
-    /// A message recovered from a lost site. With `checks_rights`, the rights of its original publisher are checked. Without
-    /// `is_delivered`, it only changes the retained value.
+    /// An operator who republishes a message recovered from a lost site. If `checks_rights` is set, the rights of the original publisher
+    /// are checked. Unless `is_delivered` is set, subscribers get nothing, and only the retained message changes.
     Saved { checks_rights: bool, is_delivered: bool },
-    /// A message of `$events`.
+    /// The broker itself, as it publishes an event under `$events`.
     Event,
-    /// A value of `$SYS`.
+    /// The broker itself, as it publishes a value under `$SYS`.
     System,
-    /// A message imported from another broker, which had already acknowledged it to this session.
+    /// The client of this session, whose message was imported from another broker that had already acknowledged it.
     Imported(SessionSlot),
     /// The broker itself, as it retains a copy of a Sparkplug birth message. `user` is the hash of the user who published the birth.
     Certificate { user: u64 },
 }
 
-/// The message that a publisher hands to the inbound gate.
+/// A message that is to be checked and published: either new, or stored earlier like a will.
 pub(crate) enum Content {
     /// The message is not stored yet.
     New(Message),
@@ -72,7 +74,7 @@ pub(crate) enum Content {
     Stored(StoredMessage),
 }
 
-/// Why the inbound gate rejects a message.
+/// Why a message is rejected instead of published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
     /// The ACL, a ban or the state of the publisher's user forbids the message.
@@ -85,10 +87,11 @@ pub(crate) enum Refusal {
     CannotWait(Limit),
 }
 
-/// A message that the gate has admitted. Nothing may change its receivers before it is [published](Self::publish).
+/// A message that has passed the checks of rights and limits, with the receivers that were found for it. Nothing may change these receivers
+/// before it is [published](Self::publish).
 #[must_use]
 pub(crate) struct Accepted {
-    /// `None` for a delayed message, which was stored and gets its fan-out when it is due.
+    /// The message and its receivers. `None` for a delayed message, whose receivers are found when it is due.
     fan_out: Option<FanOut>,
     /// Whether the publisher has to slow down, because its message uses the reserve above a full queue's limit.
     pub(crate) is_throttled: bool,
@@ -100,7 +103,7 @@ enum AtFullQueue {
     Refuse,
     /// The message is queued regardless of the limit.
     Exceed,
-    /// The message is queued if it fits in the reserve above the limit.
+    /// The message is queued if it fits in the extra space that a queue has above its limit for messages that cannot be rejected.
     UseReserve,
 }
 
@@ -156,7 +159,7 @@ impl Publisher {
             | Self::HttpUser(_)
             | Self::Saved { .. } => AtFullQueue::Refuse,
             Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
-            // The message was already acknowledged to its publisher, and already uses disk space.
+            // Queue the message even beyond the limit: it was already acknowledged to its publisher, and already uses disk space.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
             // These messages have no connected publisher that could be notified of a rejection.
             Self::Will(_) | Self::Event | Self::System | Self::Certificate { .. } | Self::Imported(_) => {
@@ -169,7 +172,8 @@ impl Publisher {
 impl Broker {
     /// Checks a message against its publisher's rights and the limits, and finds its receivers. A delayed message is stored instead. If a
     /// limit rejects the message, that limit's counter is increased.
-    // Inlined, so that a PUBLISH keeps only its own branches and its message is not copied from call to call.
+    // Inlined for speed: the path of a client's PUBLISH then loses the branches for other publishers, and its message is not copied from
+    // call to call.
     #[inline(always)]
     pub(crate) fn admit_message(
         &mut self,
@@ -282,8 +286,8 @@ impl Broker {
             }
             // Only the ACL is checked: a client whose access was revoked is disconnected before its command gets here (invariant 23).
             Publisher::Client(slot) => by_acl(slot),
-            // A will is still published if only the device's secret has ended: its user is still valid, and subscribers want to know that
-            // the device is gone.
+            // Revoked access blocks the will, unless only the client's password is no longer valid. Its user is then still valid, and
+            // subscribers want to know that the device is gone.
             Publisher::Will(slot) => {
                 self.revocation(slot).is_none_or(|why| why == Revocation::SecretEnded) && by_acl(slot)
             }
@@ -315,7 +319,8 @@ impl Broker {
         }
     }
 
-    /// The client that published a message which arrives without a session. `None` for an operator's request, which has no client id.
+    /// The client recorded as the publisher of a message that has no publishing session, such as a delayed message. `None` for an
+    /// operator's request, which has no client id.
     fn named_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
         by.filter(|by| {
             !by.client_id.is_empty()
@@ -331,7 +336,8 @@ impl Broker {
         tenant.namespace().contains(topic).then_some(tenant.id)
     }
 
-    /// The hash of the user that published a message which arrives without a session.
+    /// The hash of the user whose limits apply to a message that has no publishing session: a delayed or recovered message, or one sent
+    /// over HTTP.
     fn named_user(&self, message: &Message) -> u64 {
         self.named_client(message.published_by.as_deref()).map_or(ANONYMOUS, |by| {
             in_tenant(
@@ -365,18 +371,19 @@ impl Broker {
             .map_or(ReceiverKind::Client, |receiver| receiver.kind);
         let client =
             ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind, grants: None, tenant };
-        // Two kinds of revocation do not apply: a user keeps its delayed messages when its client id is assigned to another user, and a
-        // disabled tenant keeps all its data.
+        // Two reasons that would reject a CONNECT do not block an already accepted message: the client id now belongs to another user, or
+        // the tenant is disabled, which keeps all its data.
         !is_removed
             && refusal.is_none_or(|why| matches!(why, Revocation::ClientId | Revocation::TenantDisabled))
             && self.rights().may_publish(client, topic)
     }
 
-    /// The user hash to pass to [`message_limit`](Self::message_limit). `None` if the publisher is exempt from that check.
+    /// The hash of the user whose limits on retained messages apply to this message. `None` if this publisher's messages are not rejected
+    /// for those limits or for a disk shortage ([`message_limit`](Self::message_limit)).
     fn limited_user(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
-            // MQTT 3.x can reject a message only by closing the connection. Instead, the node stops reading from such a client, and the
-            // messages that it has already read are accepted.
+            // MQTT 3.x clients are exempt, because their messages could be rejected only by closing the connection. Instead, the node stops
+            // reading from such a client, and the messages that it has already read are accepted.
             Publisher::Client(slot) => self
                 .receivers
                 .sessions
@@ -414,7 +421,7 @@ impl Broker {
         self.queues().retained_limit(&message.topic, message.size(), user, effects)
     }
 
-    /// Stores a delayed message. It passes the gate again when it is due.
+    /// Stores a delayed message until it is due. Its publisher's rights are checked again then.
     fn store_delayed(
         &mut self,
         publisher: Publisher,
@@ -438,7 +445,8 @@ impl Broker {
     /// Finds the receivers of an admitted message.
     #[inline(always)]
     fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
-        // These publishers derive a new message from another one, so it must not keep the original's id.
+        // A dead letter, a message that a link republishes, and the retained copy of a Sparkplug birth are new messages, so they must not
+        // keep the id of their original.
         message.id = message.id.filter(|_| {
             !matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. })
         });

@@ -1,6 +1,6 @@
 //! The outbound gate: checks that a client may read a message before it is sent.
 //!
-//! It runs on the client's node, outside `apply`, because `apply` knows only the handle of a queued message and not its topic.
+//! This check runs on the client's node, outside `apply`, because `apply` knows only the handle of a queued message and not its topic.
 
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
@@ -19,7 +19,8 @@ use crate::values::mark::Label;
 use crate::values::message::Message;
 use crate::values::tenant::namespace::Namespace;
 
-/// A message that has passed [`AccessState::authorize_delivery`]. Connections send only this type, so none can skip the check.
+/// A message that its receiver is allowed to read, as checked by [`AccessState::authorize_delivery`]. Connections send only this type, so
+/// none can skip the check.
 #[derive(Clone, Debug)]
 pub struct Cleared(Arc<Message>);
 
@@ -59,11 +60,11 @@ pub enum DeniedBy {
 impl AccessState {
     /// Checks that the client `subject` may read the message's topic, by the ACL and by the `grants` of the client's token.
     ///
-    /// The ACL check is skipped if `apply` has already made it with the current ACL. The grants are checked for every message, because it
-    /// may have been queued before the client presented its token, or may have bypassed the log.
+    /// The ACL check is skipped if `apply` has already made it with the current ACL. The token's permissions are checked for every message,
+    /// because the message may have been queued before the client presented its token, or may have bypassed the log.
     ///
     /// # Errors
-    /// The first list that denies the message.
+    /// Returns whether the ACL or the client's token denies the message. The ACL is checked first.
     pub fn authorize_delivery<'a>(
         &self,
         packet: &ServerPacket,

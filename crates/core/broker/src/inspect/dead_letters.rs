@@ -1,7 +1,8 @@
 //! Lists the dead letters of a link (a bridge to another system): the messages that its target has rejected.
 //!
-//! They are queued in a second link, `NAME/refused`, which has no filters and which no node runs. So they are stored on disk, backed up
-//! and counted in the disk budget like any other queued messages. A retry by an operator briefly takes over that second link.
+//! A link's dead letters are queued in a second, internal link, `NAME/refused`, which has no filters and which no node runs. So they are
+//! stored on disk, backed up and counted in the disk budget like any other queued messages. A retry by an operator briefly takes over that
+//! second link.
 
 use alloc::vec::Vec;
 
@@ -14,7 +15,7 @@ use crate::values::receiver::{QueueName, dead_letter_queue_name};
 /// A page of dead letters, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeadLetterPage {
-    /// The dead letters whose items are in memory.
+    /// The page's dead letters from the in-memory part of the queue.
     pub handles: Vec<MessageHandle>,
     /// The disk read that fetches the rest of this page. `None` if the whole page is in memory.
     pub on_disk: Option<RefillRequest>,

@@ -28,7 +28,8 @@ pub struct LinkView {
     pub taken_at: LogIndex,
     /// The position (sequence number, from 1) of the last message sent; 0 if none was sent.
     pub last_position: u64,
-    /// The position of the oldest unacknowledged message, or `last_position + 1` if all are acknowledged.
+    /// The sequence number of the oldest message that the link has not acknowledged, or that of the next message to send if all are
+    /// acknowledged.
     pub first_open: u64,
     /// The number of messages that are sent but not acknowledged.
     pub inflight: u64,
@@ -42,7 +43,7 @@ pub struct LinkView {
     pub expired: u64,
     /// The number of dead letters that are kept.
     pub dead_letters: u64,
-    /// A packet identifier that no in-flight message uses.
+    /// A packet identifier that no in-flight message uses, for a bridge's SUBSCRIBE to its remote broker.
     pub free_packet_id: PacketId,
 }
 

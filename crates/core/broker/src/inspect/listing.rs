@@ -25,7 +25,7 @@ const STEPS_PER_ITEM: usize = 16;
 /// The summary of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionSummary {
-    /// The kind of receiver.
+    /// Whether the session belongs to a client, or to something internal such as a link, stream or work queue.
     pub kind: ReceiverKind,
     /// The client's id.
     pub client_id: Utf8String,
@@ -47,7 +47,7 @@ pub struct SessionSummary {
     pub overflowed: u64,
     /// The number of unfinished QoS 1 and 2 deliveries to the client.
     pub inflight: u64,
-    /// QoS 2 identifiers that the client has not released.
+    /// The number of QoS 2 messages from the client that still await their PUBREL.
     pub unreleased: u64,
 }
 
@@ -62,7 +62,9 @@ pub struct RetainedSummary {
     pub size: u32,
     /// When the message expires.
     pub expires_at: Option<Timestamp>,
-    /// The message's number ([`RetainedMessage::number`](crate::stores::retained::RetainedMessage::number)).
+    /// The unique number that the message got when it was retained
+    /// ([`RetainedMessage::number`](crate::stores::retained::RetainedMessage::number)). An operator's removal names it, so that a newer
+    /// message on the topic is not removed.
     pub number: u64,
 }
 
@@ -139,7 +141,8 @@ impl Inspector<'_> {
         Page { items, next: Some(retained::position_text(&from)) }
     }
 
-    /// Up to `limit` topics with a retained message, in the same order, from the topic `from` on. It includes those that start with `$`.
+    /// Lists up to `limit` topics that have a retained message, ordered by topic levels, from the topic `from` on. Topics that start with
+    /// `$` are included.
     #[must_use]
     pub fn retained_topics(self, from: &str, limit: usize) -> Vec<String> {
         self.store.retained.topics_from(from).take(limit).collect()

@@ -18,7 +18,7 @@ pub struct QueuePage {
     pub total: u64,
     /// The page's messages that are in memory, each with its index in the queue.
     pub in_memory: Vec<(u64, Delivery)>,
-    /// The messages that follow them, which the caller must read from disk.
+    /// The rest of the page, which follows `in_memory` and which the caller must read from disk.
     pub on_disk: Option<RefillRequest>,
     /// The index at which the next page starts; `None` on the last page.
     pub next: Option<u64>,
@@ -41,7 +41,8 @@ impl Inspector<'_> {
         let runs = || backlog.runs().iter().map(BacklogRun::positions);
         let first_from = |index: u64| runs().find(|run| run.end > index).map(|run| run.start.max(index));
         if let Some(from) = first_from(from) {
-            // One read covers consecutive indexes, so the page ends at the first gap.
+            // Dropped messages leave gaps in the queue's indexes on disk. One read covers only consecutive indexes, so the page ends at the
+            // first gap.
             let gap = runs().fold(from, |end, run| if run.contains(&end) { run.end } else { end });
             let (queue, count) = (QueueName::Session(slot), free_slots.min(gap - from));
             page.on_disk = (count > 0).then_some(RefillRequest { queue, backlog: backlog.id, from, count });

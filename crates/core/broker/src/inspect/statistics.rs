@@ -8,7 +8,7 @@ use crate::values::digest::length;
 /// Cluster-wide gauges and counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Statistics {
-    /// Idempotency keys.
+    /// The size and counters of the table of idempotency keys.
     pub keys: KeyUse,
     /// Sessions that have not ended, connected or not.
     pub sessions: u64,
@@ -16,24 +16,24 @@ pub struct Statistics {
     pub connected: u64,
     /// Ended sessions that background work has not cleaned up yet.
     pub ending: u64,
-    /// Messages in the queues of all sessions and groups.
+    /// Messages in the queues of all sessions, shared subscriptions and work queues.
     pub queued_messages: u64,
     /// Bytes of the queued messages' topics, properties and payloads, counted once for each queue.
     pub queued_bytes: u64,
-    /// Message copies that are queued, or sent and not acknowledged. This is the balance of the
-    /// [`Accounts`](crate::stores::counts::Accounts).
+    /// Message copies that are queued, or sent and not acknowledged. This equals the copies that matched a subscription, minus those
+    /// delivered or dropped ([`Accounts`](crate::stores::counts::Accounts)).
     pub waiting: u64,
     /// Unfinished QoS 1 and 2 deliveries to clients.
     pub inflight: u64,
-    /// QoS 2 identifiers that clients have not released.
+    /// QoS 2 messages from clients that still await their PUBREL.
     pub unreleased: u64,
     /// Subscriptions of all sessions.
     pub subscriptions: u64,
-    /// Subscriptions that are shared.
+    /// The `$share/…` subscriptions of all sessions, counted once for each member.
     pub shared: u64,
     /// Wills of connected clients, and wills that wait for their delay.
     pub wills: u64,
-    /// Shared subscriptions: groups with consumers.
+    /// The distinct shared subscriptions that have at least one member.
     pub groups: u64,
     /// Messages in the queues of shared subscriptions.
     pub group_messages: u64,

@@ -14,7 +14,8 @@ pub struct TenantUse {
     pub sessions: u64,
     /// The messages in the tenant's queues and streams, plus its delayed messages.
     pub stored_messages: u64,
-    /// The bytes of `stored_messages`, as [`Quota::StoredBytes`] counts them.
+    /// The bytes of the tenant's queued, stream and delayed messages, including a fixed overhead for each. [`Quota::StoredBytes`] limits
+    /// this value.
     pub stored_bytes: u64,
     /// Delayed messages. They are included in `stored_messages`.
     pub delayed_messages: u64,

@@ -28,7 +28,8 @@ impl<'a> Inspector<'a> {
         })
     }
 
-    /// The user hashes under which sessions with this user name are counted: one per tenant that uses the name, and one without a tenant.
+    /// The keys under which the session indexes list this user name. The tenant is part of each hash, so there is one for each tenant that
+    /// uses the name, and one for no tenant.
     pub(crate) fn hashes_of(self, name: &str) -> impl Iterator<Item = u64> {
         let hash = user(self.cluster.seed, name.as_bytes());
         let tenants = self.receivers.sessions.indexes().tenants().with_user(hash);

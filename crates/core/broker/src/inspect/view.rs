@@ -18,7 +18,7 @@ use crate::values::undelivered::{Undelivered, UndeliveredCounts};
 /// One session as `session show` prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionView {
-    /// The kind of receiver.
+    /// Whether the session belongs to a client, or to something internal such as a link, stream or work queue.
     pub kind: ReceiverKind,
     /// The session's index in the table of sessions.
     pub slot: SessionSlot,
@@ -42,12 +42,12 @@ pub struct SessionView {
     pub reader_window: Option<u16>,
     /// The number of QoS 2 deliveries whose PUBREC came on one connection and which were completed on a later one.
     pub resumed_handshakes: u32,
-    /// Whether new packet identifiers may collide with ones that the client still holds. After a restore or a promotion the broker sends
-    /// PUBRELs to free them, and this client did not answer.
+    /// Whether new packet identifiers may collide with ones that the client still holds from before a restore or a standby's promotion. The
+    /// broker normally clears those with PUBRELs, but this client did not answer them.
     pub has_guessed_ids: bool,
     /// Whether the client gets no new messages, because unfinished QoS 2 handshakes of earlier connections fill its send window.
     pub is_stuck: bool,
-    /// QoS 2 identifiers of received messages that the client has not released.
+    /// The packet identifiers of the client's QoS 2 messages that still await their PUBREL.
     pub unreleased: Vec<PacketId>,
     /// The unfinished deliveries with their packet identifiers, in the order in which they were first sent.
     pub inflight: Vec<(PacketId, InflightMessage)>,
@@ -89,7 +89,8 @@ pub struct GroupView {
 }
 
 impl<'a> Inspector<'a> {
-    /// The connected clients that get no message, since handshakes of earlier connections fill their windows.
+    /// The connected clients that get no new messages, because unfinished QoS 2 handshakes from their earlier connections fill their send
+    /// windows.
     pub fn stuck_clients(self) -> impl Iterator<Item = (&'a Utf8String, ConnectionId)> {
         let stuck = self.receivers.sessions.indexes().stuck().iter();
         let sessions = stuck.filter_map(move |slot| self.receivers.sessions.get(*slot));

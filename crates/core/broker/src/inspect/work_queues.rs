@@ -29,8 +29,8 @@ use crate::values::undelivered::Undelivered;
 /// The maximum number of workers that a `WorkView` lists.
 const MAX_LISTED_WORKERS: usize = 100;
 
-/// In a queue without a timeout: the seconds after which a job that is still open from a worker's earlier connection is reported as
-/// stalled.
+/// A worker may forget a job when it reconnects, and a work queue without a timeout would wait for it forever. Such a job is reported as
+/// stalled after this many seconds.
 const FORGOTTEN_AFTER_SECONDS: u32 = 300;
 
 /// The status of a work queue and its workers.
@@ -40,7 +40,7 @@ pub struct WorkView {
     pub rules: WorkRules,
     /// The topic filters that the queue had earlier ([`WorkQueue::former_filters`]).
     pub former_filters: Vec<TopicFilter>,
-    /// The work queue's progress so far.
+    /// The counts of finished jobs and failed attempts, and the state of dispatching.
     pub progress: WorkProgress,
     /// The number of unfinished jobs, including those that workers are processing.
     pub waiting: u64,
@@ -70,7 +70,7 @@ pub struct WorkView {
     pub warnings: Vec<QueueWarning>,
 }
 
-/// The current job of one key. Later jobs with the same key wait for it.
+/// The status of the first unfinished job with one ordering key. Later jobs with the same key wait for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobView {
     /// The job's message.
@@ -89,8 +89,8 @@ pub struct JobView {
 /// Why a work queue makes no progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stall {
-    /// The oldest stalled job, and the number of stalled jobs. A job is stalled if its worker is offline, or if it is still unfinished
-    /// after the queue's timeout.
+    /// Jobs are stuck, because their worker is offline or they are still unfinished after the queue's timeout. The values are the oldest
+    /// such job, and the number of them.
     Job(JobView, u64),
     /// Jobs have waited for longer than the time-out, and no worker is connected that may take them.
     NoWorker,
@@ -145,7 +145,8 @@ impl Inspector<'_> {
     }
 
     fn stalled_job(self, queue: &WorkQueue) -> Option<Stall> {
-        // Only a connected worker's first open job can be overdue. Its later jobs are just waiting for the first.
+        // A connected worker may have been sent several jobs. Only the earliest can count as overdue, because the others are just waiting
+        // their turn.
         let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
         for key_queue in queue.key_queues.values() {
             match key_queue.stage {
@@ -198,7 +199,8 @@ impl Inspector<'_> {
         })
     }
 
-    /// Returns the current job of each key, if `wanted` accepts its message number. At most `limit` jobs, oldest first.
+    /// Lists the first unfinished job of each ordering key in the named work queue, if `wanted` accepts its message number. Returns at most
+    /// `limit` jobs, oldest first.
     pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, limit: usize) -> Vec<JobView> {
         let key_queues =
             self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.key_queues.values());
@@ -209,8 +211,8 @@ impl Inspector<'_> {
         numbered.into_iter().take(limit).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
     }
 
-    /// Returns the disk read that fetches up to `limit` failed or in-doubt jobs, starting at the position `from`. `None` if there are no
-    /// more.
+    /// Returns the disk read for one page of a work queue's failed jobs, or of the jobs that a reconnected worker may not have processed.
+    /// The page has up to `limit` jobs from the position `from` on. `None` if there are no more.
     #[must_use]
     pub fn listed_jobs(self, name: &str, list: JobList, from: u64, limit: u64) -> Option<RefillRequest> {
         let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;

@@ -19,11 +19,11 @@ use crate::values::settings::WhenQueueFull;
 /// is 32,768 receivers, which take tens of milliseconds.
 const MIN_RECEIVERS_PER_UNIT: u32 = 128;
 
-/// The number of copies that one unit of background work queues.
+/// In a fan-out to very many offline clients, queueing this many copies costs one unit of a log entry's work budget.
 const COPIES_PER_UNIT: u32 = 32;
 
-/// The maximum number of unfinished broadcasts. A log entry that adds one more must finish the oldest. Otherwise they would pile up, and a
-/// single entry might have to finish all of them.
+/// The maximum number of fan-outs to very many offline clients that may wait for background work. A log entry that adds one more must
+/// finish the oldest. Otherwise they would pile up, and a single entry might have to finish all of them.
 const MAX_PENDING_BROADCASTS: usize = 8;
 
 impl FanOut {
@@ -35,11 +35,13 @@ impl FanOut {
 }
 
 impl FanOutRun<'_> {
-    /// Postpones a session's copy to background work. Returns `false` if the copy has to be delivered now.
+    /// Leaves the queueing of an offline session's copy to background work, so that a very large fan-out does not hold up this log entry.
+    /// Returns `false` if the copy has to be delivered now.
     pub(super) fn postpone(&mut self, slot: SessionSlot, copy: &MessageCopy) -> bool {
         let session = self.broker.receivers.sessions.get(slot);
         let is_absent = session.is_some_and(|session| session.connection.is_none() && session.link.is_none());
-        // A queue with the policy `Refuse` gets its copy now: the message was admitted because of space that may be gone later.
+        // Only the copies for offline clients can wait. A queue that rejects publishers when it is full (policy `Refuse`) also gets its
+        // copy now, because the space for which the message was accepted may be gone later.
         if !is_absent
             || self.broker.ledger().limits(QueueName::Session(slot)).when_full == WhenQueueFull::Refuse
         {
@@ -64,7 +66,8 @@ impl Broker {
         !self.receivers.broadcasts.0.is_empty()
     }
 
-    /// Background work: queues postponed copies, oldest message first, within a budget of `units`.
+    /// Background work: continues the fan-outs to offline clients that were too large for one log entry, oldest message first, within a
+    /// budget of `units`.
     pub(crate) fn continue_broadcasts(&mut self, units: u32, effects: &mut Effects) {
         while self.receivers.broadcasts.0.len() > MAX_PENDING_BROADCASTS
             && self.cluster.has(Capability::ChargedCopies)
@@ -78,12 +81,13 @@ impl Broker {
         }
     }
 
-    /// Queues all copies that were postponed for this session.
+    /// Queues all messages that unfinished large fan-outs still owe this session. Called before the session resumes, ends or gets a newer
+    /// message, so that none is missed or reordered.
     pub(crate) fn catch_up(&mut self, slot: SessionSlot, effects: &mut Effects) {
         while self.deliver_postponed(slot, effects) {}
     }
 
-    /// Queues the oldest copy that was postponed for this session. Returns `false` if there is none.
+    /// Queues the oldest message that an unfinished large fan-out still owes this session. Returns `false` if there is none.
     fn deliver_postponed(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
         let Some((delivery, is_admitted, sample)) = self.receivers.broadcasts.take(slot) else {
             return false;

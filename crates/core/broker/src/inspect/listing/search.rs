@@ -11,13 +11,13 @@ use crate::inspect::listing::{Page, SessionSummary};
 
 /// The work limit of one search step, in bytes of names compared. A step takes well under a millisecond.
 const STEP_BYTES: usize = 128 << 10;
-/// The fixed cost that each examined session adds towards `STEP_BYTES`, on top of the length of its names.
+/// A search step measures its work in bytes of names compared. Each examined session counts this many bytes extra, for its fixed cost.
 const SESSION_BYTES: usize = 64;
 
 /// The value by which sessions are sorted, in descending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionOrder {
-    /// Queued messages.
+    /// The number of queued messages.
     Queued,
     /// The size of the queued messages, in bytes.
     Bytes,
@@ -44,7 +44,8 @@ pub struct SessionSearch {
     query: SessionQuery,
     /// The last client id examined. `None` once all sessions have been examined.
     after: Option<String>,
-    /// The sessions found, each with its sort value; at most twice as many as are wanted.
+    /// The sessions found so far, each with the value by which it is sorted. The list is cut back to the query's limit whenever it reaches
+    /// twice that.
     found: Vec<(u64, SessionSummary)>,
     /// The sort value that a session must exceed to enter the results.
     threshold: u64,

@@ -18,7 +18,7 @@ use crate::values::subscription::Subscription;
 /// The summary of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubscriptionSummary {
-    /// The kind of receiver.
+    /// Whether the subscriber is a client, or something internal such as a link, stream or work queue.
     pub kind: ReceiverKind,
     /// The client that subscribes.
     pub client_id: Utf8String,
@@ -30,7 +30,7 @@ pub struct SubscriptionSummary {
     pub filter: TopicFilter,
     /// The subscription's options and identifier.
     pub subscription: Subscription,
-    /// The subscription's group, if it is shared.
+    /// The consumer count and queue status of the shared subscription. `None` if the filter is not shared.
     pub group: Option<GroupView>,
 }
 

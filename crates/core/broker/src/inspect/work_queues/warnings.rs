@@ -22,15 +22,16 @@ pub enum QueueWarning {
     /// This shared subscription has the queue's name and an overlapping but different filter. So its members are not workers of the
     /// queue, and get separate copies of the messages.
     OtherFilter(TopicFilter),
-    /// The number of members of the queue's shared subscription that subscribed at QoS 0, and therefore get no jobs.
+    /// This many members of the queue's shared subscription have subscribed at QoS 0, and therefore get no jobs.
     MembersAtQos0(u64),
     /// The queue's dead letters are routed back to it, through the work queue with this name.
     Circle(Box<str>),
-    /// The queue has a dead-letter topic, but its attempts are unlimited.
+    /// The queue has a dead-letter topic, but no job will reach it by running out of attempts, because these are unlimited.
     NoLastAttempt,
-    /// All jobs have the same key, because the topic level used as key is constant or missing in the queue's filter.
+    /// The queue processes only one job at a time: all jobs have the same ordering key, because the topic level used as the key is constant
+    /// or missing in the queue's filter.
     OneKey,
-    /// The queue's key rule has changed, and new jobs wait until the jobs from before the change are finished.
+    /// An operator has changed what the jobs are ordered by, so new jobs wait until those from before the change are finished.
     EarlierJobsFirst,
 }
 
