@@ -1,4 +1,5 @@
-//! Floor 3: the *receivers*, which have filters and a queue. They are sessions, shared subscriptions, links, streams and work queues.
+//! The *receivers*: everything that has topic filters and a queue. They are sessions, shared subscriptions, links (bridges to other
+//! systems), streams and work queues. This is the third of the crate's five layers.
 //!
 //! Most modules hold data, and `all` combines that data in one struct. `ledger`, `disk_reads` and `inspector` only read it. `queues`,
 //! `sharing` and `jobs` move messages. Each of these three borrows only the parts of the state that it needs.

@@ -22,9 +22,10 @@ mod tests {
     use crate::values::receiver::SessionSlot;
     use crate::values::settings::Settings;
 
-    /// Older releases do not record faults. Recording a fault must not change the state, or nodes of different releases would diverge.
+    /// A fault is an internal inconsistency that the broker has detected. Older releases do not record faults, so recording one must not
+    /// change the replicated state, or nodes of different releases would diverge.
     #[test]
-    fn recorded_fault_does_not_change_state_or_digest() {
+    fn recording_an_internal_inconsistency_does_not_change_replicated_state_or_digest() {
         let sound = Broker::new(1, Settings::default());
         let mut broker = sound.clone();
         broker.store.messages.release(MessageHandle(7), &mut Effects::all());

@@ -1,7 +1,7 @@
 //! Invariant: a node's boot (the number of its current run) and cursor (the number of its last applied command) only move forward.
 //!
-//! Between a state and any later one, no node's highest boot decreases, no ended boot becomes alive again, no cursor decreases within a
-//! boot, and no node is forgotten.
+//! Between a state and any later one, no node is forgotten, and the number of a node's latest run never decreases. An ended run never
+//! becomes alive again. Within a run, the number of the last applied command never decreases.
 
 use alloc::format;
 

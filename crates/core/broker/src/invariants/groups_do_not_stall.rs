@@ -23,7 +23,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 .sessions
                 .iter()
                 .any(|(_, session)| session.unpumped && session.filters.get(&group.filter).is_some());
-            // An ACL change may have just allowed this consumer to take the message. Background work then revisits the group.
+            // An ACL change may have just allowed this consumer to take the message. That is no stall, as long as background work has yet
+            // to recheck this shared subscription.
             let awaits_recheck = broker.acl.recheck_from.is_some_and(|from| from <= id);
             let awaits_refill =
                 group.front().is_none() && broker.receivers.groups.needing_refill().contains(&id);

@@ -1,5 +1,5 @@
-//! Invariant: a connection owns at most one session. The connection's boot (the run of its node) is either alive, or has ended and
-//! background work is still detaching its sessions.
+//! Invariant: a connection owns at most one session. Either the node process that has the connection is alive, or it has ended and
+//! background work is still disconnecting its sessions.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

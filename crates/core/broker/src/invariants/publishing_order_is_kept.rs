@@ -3,8 +3,9 @@
 //! Message handles are allocated in publishing order. So the handles must ascend through the in-flight messages (ordered by their first
 //! send) and then through the queue. Copies of one message for different subscription identifiers are adjacent.
 //!
-//! Replayed retained messages are exempt, because they are ordered by topic. So are messages that were stored before they were published: a
-//! will, for example, gets its handle at CONNECT. The caller learns these handles from the effects.
+//! The order check skips replayed retained messages, which are sent in topic order. It also skips messages that were stored before they
+//! were published, because their handles are older: a will, for example, gets its handle at CONNECT. The caller learns these handles from
+//! the effects.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -29,7 +30,8 @@ pub fn check(broker: &Broker, stored_early: &BTreeSet<MessageHandle>) -> Result<
         let outbound = &session.outbound;
         let mut flights: Vec<_> = outbound.inflight().values().collect();
         flights.sort_unstable_by_key(|message| message.sequence);
-        // Skip messages from shared subscriptions: they may have waited in the group, or been returned by another consumer.
+        // Messages from shared subscriptions may be out of order: they may have waited in the shared queue, or been returned by another
+        // consumer. Skip them.
         let flights = flights.iter().filter(|message| message.from.is_none());
         let flights = flights.filter_map(|message| message.step.delivery());
         let flights = flights.filter(|delivery| !delivery.retain);

@@ -1,5 +1,5 @@
-//! Invariant: every replay of retained messages belongs to a subscription of its session, and excludes messages that are retained in the
-//! future. The two indexes of a session's replays agree.
+//! Invariant: retained messages are replayed to a session only for filters that it subscribes to, and a replay does not extend to messages
+//! that are yet to be retained. The two indexes of a session's replays agree.
 
 use alloc::format;
 

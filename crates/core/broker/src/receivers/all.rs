@@ -1,8 +1,8 @@
 //! [`Receivers`]: the tables of everything that has filters and a queue, and lookups across those tables.
 //!
-//! Each rule that differs by kind is an exhaustive `match` on [`ReceiverKind`](crate::values::receiver::ReceiverKind), so a new kind does
-//! not compile until every rule handles it. The kind is not stored. [`Receiver::of_link`] derives it once, when a receiver is added or
-//! loaded.
+//! Behaviour that differs between clients, links, streams and other receivers is an exhaustive `match` on
+//! [`ReceiverKind`](crate::values::receiver::ReceiverKind), so a new kind does not compile until it is handled everywhere. The kind is not
+//! stored on disk: [`Receiver::of_link`] derives it from the name when a receiver is added or loaded.
 
 pub(crate) mod collector_filters;
 
@@ -87,8 +87,8 @@ impl Receivers {
         }
     }
 
-    /// Applies `change` to a receiver's queue, or returns `None` if there is no such receiver. `change` may pop from the front. For
-    /// any other in-memory item use `Queues::drop_queued`, because the item's stored row must be deleted too.
+    /// Applies `change` to a receiver's queue, or returns `None` if there is no such receiver. `change` may remove in-memory items only
+    /// from the front. To remove any other, use `Queues::drop_queued`, which also has the item deleted from the stored state.
     pub(crate) fn change_queue<R>(
         &mut self,
         name: QueueName,
@@ -146,7 +146,7 @@ impl Receivers {
         self.sessions.get(self.sessions.find(client_id.as_bytes())?).map(Session::receiver)
     }
 
-    /// The key-value notes that links (bridges to other systems) keep in the replicated state.
+    /// The key-value pairs in which links (bridges to other systems) keep what they must remember across a restart or failover.
     #[must_use]
     pub fn notes(&self) -> &LinkNotes {
         &self.notes
@@ -236,7 +236,8 @@ impl Receivers {
 }
 
 impl Samples {
-    /// Rebuilds the reference counts of the sampled messages from the on-disk queues of all receivers.
+    /// Rebuilds, from all on-disk queues, the reference counts that show when disk space shared between queues becomes free. Only a sample
+    /// of the messages has such a count.
     pub(crate) fn of(receivers: &Receivers) -> Self {
         let sessions = receivers.sessions.iter().map(|(slot, _)| QueueName::Session(slot));
         let names = sessions.chain(receivers.groups.iter().map(|(id, _)| QueueName::Group(id)));

@@ -8,18 +8,20 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::SessionSlot;
 
-/// The maximum number of pending broadcasts, each of which takes one bit per session. Few are needed: a node proposes one such message at a
-/// time, and the message needs one broadcast for each distinct `Delivery`.
+/// The maximum number of unfinished fan-outs to very many offline sessions, each of which takes one bit per session. Few are needed: a node
+/// proposes one such message at a time, and it needs one entry for each variant of its copy (QoS, RETAIN, subscription identifiers).
 const MAX_BROADCASTS: usize = 32;
 
 /// A message that still has to be queued for many offline sessions, which all get the same copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broadcast {
-    /// The copy that each session gets. The message itself is stored on disk, with the messages of backlogs.
+    /// The queue item that each session gets. It refers to the message, which is stored once on disk.
     pub delivery: Delivery,
-    /// Whether the queues that reject publishers when they are full have been checked already, and must accept the message.
+    /// Whether the message passed the check for full queues when it was published. Queues that must not drop messages then accept it, even
+    /// if they have filled up since.
     pub is_admitted: bool,
-    /// Set if the message is a sample, whose references are counted to estimate when shared disk space becomes free (`stores/samples.rs`).
+    /// Set if this is one of the few messages on disk that have a reference count, from which we estimate when disk space shared between
+    /// queues becomes free (`stores/samples.rs`).
     pub sample: Option<Sample>,
     /// A bitmap of the session slots that still need the message. The last word is never 0.
     pub slots: Vec<u64>,
@@ -41,7 +43,8 @@ impl Broadcast {
 }
 
 impl Broadcasts {
-    /// Records that a session still needs a copy of the newest message. Returns false if that would exceed `MAX_BROADCASTS`.
+    /// Records that background work still has to queue `delivery` for this offline session. Returns false if too many fan-outs are
+    /// unfinished, so that the caller must queue it now.
     pub(crate) fn add(&mut self, slot: SessionSlot, delivery: Delivery, is_admitted: bool) -> bool {
         let at = self
             .0
@@ -63,13 +66,14 @@ impl Broadcasts {
         self.0.iter().filter(|broadcast| broadcast.is_pending_for(slot)).count()
     }
 
-    /// A session that still needs the oldest message. `None` if no broadcast is pending.
+    /// The next offline session for which background work should queue the oldest pending message. `None` if no message is pending.
     pub(crate) fn next_slot(&self) -> Option<SessionSlot> {
         let (last, before) = self.0.first()?.slots.split_last()?;
         Some(SessionSlot(u32::try_from(before.len()).ok()? * 64 + last.checked_ilog2()?))
     }
 
-    /// Removes the oldest copy that a session still needs. Returns the `delivery`, `is_admitted` and `sample` of its broadcast.
+    /// Takes the oldest copy that still has to be queued for this session. Also returns whether the message passed the check for full
+    /// queues, and its record for the accounting of shared disk space, if it has one.
     pub(crate) fn take(&mut self, slot: SessionSlot) -> Option<(Delivery, bool, Option<Sample>)> {
         let at = self.0.iter().position(|broadcast| broadcast.is_pending_for(slot))?;
         let (Broadcast { delivery, is_admitted, sample, slots }, (word, bit)) =

@@ -6,7 +6,7 @@
 //! | `$queue/NAME`, `$queue/NAME/FILTER` | `$queue/NAME` |
 //! | `$share/NAME/FILTER`, if a queue has this name and filter | the same; `$queue/NAME/share` before cluster version 5 |
 //!
-//! No client can publish to these names, so the subscriptions get messages only from their stream or work queue.
+//! No client can publish to topics under `$stream/` or `$queue/`, so these subscriptions get messages only from their stream or work queue.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -94,7 +94,8 @@ impl Receivers {
         Ok(CollectorSubscription { filter, topics, reading: Reading::new(stream, &request, cluster) })
     }
 
-    /// The session's stream and work-queue filters that an UNSUBSCRIBE of `text` removes. Used when no stored filter equals `text`.
+    /// Finds the stream and work-queue subscriptions that an UNSUBSCRIBE of `text` refers to. A session stores these filters in a canonical
+    /// form, so this is tried when no stored filter equals `text`.
     pub(crate) fn collector_filters_for(
         &self,
         cluster: &ClusterState,
