@@ -4,9 +4,9 @@
 //!   PUBLISH ─► the collector's link ─┬─► stream: messages on disk, by position ─► readers (reading.rs)
 //!              has its filters       └─► work queue: the link's queue ─► a queue for each ordering key ─► workers (jobs.rs)
 //! ```
-//! Each collector has a *link* named `NAME/stream` or `NAME/queue`: an internal session like that of a bridge, but with no connection to
-//! another system. So a collector is matched, added, removed, limited and stored like any link, and its QoS 0 messages go through the log.
-//! `Collectors` holds the state that an ordinary link does not have.
+//! Each stream or work queue receives its messages through a *link* named `NAME/stream` or `NAME/queue`: an internal session like that of a
+//! bridge, but with no connection to another system. So it is matched, added, removed, limited and stored like a bridge, and its QoS 0
+//! messages go through the log. `Collectors` holds the state that a bridge does not have.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -67,9 +67,9 @@ pub enum CollectorRules {
 /// Distinguishes streams from work queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectorKind {
-    /// See [`MessageStream`].
+    /// A stream, which keeps messages so that clients can replay them. See [`MessageStream`].
     Stream,
-    /// See [`WorkQueue`].
+    /// A work queue, which hands each message to one worker. See [`WorkQueue`].
     Queue,
 }
 
@@ -132,8 +132,9 @@ impl Collector {
         }
     }
 
-    /// The on-disk lists of a stream (its messages) or of a work queue (failed jobs, jobs in doubt, and long per-key queues). The queue of
-    /// new jobs is not included, because it belongs to the work queue's internal session.
+    /// The lists that a stream or work queue keeps on disk. A stream has one, with its messages. A work queue has lists of failed jobs, of
+    /// jobs that may not have been processed, and one for each ordering key with many jobs. New jobs are not included: they wait in the
+    /// queue of its internal session.
     pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
         let items = match self {
             Self::Stream(stream) => [Some(&stream.items), None],
@@ -145,7 +146,7 @@ impl Collector {
             .chain(self.key_queues().filter_map(|key_queue| key_queue.backlog.as_deref()))
     }
 
-    /// The jobs that a work queue holds in memory in its per-key queues. A stream has none.
+    /// The in-memory jobs of a work queue that are already sorted into a queue per ordering key. A stream has none.
     pub fn jobs(&self) -> impl Iterator<Item = &Delivery> {
         self.key_queues().flat_map(|key_queue| &key_queue.jobs)
     }
@@ -260,7 +261,7 @@ impl Collectors {
         Some(Arc::make_mut(collector))
     }
 
-    /// Inserts a stream or work queue that was loaded from storage, without marking it as changed.
+    /// Inserts a stream or work queue without marking it for the next checkpoint, as when it is loaded from storage.
     pub(crate) fn restore(&mut self, slot: SessionSlot, collector: Arc<Collector>) {
         self.by_slot.insert(slot, collector);
     }
@@ -282,7 +283,8 @@ impl Collectors {
         self.iter().map(|(_, collector)| collector.on_disk()).fold(Amount::default(), Amount::plus)
     }
 
-    /// The number of jobs in the per-key queues and the failed lists of all work queues.
+    /// The number of jobs in all work queues, including failed jobs that are kept, but not new jobs that are yet to be sorted by ordering
+    /// key.
     pub(crate) fn jobs(&self) -> u64 {
         self.queues().map(|(_, queue)| queue.size().messages).sum()
     }
@@ -308,15 +310,17 @@ impl Collectors {
 }
 
 impl Session {
-    /// Removes each stream cursor whose messages have all left the session's queue. If the queue dropped some of them, the session rereads
-    /// the stream from the cursor's position, once for each of its filters on that stream.
+    /// Makes up for stream messages that this session's queue has dropped. A cursor tracks the stream position reached while a stream's
+    /// messages wait in the queue, and is removed once they have all left. If any were dropped, the session rereads the stream from that
+    /// position, once for each of its filters on that stream.
     pub(crate) fn settle_cursors(&mut self, collectors: &Collectors) {
         if self.outbound.cursors.0.is_empty() {
             return;
         }
         let mut cursors = self.outbound.cursors.0.take();
         let outbound = &self.outbound;
-        // A filter can have only one read of a stream in progress, so a cursor with lost messages waits for the current read to end.
+        // A subscription can have only one replay of a stream in progress, so rereading dropped messages has to wait until the current
+        // replay ends.
         let still_reads = |stream| {
             outbound
                 .replays()

@@ -10,7 +10,8 @@ use crate::values::receiver::SessionSlot;
 pub enum Due {
     /// The message's delay is over.
     Delayed,
-    /// The message is a job that has failed permanently. It is still first in the queue of its ordering key.
+    /// The message is a permanently failed job, which must be published as a dead letter. Until then it blocks the later jobs with the same
+    /// ordering key.
     DeadLetter {
         /// The session slot of the job's work queue.
         queue: SessionSlot,
@@ -31,8 +32,8 @@ pub struct DueMessage {
 }
 
 impl DiskReads<'_> {
-    /// The messages that wait for a [`PublishDue`](crate::commands::publish_due::PublishDue). Dead letters come first, because a failed job
-    /// blocks the later jobs with the same key.
+    /// The messages that the leader must now read from disk and propose in a [`PublishDue`](crate::commands::publish_due::PublishDue).
+    /// Failed jobs come before delayed messages, because each blocks the later jobs with the same ordering key.
     pub fn due_messages(self) -> impl Iterator<Item = DueMessage> {
         self.dead_jobs().chain(self.due_delayed())
     }

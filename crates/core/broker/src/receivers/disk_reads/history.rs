@@ -12,7 +12,8 @@ use crate::values::stream_request::StreamRequest;
 use crate::values::timestamp::Timestamp;
 use crate::values::topic_signature::SignatureFilter;
 
-/// One read fetches this many times `maximum_inflight` messages. The client's own window is not used, because it does not limit QoS 0.
+/// For a client that replays a stream, one disk read fetches this many send windows of messages. The window size is the setting
+/// `maximum_inflight`, because the client's own window does not limit QoS 0.
 const WINDOWS_PER_READ: u64 = 4;
 
 /// Asks the leader to read stored messages of a stream for one client.
@@ -20,13 +21,13 @@ const WINDOWS_PER_READ: u64 = 4;
 pub struct HistoryRequest {
     /// The session of the client that reads the stream.
     pub session: SessionSlot,
-    /// The id of the stream's messages on disk, copied from the client's [`Reading`](crate::receivers::reading::Reading).
+    /// Identifies the stream to read, by the id under which its messages are stored on disk.
     pub backlog: BacklogId,
     /// The positions that the client has not read yet and that the stream still stores.
     pub unread: Range<u64>,
-    /// See [`Reading::since`](crate::receivers::reading::Reading::since).
+    /// Messages that arrived before this time are skipped.
     pub since: Timestamp,
-    /// See [`Reading::last`](crate::receivers::reading::Reading::last).
+    /// The client wants only this many of each topic's newest messages. 0 means all messages.
     pub last: u32,
     /// The topics that the reader wants.
     pub filter: TopicFilter,
@@ -35,7 +36,8 @@ pub struct HistoryRequest {
 }
 
 impl HistoryRequest {
-    /// Whether this request is the same query as `earlier`, starting at the same or a later position.
+    /// Whether this is the same query as `earlier`, starting at the same or a later position. If so, what the leader has read for `earlier`
+    /// can still be used.
     #[must_use]
     pub fn continues(&self, earlier: &Self) -> bool {
         let query = |request: &Self| (request.backlog, request.since, request.last, request.unread.end);
@@ -57,14 +59,15 @@ impl<'a> DiskReads<'a> {
             .filter_map(move |slot| self.history_request(slot))
     }
 
-    /// The skipped positions ([`MessageStream::gaps`](crate::receivers::stream::MessageStream::gaps)) of the stream stored under `items`.
+    /// The ranges of positions that a stream's numbering has skipped, for example after a restore from a backup. `items` identifies the
+    /// stream by the id of its messages on disk.
     #[must_use]
     pub fn stream_gaps(self, items: BacklogId) -> &'a [Range<u64>] {
         self.receivers.collectors.stream_with(items).map_or(&[], |stream| &stream.gaps)
     }
 
-    /// Builds a quick test on topic signatures, with which the leader skips items that cannot match `filter` without reading their
-    /// messages.
+    /// Builds a quick test of `filter` against the short topic hash that a stream stores with each item. The leader uses it to skip items
+    /// that cannot match, without reading their messages from disk.
     #[must_use]
     pub fn signature_filter(self, filter: &TopicFilter) -> SignatureFilter {
         SignatureFilter::new(self.cluster.seed, filter)

@@ -1,8 +1,8 @@
 //! Limits how many messages each client may load from disk when very many clients resume long queues or replay a stream at once.
 //!
-//! One client's in-flight window and in-memory queue can hold thousands of message copies, on every node. Clients are not limited while the
-//! total is low. Above a threshold each client gets a *ration*, and the leader reads more for a client only when it holds at most half of
-//! that ration. Only the leader enforces rations: `apply` accepts whatever the leader has read.
+//! One client's in-flight window and in-memory queue can hold thousands of message copies, on every node. Once the total of all clients
+//! passes a threshold, each may hold only a limited number, its *ration*. The leader then reads more from disk for a client only when it
+//! holds at most half of that. Only the leader enforces this: `apply` accepts whatever the leader has read.
 
 use crate::receivers::disk_reads::DiskReads;
 use crate::receivers::disk_reads::refills::RefillRequest;
@@ -14,18 +14,20 @@ use crate::values::receiver::{QueueName, SessionSlot};
 /// The bytes of memory that one message copy takes in an in-flight window and in its connection's mailbox, without the payload.
 const COPY_BYTES: u64 = 512;
 
-/// Disk reads are rationed once message copies take `1 / PART_OF_MEMORY` of the lowest soft memory limit of any node.
+/// To protect memory, each client's reads from disk are limited once the messages loaded for all clients take `1 / PART_OF_MEMORY` of the
+/// lowest soft memory limit of any node.
 const PART_OF_MEMORY: u64 = 8;
 
-/// All waiting clients together get `1 / PART_FOR_RATIONS` of the threshold at which rationing starts. So the rations alone cannot keep
-/// rationing active, and a client that acknowledges only in large batches eventually gets its full window.
+/// When the messages in memory pass a threshold, the clients that wait for more from disk share an allowance of that threshold divided by
+/// this number. It is small enough for the total to fall below the threshold again, so a client that acknowledges only in large batches
+/// eventually gets its full window.
 const PART_FOR_RATIONS: u64 = 8;
 
-/// One client gets at most `1 / PART_OF_REST` of the copies that remain below twice the rationing threshold. This bounds the total when
-/// clients arrive one by one, so that few are waiting at any moment.
+/// When the messages in memory pass a threshold, one client may load at most `1 / PART_OF_REST` of the headroom that remains up to twice
+/// that threshold. Otherwise clients that arrive one by one would each get a large share, and the total would have no bound.
 const PART_OF_REST: u64 = 64;
 
-/// The minimum number of messages that a rationed client may hold. It equals the usual QoS 2 window.
+/// However short memory is, each client may have this many messages loaded from disk. It equals the usual QoS 2 send window.
 const MIN_RATION: u64 = 20;
 
 /// The current limit on the messages that each client may load from disk into memory.
@@ -37,14 +39,16 @@ pub struct Ration<'a> {
 }
 
 impl<'a> DiskReads<'a> {
-    /// Computes the current per-client limit on disk reads, the [`Ration`].
+    /// Computes how many messages each client may have loaded from disk now, so that many clients resuming long queues at once do not
+    /// exhaust memory.
     #[must_use]
     pub fn ration(self) -> Ration<'a> {
         let indexes = self.receivers.sessions.indexes();
         let held = indexes.totals().inflight
             + indexes.totals().read_ahead
             + Ledger::new(self.cluster, self.receivers, self.store).in_memory().messages;
-        // The threshold includes `queued_in_memory`, because offline clients keep their in-memory messages however long other clients wait.
+        // The number of messages in memory from which disk reads are limited. The setting `queued_in_memory` is added because offline
+        // clients may hold that many, and making other clients wait would never free those.
         let threshold = self.store.budget.smallest_memory().map(|mark| {
             mark / PART_OF_MEMORY / COPY_BYTES + u64::from(self.cluster.settings.queued_in_memory)
         });
@@ -61,14 +65,15 @@ impl<'a> DiskReads<'a> {
 }
 
 impl Ration<'_> {
-    /// Reduces `request` to the number of messages that its queue may load now. Returns `None` if the queue must wait.
+    /// Shrinks a queue's read from disk to what its client may load under the current memory pressure. Returns `None` if the read must
+    /// wait.
     #[must_use]
     pub fn of_refill(self, request: RefillRequest) -> Option<RefillRequest> {
         let head = |outbound: &Outbound| outbound.queue().len() - outbound.queue().on_disk().messages;
         Some(RefillRequest { count: self.grant(request.queue, request.count, head)?, ..request })
     }
 
-    /// The maximum number of stream messages that a session may load now. `None` if the session must wait.
+    /// How many stream messages may be read from disk for this session under the current memory pressure. `None` if the read must wait.
     #[must_use]
     pub fn of_history(self, slot: SessionSlot) -> Option<u64> {
         self.grant(QueueName::Session(slot), u64::MAX, Outbound::read_ahead)

@@ -5,7 +5,8 @@ use crate::stores::cluster::ClusterState;
 use crate::values::backlog::BacklogId;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// One read from disk loads this many in-flight windows of messages. The next read starts when two windows are left.
+/// One read from disk loads enough of a queue to fill the client's send window this many times. The next read starts when two windows'
+/// worth is left in memory.
 const WINDOWS_PER_REFILL: u64 = 4;
 
 /// The lower bound for the size of a read from disk, in items. Even a short read costs a disk access and a log entry.
@@ -14,7 +15,8 @@ const MIN_REFILL_ITEMS: u64 = 128;
 /// The maximum number of items in one read from disk. Applying that many takes about a millisecond.
 const MAX_REFILL_ITEMS: u64 = 4096;
 
-/// A single queue may use `1 / QUEUE_PART` of `Settings::queued_in_memory`.
+/// One queue may hold only `1 / QUEUE_PART` of the messages that all queues together may keep in memory (`Settings::queued_in_memory`). The
+/// rest of it stays on disk.
 const QUEUE_PART: u64 = 8;
 
 /// Asks the leader to load the next items of a queue from disk.
@@ -86,7 +88,7 @@ impl DiskReads<'_> {
         })
     }
 
-    /// The requests of all per-key queues of a work queue that need jobs from disk.
+    /// The disk reads that a work queue needs now: one for each ordering key that has jobs on disk and is running out of jobs in memory.
     pub(crate) fn key_queue_refills(self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
         let needing_refill = self
             .receivers
@@ -97,7 +99,8 @@ impl DiskReads<'_> {
         needing_refill.filter_map(move |backlog| self.key_queue_refill(slot, *backlog))
     }
 
-    /// The jobs that a per-key queue needs from its on-disk part `id`. `None` if it needs none now.
+    /// The disk read that loads the next jobs of one ordering key of a work queue. `id` identifies that key's jobs on disk. `None` if no
+    /// read is needed now.
     pub(crate) fn key_queue_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
         let queue = self.receivers.collectors.queue(slot)?;
         let backlog = queue.key_queues.get(queue.indexes.needing_refill.get(&id)?)?.backlog.as_ref()?;

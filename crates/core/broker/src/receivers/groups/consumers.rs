@@ -1,8 +1,9 @@
-//! The index that chooses the consumer for a group's next message. It is derived from the sessions, and updated by
-//! [`Sessions`](crate::receivers::sessions).
+//! The index that chooses which member (consumer) of a shared subscription gets the next message. It is derived from the sessions, and
+//! updated by [`Sessions`](crate::receivers::sessions).
 //!
-//! Consumers are grouped by the *boot* (one run of a node's process) that has their connection. So all sessions of a dead node are excluded
-//! at once, although they are detached step by step. A choice also looks only at each node, not at each consumer.
+//! Consumers are indexed by the node process that has their connection. So when a node dies, all its consumers are excluded at once,
+//! although background work disconnects their sessions step by step. A choice also compares only the best candidates of each node, not all
+//! consumers.
 //!
 //! The consumer for a QoS 1 or 2 message is chosen like this:
 //!
@@ -24,20 +25,22 @@ use crate::values::connection_id::Origin;
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 
-/// A consumer with at most this many shared subscriptions is *ranked*: each of its groups keeps it sorted by its messages in flight. Every
-/// message changes that number twice, in all those groups. With more subscriptions it is cheaper to look the number up at each choice.
+/// To find the least busy consumer quickly, a shared subscription keeps its consumers sorted by their messages in flight. Each message
+/// changes that number twice, which re-sorts the consumer in all its shared subscriptions. For a consumer with more than this many, it is
+/// cheaper to look the number up at each choice.
 pub(crate) const RANKED_FILTERS: u32 = 16;
 
 static NOBODY: BTreeSet<SessionSlot> = BTreeSet::new();
 
-/// The properties of a session that its shared groups need to choose a consumer.
+/// The properties of a session by which its shared subscriptions choose the consumer for a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerState {
     /// The node and boot (run of the node's process) that the consumer is connected to. `None` if it is offline.
     pub(crate) boot: Option<Origin>,
     /// The number of the consumer's messages in flight. `None` if it cannot be sent another message now.
     pub(crate) load: Option<u64>,
-    /// Whether the consumer has more than [`RANKED_FILTERS`] shared subscriptions. Then `load` is not tracked here, and is `None`.
+    /// Whether the consumer has too many shared subscriptions (over [`RANKED_FILTERS`]) to keep its number of in-flight messages up to date
+    /// in each. `load` is then `None`, and the number is looked up when a consumer is chosen.
     pub(crate) is_unranked: bool,
     /// The hash of the consumer's user name. The consumer's rights depend on its user.
     pub(crate) user: u64,
@@ -45,12 +48,12 @@ pub(crate) struct ConsumerState {
     pub(crate) grants: u64,
 }
 
-/// Where the next message of a shared group goes.
+/// Where the next message of a shared subscription goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConsumerChoice {
     /// Send the message at QoS 1 or 2 to this consumer, which has a free slot in its send window.
     Begin(SessionSlot),
-    /// The message waits in the group.
+    /// The message waits in the shared subscription's queue until a consumer can take it.
     Wait,
     /// Send the message at QoS 0 to this connected consumer.
     SendQos0(SessionSlot),
@@ -58,7 +61,7 @@ pub(crate) enum ConsumerChoice {
     Nobody,
 }
 
-/// The consumers of a group that are connected to the same node, in the same run of its process.
+/// The consumers of a shared subscription that are connected to the same node, in the same run of its process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Attached {
     /// The consumers that were granted QoS 1 or 2.
@@ -67,7 +70,8 @@ struct Attached {
     qos0: BTreeSet<SessionSlot>,
     /// The QoS 1 and 2 consumers that can be sent a message now, sorted by their number of messages in flight.
     ready: BTreeSet<(u64, SessionSlot)>,
-    /// The QoS 1 and 2 consumers with too many shared subscriptions to be tracked in `ready`. Their load is looked up at each choice.
+    /// The QoS 1 and 2 consumers with so many shared subscriptions that keeping them sorted by messages in flight would cost too much. That
+    /// number is looked up whenever a consumer is chosen.
     unranked: BTreeSet<SessionSlot>,
 }
 
@@ -76,7 +80,8 @@ impl Attached {
         self.acknowledging.is_empty() && self.qos0.is_empty()
     }
 
-    /// The allowed consumer in `ready` with the fewest messages in flight, and that number. Ties go to the next slot after `last`.
+    /// Finds the least busy allowed consumer among those that are kept sorted by load, and returns it with its number of messages in
+    /// flight. Ties are broken round-robin, after the previous choice `last`.
     fn next_ranked(
         &self,
         last: SessionSlot,
@@ -87,7 +92,8 @@ impl Attached {
         Some(*self.ready.range(equals).find(|(_, slot)| is_allowed(*slot)).unwrap_or(first))
     }
 
-    /// The allowed consumer in `unranked` with the fewest messages in flight, and that number. Ties go to the next slot after `last`.
+    /// Finds the least busy allowed consumer among those that are not kept sorted, by looking up each one's number of messages in flight.
+    /// Returns it with that number. Ties are broken round-robin, after the previous choice `last`.
     fn next_unranked(
         &self,
         last: SessionSlot,
@@ -110,7 +116,7 @@ impl Attached {
     }
 }
 
-/// The consumers of one group.
+/// The sessions that are members of one shared subscription.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupConsumers {
     consumers: u64,
@@ -121,8 +127,9 @@ pub(crate) struct GroupConsumers {
     cached: CandidateCache,
 }
 
-/// A cache of a group's consumers without those that were denied access, and the version of the rights for which it is valid. A denied
-/// consumer is then checked once, not for every message. The cache never changes a choice, so it is not part of the replicated state.
+/// Caches a shared subscription's consumers without those that were denied access, so that a denied consumer is checked once and not for
+/// every message. The number is the version of the access rights for which the cache is valid. The cache never changes a choice, so it is
+/// not part of the replicated state.
 #[derive(Clone, Debug, Default, Eq)]
 struct CandidateCache(Option<(u64, Box<GroupConsumers>)>);
 
@@ -197,7 +204,8 @@ impl GroupConsumers {
         }
     }
 
-    /// Chooses a consumer whose own queue will hold a message: round-robin among the connected consumers, or else an offline consumer.
+    /// Chooses a member of a shared subscription whose own session queue will hold a message. Connected members are preferred, round-robin;
+    /// otherwise an offline member is chosen.
     pub(crate) fn choose_to_queue(
         &self,
         last: SessionSlot,
@@ -279,7 +287,7 @@ impl GroupConsumers {
     }
 }
 
-/// The consumers of all groups.
+/// The members of all shared subscriptions, by filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Consumers {
     by_filter: BTreeMap<TopicFilter, GroupConsumers>,
@@ -290,7 +298,8 @@ impl Consumers {
         self.by_filter.get(filter)
     }
 
-    /// Excludes a connected consumer from the [`candidates`](GroupConsumers::candidates), until its state or the access rights change.
+    /// Remembers that a connected consumer may not read this shared subscription, so that it is not checked again for every message. It
+    /// stays out of the [`candidates`](GroupConsumers::candidates) until its state or the access rights change.
     pub(crate) fn deny(
         &mut self,
         filter: &TopicFilter,
@@ -365,7 +374,7 @@ mod tests {
     use crate::values::connection_id::{Boot, NodeId};
 
     #[test]
-    fn consumer_choice_is_the_same_whether_loads_are_indexed_or_looked_up() {
+    fn same_consumer_is_chosen_whether_inflight_counts_are_indexed_or_looked_up() {
         // Try every combination in which each of four consumers has 0, 1 or 2 messages in flight, or a full window.
         for loads in 0..256_u64 {
             let load_of = |slot: SessionSlot| Some(loads >> (2 * slot.0) & 3).filter(|load| *load < 3);

@@ -32,10 +32,11 @@ use crate::values::subscription::Subscription;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 
-/// What is needed to return a message in flight to its shared group: the group, and the flags with which the message was published.
+/// What is needed to return an in-flight message to the shared subscription that it came from: that subscription, and the flags with which
+/// the message was published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct GroupSource {
-    /// The group that the message came from.
+    /// The shared subscription that the message came from.
     pub group: GroupId,
     /// The QoS as published; the consumer's may be lower.
     pub qos: QoS,
@@ -48,7 +49,7 @@ pub struct GroupSource {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) filter: TopicFilter,
-    /// The group's last consumer has left.
+    /// Whether the shared subscription has ended, so that background work has to drop its remaining messages.
     pub(crate) abandoned: bool,
     /// Background work has to try to send this group's messages, because a consumer may be ready for them.
     pub(crate) unpumped: bool,
@@ -63,12 +64,13 @@ pub(crate) struct Group {
     returned: BTreeMap<MessageHandle, Delivery>,
     returned_bytes: u64,
     returned_digest: u64,
-    /// Expiry changes of returned messages since [`take_expiries`](Self::take_expiries).
+    /// The expiry times added or removed as consumers' unacknowledged messages came back or left again.
+    /// [`take_expiries`](Self::take_expiries) hands them to the index of expiry times.
     returned_expiries: Vec<ExpiryChange<GroupPosition>>,
     identity: u64,
 }
 
-/// Where a message waits in a group.
+/// Where a message waits in a shared subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum GroupPosition {
     /// Among the messages that came back unacknowledged from a consumer.
@@ -123,7 +125,7 @@ impl Group {
         self.queue.push(0, QueueItem::Message(delivery));
     }
 
-    /// Restores the next item of the queue from its row.
+    /// Appends an item to the queue while the state is loaded from storage.
     pub(crate) fn restore_queued(&mut self, position: u64, item: QueueItem) {
         self.queue.restore(position, item);
     }
@@ -148,7 +150,7 @@ impl Group {
         self.returned_expiries.extend(delivery.expires_at.map(|at| ExpiryChange { at, position, is_added }));
     }
 
-    /// Expiry changes since the last call, for the index of expiries.
+    /// Takes the message expiry times that were added or removed since the last call, so that the caller can update its index of them.
     pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<GroupPosition>> {
         let mut changes = core::mem::take(&mut self.returned_expiries);
         let queued = self.queue.take_expiries().into_iter();

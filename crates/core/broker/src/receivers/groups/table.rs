@@ -31,7 +31,7 @@ use crate::values::timestamp::Timestamp;
 #[derive(Clone, Debug)]
 struct IndexedGroup {
     group: Arc<Group>,
-    /// The group's current hash in the digest.
+    /// This shared subscription's current contribution to the state digest, kept so that it can be XORed out after a change.
     element: u64,
     rows: QueueRows,
     /// The tenant that the share name belongs to. The value is meaningless after the group's last consumer has left.
@@ -40,7 +40,7 @@ struct IndexedGroup {
     expiries: BTreeSet<(Timestamp, GroupPosition)>,
 }
 
-/// A group that a checkpoint has to write or delete.
+/// A shared subscription that has changed, and that the next checkpoint has to write or delete.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupChange {
     pub(crate) id: GroupId,
@@ -60,14 +60,16 @@ struct IndexedProperties {
     /// Whether the group has messages on disk that no consumer has asked for yet.
     is_unpulled: bool,
     size_class: u32,
-    /// The group's size in bytes, including per-message overhead. `None` unless consumers have returned messages to the group.
+    /// The bytes that wait in the shared subscription, including per-message overhead. Set only if it holds messages that came back
+    /// unacknowledged from consumers, because the usual index by size leaves those out.
     with_returned: Option<u64>,
     waiting: (u64, u64),
     on_disk: Amount,
 }
 
 impl IndexedProperties {
-    /// The size and the size class that are charged to the group's tenant. A group without consumers is not charged.
+    /// What this shared subscription adds to its tenant's usage, and its logarithmic size bucket, by which the tenant's largest queues are
+    /// found. Both are zero once its last consumer has left.
     fn for_tenant(self) -> (Amount, u32) {
         let (messages, bytes) = if self.abandoned { (0, 0) } else { self.waiting };
         let size = Amount { messages, bytes };
@@ -94,7 +96,7 @@ impl IndexedProperties {
     }
 }
 
-/// All groups: one for each shared filter, bounded by the sessions' limits.
+/// All shared subscriptions: one group for each `$share/…` filter. The sessions' subscription limits bound their number.
 #[derive(Clone, Debug)]
 pub(crate) struct Groups {
     next: GroupId,
@@ -107,7 +109,8 @@ pub(crate) struct Groups {
     fronts: BTreeSet<(MessageHandle, GroupId)>,
     unpulled: BTreeSet<GroupId>,
     by_size: BTreeSet<(u32, GroupId)>,
-    /// The groups to which consumers have returned messages, by total size. `by_size` ignores returned messages.
+    /// The shared subscriptions that hold messages which came back unacknowledged from consumers, ordered by total size. They need this
+    /// index because `by_size` does not count such messages.
     with_returned: BTreeSet<(u64, GroupId)>,
     /// The bytes that groups without consumers still hold in memory.
     abandoned_bytes: u64,
@@ -120,7 +123,8 @@ pub(crate) struct Groups {
     digest: u64,
     /// Groups that changed since the last checkpoint.
     changed: BTreeSet<GroupId>,
-    /// The groups that were removed since the last checkpoint, each with the queue positions of the rows to delete.
+    /// The shared subscriptions that were removed since the last checkpoint, each with the positions of its queued items, which the next
+    /// checkpoint must delete from storage.
     freed: BTreeMap<GroupId, Range<u64>>,
     pub(crate) faults: Faults,
 }
@@ -177,7 +181,7 @@ impl Groups {
         id
     }
 
-    /// Restores a group from its row. Returns false if the id is taken, or the filter already has a group.
+    /// Adds a shared subscription that was loaded from storage. Returns false if its id or its filter is already in use.
     pub(crate) fn restore(&mut self, id: GroupId, group: Group, tenant: Option<TenantId>) -> bool {
         let rows = QueueRows::written(group.queue());
         self.put(id, group, rows, tenant)
@@ -246,7 +250,7 @@ impl Groups {
         self.remove_at(id, position)
     }
 
-    /// Whether the group's earliest expiry is due and belongs to messages on disk.
+    /// Whether the shared subscription has expired messages, and the earliest of them are in the on-disk part of its queue.
     pub(crate) fn backlog_has_expired(&self, id: GroupId, now: Timestamp) -> bool {
         let first = self.by_id.get(&id).and_then(|indexed| indexed.expiries.first());
         first.is_some_and(|(at, position)| *at <= now && *position == GroupPosition::Queued(IN_BACKLOG))
@@ -257,14 +261,15 @@ impl Groups {
         self.remove_at(id, GroupPosition::Queued(queue_position))
     }
 
-    /// Removes a group's oldest message, or its newest if `is_oldest` is false. Does nothing unless a consumer had returned that message.
+    /// Removes a shared subscription's oldest message, or its newest if `is_oldest` is false, but only if that message came back
+    /// unacknowledged from a consumer. Such messages wait outside the queue, ahead of it.
     pub(crate) fn remove_returned(&mut self, id: GroupId, is_oldest: bool) -> Option<MessageHandle> {
         let group = self.get(id).filter(|group| is_oldest || group.queue().is_empty())?;
         let handle = if is_oldest { group.returned().next() } else { group.returned().next_back() }?.handle;
         self.remove_at(id, GroupPosition::Returned(handle))
     }
 
-    /// The groups to which consumers have returned messages, largest first.
+    /// The shared subscriptions that hold messages which came back unacknowledged from consumers, largest first.
     pub(crate) fn with_returned(&self) -> impl Iterator<Item = GroupId> {
         self.with_returned.iter().rev().map(|(_, id)| *id)
     }
@@ -281,7 +286,7 @@ impl Groups {
         &self.fronts
     }
 
-    /// The groups with messages on disk that no consumer has asked for with [`pull`](Self::pull) yet.
+    /// The shared subscriptions whose messages stay on disk for now, because no consumer has asked for them yet ([`pull`](Self::pull)).
     pub(crate) fn unpulled(&self) -> &BTreeSet<GroupId> {
         &self.unpulled
     }
@@ -291,7 +296,7 @@ impl Groups {
         &self.needing_refill
     }
 
-    /// The groups by the size class of their queues.
+    /// The shared subscriptions, ordered by the approximate size of their queues, so that the largest can be found quickly.
     pub(crate) fn by_size(&self) -> &BTreeSet<(u32, GroupId)> {
         &self.by_size
     }
@@ -427,7 +432,8 @@ impl Groups {
         });
         let mut changes: Vec<_> = freed.collect();
         for id in mem::take(&mut self.changed) {
-            // A missing group is counted as a fault, because its stored rows would silently stay out of date.
+            // A shared subscription that is marked as changed must exist. If not, report an internal fault, because its stored copy would
+            // silently stay out of date.
             if let Some(indexed) = self.faults.expect(self.by_id.get_mut(&id), FaultKind::Index) {
                 let queue = indexed.rows.fetch(indexed.group.queue());
                 changes.push(GroupChange { id, group: Some(Arc::clone(&indexed.group)), queue });
@@ -502,7 +508,7 @@ impl Groups {
     }
 }
 
-/// A group's hash in the digest.
+/// One shared subscription's contribution to the state digest, by which nodes compare their replicas.
 fn element(id: GroupId, group: u64) -> u64 {
     DigestHasher::new(DigestKind::Group).word(id.0).word(group).finish()
 }

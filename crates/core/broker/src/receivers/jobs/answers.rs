@@ -37,14 +37,16 @@ pub(crate) enum Retry {
 }
 
 impl WorkQueues<'_> {
-    /// Updates an open job after its message, which the worker has not received yet, was given a new packet identifier.
+    /// Records the new packet identifier of a job that is assigned to a worker but not yet received by it. Identifiers can change after a
+    /// restore or promotion, to avoid those that the client may still hold.
     pub(crate) fn renumber(&mut self, worker: SessionSlot, old: PacketId, packet_id: PacketId) {
         let Some((name, open)) = self.open_jobs(worker, old..=old).next() else { return };
         self.change_key_queue(name, |key_queue| key_queue.stage = Stage::Open(OpenJob { packet_id, ..open }));
     }
 
-    /// Completes or fails the jobs that `acks` refer to. The worker's session must have processed `acks` already. `earliest` is the packet
-    /// identifier and the send sequence number of the acknowledged message that was sent first.
+    /// Completes or fails the jobs that a worker has acknowledged in `acks`, which its session must have processed already. `earliest` is
+    /// the packet identifier and send sequence number of the oldest acknowledged message. It is used to restart the timeout of the worker's
+    /// next job.
     pub(crate) fn jobs_answered(
         &mut self,
         worker: SessionSlot,
@@ -113,8 +115,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Removes the timed-out attempts in `ids`, which have left the worker's in-flight window. If `is_done`, the worker has acknowledged
-    /// them late, and their jobs count as done.
+    /// Stops waiting for a late answer to jobs that timed out at this worker, because the packet identifiers in `ids` are no longer in
+    /// flight. If `is_done`, the worker has acknowledged them after all, and the jobs count as done.
     fn end_late_attempts(
         &mut self,
         worker: SessionSlot,
@@ -179,7 +181,8 @@ impl WorkQueues<'_> {
         self.end_attempt(name, Stage::Withheld(self.cluster.time.plus_seconds(WITHHOLD_SECONDS)), effects);
     }
 
-    /// Moves an open job to `stage`. If an earlier, timed-out attempt was acknowledged in the meantime, completes the job instead.
+    /// Ends a worker's attempt at a job, and gives the job its next state, `stage`. If an earlier, timed-out attempt was acknowledged in
+    /// the meantime, completes the job instead.
     pub(crate) fn end_attempt(&mut self, name: KeyQueueName, stage: Stage, effects: &mut Effects) {
         let is_done = self.change_key_queue(name, |key_queue| {
             key_queue.stage = stage;
@@ -243,7 +246,7 @@ impl WorkQueues<'_> {
         u32::try_from(lost.len()).unwrap_or(u32::MAX)
     }
 
-    /// The open jobs of `worker` in all work queues whose packet identifiers are in `ids`.
+    /// The unfinished jobs, from all work queues, that are assigned to `worker` under a packet identifier in `ids`.
     pub(crate) fn open_jobs(
         &self,
         worker: SessionSlot,

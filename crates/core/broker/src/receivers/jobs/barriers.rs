@@ -10,19 +10,21 @@ use crate::receivers::work_queue::rules::JobKey;
 use crate::values::capability::Capability;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// The maximum number of ordering-key changes that are tracked among the waiting jobs. A further change replaces the last barrier.
+/// When a work queue's ordering key changes, a barrier makes new jobs wait for all older ones. This is the maximum number of pending
+/// barriers. A further change replaces the last one.
 const MAX_BARRIERS: usize = 64;
 
 impl Receivers {
-    /// Whether the next new job may move to the queue of its key. It must wait if the per-key queues are full, or if jobs from before a
-    /// change of the ordering key are unfinished.
+    /// Whether a work queue may sort its next incoming job into the queue for that job's ordering key. The job must wait if those queues
+    /// are full, or if jobs from before a change of the ordering key are unfinished.
     pub(crate) fn admits_next_job(&self, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| {
             queue.has_capacity() && (queue.key_queues.is_empty() || self.barriers_reached(slot).is_none())
         })
     }
 
-    /// The index of the last barrier (change of the ordering key) that precedes the next new job. `None` if no barrier precedes it.
+    /// Checks whether the next incoming job arrived after a change of the ordering key, and so must wait for all older jobs. Returns the
+    /// index in `barriers` of the last such change, or `None`.
     fn barriers_reached(&self, slot: SessionSlot) -> Option<usize> {
         self.collectors.queue(slot)?.barriers.iter().rposition(|barrier| {
             let next = self
@@ -53,7 +55,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Removes the barriers (changes of the ordering key) that precede the next new job.
+    /// Forgets the changes of the ordering key that came before the next incoming job. Call it once the older jobs have ended, so that
+    /// later jobs no longer wait.
     pub(crate) fn pass_barriers(&mut self, slot: SessionSlot) {
         if let Some(last) = self.receivers.barriers_reached(slot)
             && let Some(queue) = self.receivers.collectors.queue_mut(slot)
