@@ -1,7 +1,7 @@
-//! Tests the storage budget with many offline devices that queue the same messages.
+//! Tests the storage budget (the cluster-wide limit on queued bytes) with many offline devices that queue the same messages.
 //!
-//! The tests compare the budget with the bytes that are really stored. No node reports a measurement, so the broker has to rely on its own
-//! estimate.
+//! The tests compare the limit with the bytes that are really stored. No node reports its disk usage here, so the broker has to rely on its
+//! own estimate.
 
 mod tenants;
 
@@ -150,7 +150,7 @@ impl Fleet {
 #[test]
 fn messages_queued_for_many_devices_fill_the_storage_budget_and_no_more() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
-        // In the last case the work budget is so small that queuing one message for all 130 devices takes several log entries.
+        // The last case allows so little work per log entry that queuing one message for all 130 devices takes several entries.
         for (devices, size, in_memory, work) in
             [(20, 8 << 10, 0, 256), (20, 64 << 10, 65_536, 256), (130, 64 << 10, 16, 1)]
         {
@@ -181,7 +181,7 @@ fn storage_budget_holds_with_overlapping_subscriptions_and_a_stream() {
 }
 
 #[test]
-fn message_is_not_evicted_while_a_lossless_queue_also_holds_it() {
+fn message_is_not_evicted_while_a_queue_that_never_drops_also_holds_it() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
         let mut fleet = Fleet::new(rule, 0, 256);
         fleet.add(10, &["a"]);
@@ -224,7 +224,7 @@ fn missed_qos_0_messages_are_counted_for_each_offline_device() {
 }
 
 #[test]
-fn drop_oldest_queue_gets_a_share_of_the_budget_beside_a_drop_newest_queue() {
+fn drop_oldest_queue_still_gets_new_messages_when_a_drop_newest_queue_fills_storage() {
     let mut fleet = Fleet::new(WhenQueueFull::Drop, 0, 256);
     fleet.add(2, &["a"]);
     fleet.set_rule(1, WhenQueueFull::DropOldest);
@@ -260,7 +260,8 @@ fn lost_from_a_smaller_stream(mutants: Mutants) -> u64 {
 
 type Scenario = fn(Mutants) -> u64;
 
-/// Scenarios in which a small queue or stream must lose nothing, each with the planted bug that makes it lose messages.
+/// Scenarios in which a large queue fills the storage, and a small queue or stream must lose nothing. Each is paired with a deliberate bug
+/// that causes such a loss, to prove that the scenario detects it.
 pub(super) const LOSSES_OF_SMALL_OWNERS: [(Mutant, Scenario); 2] = [
     (Mutant::ReturnedUnowned, lost_beside_returned_messages),
     (Mutant::SmallerStreamEvicted, lost_from_a_smaller_stream),

@@ -29,20 +29,26 @@ pub(crate) struct History {
     model: Model,
     peers: [Peer; CLIENTS + 1],
     origin: Origin,
-    /// For each client, whether its token denies it the jobs on `a/2`. Only the client's node knows this token, not the replicated state.
+    /// For each client, whether its login token forbids it to receive work-queue jobs on the topic `a/2`. Only the client's node knows this
+    /// token, so the broker still assigns such jobs and the node has to block them.
     has_token: [bool; CLIENTS + 1],
-    /// Messages that a node did not forward to its client, each with the answer that the node has yet to send to the broker.
+    /// Deliveries that the client's node has blocked as unauthorized or too large, and has yet to report to the broker. Each is (client,
+    /// delivery, outcome to report).
     withheld: VecDeque<(usize, Sent, Answer)>,
-    /// The connections that have yet to confirm that they wrote a batch of retained messages at QoS 0.
+    /// The connections that were sent a batch of retained messages at QoS 0. No PUBACK paces these, so the test must still confirm each
+    /// batch as a node would after writing it.
     replaying: Vec<Peer>,
     backup: Option<(Subject, Model, [Peer; CLIENTS + 1], NodeId)>,
     /// The messages that each client has published and may resend. This is client-side memory, so restoring a backup does not reset it.
     outboxes: [Vec<(MessageSpec, Feature)>; CLIENTS],
-    /// The message number and topic that clients have seen for each message id. Restoring a backup does not reset this either.
+    /// The test message (number and topic) that clients saw under each broker-assigned message id. It survives the restore of a backup, to
+    /// check that no id is ever reused for another message.
     seen_ids: BTreeMap<u128, (usize, &'static str)>,
-    /// Whether publishers restart and resend messages. True only for even seeds, so that the odd regression seeds keep their steps.
+    /// Whether publishers restart and resend messages. True only for even seeds, so that the odd seeds that are kept as regression tests
+    /// still produce the same actions.
     has_restarts: bool,
-    /// Whether new connections may have tokens whose rights are replicated. True for every fourth seed, until the final drain.
+    /// Whether new connections may log in with a token that restricts their topics, and that the replicated state enforces. True for every
+    /// fourth seed, and turned off at the end so that all messages can be delivered.
     has_grants: bool,
     /// Whether the operator redefines the work queue, the stream and the link, and clients unsubscribe. True for every third seed.
     has_changes: bool,
@@ -86,7 +92,8 @@ impl History {
         }
     }
 
-    /// Runs the history for a seed. Returns the final model, or the first rule that the broker violated.
+    /// Runs the random sequence of actions for a seed on both the broker and the reference model. Returns the final model, or the first
+    /// rule that the broker violated.
     pub(crate) fn play(seed: u64, mutants: Mutants, is_traced: bool) -> Result<Model, Finding> {
         let mut history = Self::new(seed, mutants, is_traced);
         history.choose_extras(seed);
@@ -213,7 +220,7 @@ impl History {
             _ => {
                 let first = if is_client { Answer::Done } else { Answer::Filtered };
                 let answer = self.pick(&[first, Answer::Done, Answer::Done, Answer::Refused]);
-                // A worker may skip the acknowledgement of a job.
+                // Sometimes answer a later message first, as a worker does that leaves a job unacknowledged.
                 let skipped = self.pick(&[0, 0, 0, 1, 2]);
                 self.model.sessions[client]
                     .inbox

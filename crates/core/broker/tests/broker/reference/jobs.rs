@@ -14,7 +14,8 @@ pub(crate) const ATTEMPTS: u32 = 3;
 
 /// The seconds that a worker has to acknowledge a job.
 pub(crate) const TIMEOUT: u64 = 5;
-/// The maximum seconds until a job is offered again, after an attempt that did not count as a failure.
+/// The maximum seconds until the broker offers a job again after an attempt that is not a failure, for example one that never reached the
+/// worker.
 const REOFFER_AFTER: u64 = 30;
 
 /// The model's state of one job in a work queue.
@@ -22,22 +23,26 @@ const REOFFER_AFTER: u64 = 30;
 pub(crate) struct Job {
     /// An upper bound on the number of failed attempts.
     failures: u32,
-    /// While a worker has the job: the second at which its timeout started. Otherwise: the second by which its retry pause is surely over.
+    /// The job's timer, in seconds of test time. While a worker has the job, this is when its acknowledgement timeout started. Otherwise it
+    /// is the latest time at which the job becomes ready for another attempt.
     clock: u64,
     /// The workers whose attempts timed out but who may still acknowledge the job, each with its packet identifier.
     late: Vec<(usize, u16)>,
     is_done: bool,
-    /// Whether a node has declined to forward the job to a worker. Some workers may then not be offered the job.
+    /// Whether a delivery of the job was blocked as unauthorized or too large for its worker. The broker may then skip some workers when it
+    /// offers the job again.
     was_withheld: bool,
     /// Whether the job must not be sent to another worker, for example because the outcome of a QoS 2 attempt is unknown.
     is_final: bool,
     /// Whether the job is in the queue's list of failed jobs.
     pub(crate) is_listed: bool,
-    /// How often the queue's key definition had changed when the job arrived.
+    /// Jobs with the same key run in order, and an operator can change how keys are derived. This is the number of such changes before the
+    /// job arrived.
     pub(crate) key: usize,
-    /// Whether an operator has retried the job after it failed. A retried job keeps its original key.
+    /// Whether an operator has retried the job after it failed. A retried job keeps its original ordering key, even if the queue now
+    /// derives keys differently.
     is_retried: bool,
-    /// Whether a subscriber has acknowledged the job's dead letter.
+    /// Whether a subscriber has acknowledged the dead letter that was published when the job failed. The broker may then delete the job.
     pub(crate) is_letter_acked: bool,
 }
 
@@ -62,7 +67,7 @@ impl Sent {
 }
 
 impl Model {
-    /// Returns the earlier jobs that have the same key as the job `self.debts[at]`.
+    /// Returns the jobs that must finish before the job `self.debts[at]` may start: the earlier ones with the same ordering key.
     fn earlier_jobs(&self, at: usize) -> impl Iterator<Item = &Debt> {
         let debt = &self.debts[at];
         self.debts[..at].iter().filter(move |other| {
@@ -73,7 +78,8 @@ impl Model {
         })
     }
 
-    /// Whether a job may have to wait for jobs that arrived before the queue's key definition changed.
+    /// Whether a job may be blocked because an operator has changed how the queue derives ordering keys. To preserve their order, jobs from
+    /// before the change may have to finish first.
     fn may_wait_for_old_keys(&self, at: usize) -> bool {
         let debt = &self.debts[at];
         let mut earlier =
@@ -82,8 +88,8 @@ impl Model {
             && earlier.any(|other| other.job.key != self.key_changes || debt.job.key != self.key_changes)
     }
 
-    /// Whether the worker may have started a job. That is the case if the worker has answered a later job, or if its next unanswered
-    /// delivery is an attempt of this job.
+    /// Whether the worker may have started a job, so that a timeout may count as a failed attempt. That is the case if the worker has
+    /// answered a later job, or if this job is the next one for it to answer.
     fn can_have_begun(&self, client: usize, debt: &Debt) -> bool {
         let session = &self.sessions[client];
         let next = session.inbox.iter().find(|sent| sent.attempt > 0 && sent.id > session.latest_answered);
@@ -92,7 +98,8 @@ impl Model {
         })
     }
 
-    /// Returns the work queue of a job that was sent to the client. `None` if that attempt is no longer open.
+    /// Returns the work queue that still awaits the client's answer to this delivery of a job. `None` if the attempt has ended, for example
+    /// by a timeout.
     fn open_in(&self, client: usize, sent: &Sent) -> Option<Owner> {
         self.debts
             .iter()
@@ -138,7 +145,8 @@ impl Model {
         }
     }
 
-    /// Records a worker's answer to a job. `at` is the job's index in `debts`, or `None` if the attempt has timed out.
+    /// Records a worker's answer to a job. `at` is the job's index among the expected deliveries (`debts`), or `None` if the attempt has
+    /// timed out.
     pub(crate) fn answer_job(&mut self, at: Option<usize>, client: usize, sent: Sent, answer: Answer) {
         if matches!(answer, Answer::Done | Answer::Refused) {
             let latest = &mut self.sessions[client].latest_answered;
@@ -260,8 +268,8 @@ impl Model {
         Ok(())
     }
 
-    /// The broker may delete a failed job once its dead letter is acknowledged. Removes such jobs if they are missing from
-    /// `failed_numbers`, the broker's list.
+    /// Removes from the model the failed jobs that the broker has rightly deleted. It may delete one as soon as a subscriber has
+    /// acknowledged its dead letter. `failed_numbers` are the failed jobs that the broker still lists.
     pub(crate) fn forget_deleted_jobs(&mut self, failed_numbers: &BTreeSet<usize>) {
         self.debts.retain(|debt| !debt.job.is_letter_acked || failed_numbers.contains(&debt.spec.number));
     }
@@ -284,7 +292,8 @@ impl Model {
         );
     }
 
-    /// Records that an operator retries a pausing job at once or, if `is_retried` is false, deletes it. A job in flight is not affected.
+    /// Records an operator's action on a job that waits for its next attempt: retry it now or, if `is_retried` is false, delete it. A job
+    /// in flight is not affected.
     pub(crate) fn resolve_current(&mut self, at: usize, is_retried: bool) {
         match self.debts[at].holder {
             Some(_) => {}
@@ -293,8 +302,8 @@ impl Model {
         }
     }
 
-    /// Returns the indexes in `debts` of the jobs that are surely first in line for their key: they have been tried, and have attempts
-    /// left.
+    /// Returns the indexes in `debts` of the jobs that have failed at least once and have attempts left. No earlier job blocks these, so
+    /// the test can have an operator retry or delete them.
     pub(crate) fn current_jobs(&self) -> Vec<usize> {
         let is_current = |debt: &Debt| {
             debt.is_required
@@ -329,7 +338,8 @@ impl Model {
         }
     }
 
-    /// Whether a worker's timed-out jobs fill its window for one of these queues.
+    /// Whether a worker can get no more jobs from one of these queues, because unanswered, timed-out jobs use up its in-flight limit. The
+    /// broker may disconnect such a worker.
     pub(crate) fn is_stuck(&self, client: usize, names: &[&str]) -> bool {
         let session = &self.sessions[client];
         let timed_out =
@@ -342,7 +352,8 @@ impl Model {
         timed_out().count() >= session.window || names.iter().any(fill)
     }
 
-    /// Whether a job has timed out twice at this worker while the worker is still busy with another job.
+    /// Whether a job has timed out twice at this worker while the worker is still busy with another job. The broker may disconnect such a
+    /// worker.
     pub(crate) fn times_out_repeatedly(&self, client: usize) -> bool {
         self.debts.iter().any(|debt| {
             debt.job.late.iter().filter(|late| late.0 == client).count() > 1

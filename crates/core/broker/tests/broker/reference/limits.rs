@@ -11,14 +11,14 @@ use crate::reference::model::{Debt, Model, Owner, RUNNER};
 /// An upper bound on the bytes that a queued message needs beyond its payload: topic, properties and queue item.
 const OVERHEAD: usize = 128;
 
-/// Messages are not evicted from a queue that is being read and is smaller than this, in bytes.
+/// When storage is full, the broker evicts nothing from a queue that is being read and holds fewer than this many bytes.
 const MIN_EVICTABLE_BYTES: usize = 256 << 10;
 
 /// For each queue, upper bounds on the number of messages and bytes that it currently holds.
 type Sizes = BTreeMap<Owner, (usize, usize)>;
 
 impl Model {
-    /// Returns a queue's maximum number of messages, and whether the queue is lossless.
+    /// Returns a queue's maximum number of messages, and whether it rejects publishers when full (true) or drops messages (false).
     fn rule(&self, owner: Owner) -> (usize, bool) {
         self.limits.get(&owner).copied().unwrap_or((
             usize::MAX,
@@ -38,7 +38,7 @@ impl Model {
         sizes
     }
 
-    /// For each queue, the bytes of the messages that a lossless queue also holds. Evicting these messages would free nothing.
+    /// For each queue, the bytes that eviction cannot free, because a queue that never drops messages shares the same stored copies.
     fn pinned_bytes(&self) -> BTreeMap<Owner, usize> {
         let pinned = BTreeSet::from_iter(
             self.debts.iter().filter(|debt| self.rule(debt.owner).1).map(|debt| debt.spec.number),
@@ -71,9 +71,9 @@ impl Model {
         if !self.is_near_budget(sizes) {
             return None;
         }
-        // Estimate the bytes that remain after evicting from all clearly larger queues, which go first. Lossless queues lose nothing, and a
-        // work queue always keeps the first job of each key. Messages that a lossless queue also holds may stay too, because dropping them
-        // frees nothing.
+        // When storage is full, the broker evicts from the largest queues first. So this queue is at risk only if trimming the clearly
+        // larger ones is not enough. Estimate what remains after that. Queues that never drop lose nothing, and messages shared with them
+        // may stay too. A work queue always keeps the first job of each ordering key.
         let pinned = self.pinned_bytes();
         let remaining = |(other, (_, bytes)): (&Owner, &(usize, usize))| {
             if self.rule(*other).1 || matches!(other, Owner::Queue(_)) {
@@ -90,8 +90,9 @@ impl Model {
         self.rule(owner).1 && self.exceeded_limit(owner, &self.sizes(&[])).is_some()
     }
 
-    /// Makes the deliveries optional that the broker may drop to fit the `new` ones. Returns the lossless queues that may be full. If `new`
-    /// is not empty, only its queues are returned.
+    /// Models the queue and storage limits when the `new` deliveries arrive: messages that the broker may drop to fit them are no longer
+    /// required. Returns the queues that may be full and reject publishers instead of dropping. If `new` is not empty, only its queues are
+    /// returned.
     pub(crate) fn apply_limits(&mut self, new: &[Debt]) -> Vec<Owner> {
         let (sizes, mut full) = (self.sizes(new), Vec::new());
         for owner in sizes.keys().copied() {
@@ -117,8 +118,8 @@ impl Model {
         full
     }
 
-    /// Whether a full lossless queue must reject the `new` messages. This is certain only for work queues and a user's delayed messages,
-    /// whose limits count every message.
+    /// Whether the broker must reject the `new` messages, because a queue that never drops is full. The model is sure of this only for work
+    /// queues and a user's delayed messages, whose limits count every message.
     pub(crate) fn must_refuse(&self, new: &[Debt]) -> bool {
         new.iter().filter(|debt| matches!(debt.owner, Owner::Queue(_) | Owner::Timers(_))).any(|new| {
             let (max, is_lossless) = self.rule(new.owner);

@@ -18,7 +18,8 @@ impl Fleet {
         (0..count).filter(|_| self.publish(topic, SIZE)).count()
     }
 
-    /// Fills the storage budget with 25 sets of `sharing` devices, and five messages for each set. Returns how many messages were accepted.
+    /// Fills the storage with many short queues of the tenant `large`: 25 sets of `sharing` devices, where the devices of a set queue the
+    /// same five messages. Returns how many messages were accepted.
     fn fill_with_short_queues(&mut self, sharing: usize, is_connected: bool) -> usize {
         self.enter("large");
         let mut accepted = 0;
@@ -29,7 +30,7 @@ impl Fleet {
             for peer in &peers {
                 self.run(commands::subscribe(*peer, Sub::Plain("a"), QoS::AtLeastOnce));
             }
-            // The first message fills the devices' send windows, so that the next five are queued.
+            // Each device may have only one message in flight. This message takes that slot, so that the next five are queued.
             self.publish("a/1", 1);
             accepted += self.publish_many(5, "a/1");
             for peer in peers {
@@ -78,7 +79,7 @@ fn short_queues_of_a_large_tenant_are_evicted_before_a_long_queue_of_a_small_ten
 }
 
 #[test]
-fn tenant_with_lossless_queues_is_rejected_before_it_fills_the_storage_budget() {
+fn tenant_whose_queues_never_drop_has_publishes_rejected_before_storage_is_full() {
     let mut fleet = fleet(WhenQueueFull::Keep, 0);
     let accepted = fleet.fill_with_short_queues(1, false);
     assert!((100..125).contains(&accepted), "{accepted}");

@@ -133,8 +133,8 @@ impl History {
         })
     }
 
-    /// Unsubscribes a client from a shared subscription. Group `b` is excluded because it may become a work queue, and the manual does not
-    /// say what then happens to the open handshakes of former members.
+    /// Unsubscribes a client from a random shared subscription. `$share/b` is excluded because the test may turn it into a work queue, and
+    /// the manual does not say what then happens to messages in flight to former members.
     pub(super) fn leave_group(&mut self, client: usize) -> Outcome {
         let sub = Sub::Shared(self.pick(&["a", "dead"]));
         self.model.unsubscribe(client, sub);

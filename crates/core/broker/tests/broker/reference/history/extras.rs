@@ -1,6 +1,7 @@
-//! Optional features ("extras") that only some random histories use.
+//! Optional features ("extras") that only some runs of the randomized test use.
 //!
-//! A history without extras draws no random numbers for them. So adding an extra does not change the steps of the regression seeds.
+//! A run without optional features draws no random numbers for them. So adding a feature does not change the actions of the seeds that are
+//! kept as regression tests.
 
 use super::*;
 
@@ -8,7 +9,7 @@ use super::*;
 pub(super) enum Extra {
     /// Sessions expire, wills have delays, and connections are taken over.
     Deadlines,
-    /// Delayed messages have keys and dates, and are cancelled.
+    /// Delayed messages may be due at a fixed date, replace an earlier one with the same key, or be cancelled.
     Timers,
     /// Queues have age limits.
     Ages,
@@ -45,7 +46,8 @@ const ALL: &[Extra] = &[
 const FIRST_DATE: u64 = 1_800_000_000;
 
 impl History {
-    /// Enables a random set of optional features for two seeds in five. None of the regression seeds gets any.
+    /// Enables a random set of optional features for two seeds in five. The seeds that are kept as regression tests get none, so that their
+    /// actions stay the same.
     pub(super) fn choose_extras(&mut self, seed: u64) {
         if matches!(seed % 5, 0 | 4) {
             self.extras = ALL.iter().copied().filter(|_| self.below(3) > 0).collect();

@@ -18,8 +18,9 @@ impl History {
     }
 
     pub(super) fn add_queue(&mut self, queue: &'static str) -> Outcome {
-        // A message that was too large for one member may be in the group's queue or in another member's. The model cannot tell whether
-        // that message would become a job, so the work queue is not added.
+        // A new work queue takes over the messages of the shared subscription with its name. A message that was too large for one member
+        // may have moved to another member's own queue. The model cannot tell whether it would be taken over, so skip the action in that
+        // case.
         let is_unsure = self
             .model
             .debts
@@ -143,7 +144,7 @@ impl History {
         self.run(ClusterCommand::RemoveRetained(RemoveRetained { messages }))
     }
 
-    /// Retries or purges a job that has failed at least once and has attempts left.
+    /// Acts as an operator who retries or deletes a work-queue job that has failed at least once and has attempts left.
     pub(super) fn resolve_current(&mut self) -> Outcome {
         let Some(at) = self.model.current_jobs().pop() else { return Ok(()) };
         let spec = self.model.debts[at].spec;

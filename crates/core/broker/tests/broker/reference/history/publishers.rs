@@ -6,7 +6,7 @@ use crate::reference::model::{Delay, MESSAGE_EXPIRY, Timer};
 impl History {
     pub(super) fn random_spec(&mut self) -> MessageSpec {
         self.last_number += 1;
-        // QoS 2 messages are kept small, because the broker hashes their content.
+        // QoS 2 messages are kept small for speed, because the broker hashes their content.
         let (size, qos) = self.pick(&[(0, 1), (0, 2), (LARGE, 1)]);
         MessageSpec {
             number: self.last_number,

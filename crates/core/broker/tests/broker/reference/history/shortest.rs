@@ -1,4 +1,4 @@
-//! Short, fixed scenarios for rules that random histories seldom exercise.
+//! Short, fixed scenarios for rules that the randomized test seldom exercises.
 
 use super::*;
 use crate::reference::model::Timer;
@@ -13,7 +13,7 @@ const MESSAGE: MessageSpec = MessageSpec {
     timer: Timer::DEFAULT,
 };
 
-/// Starts a history in which client 0 is connected with a persistent session. Its will, if any, has a delay of 4 s.
+/// Sets up the broker and the reference model, with client 0 connected to a persistent session. Its will, if any, has a delay of 4 s.
 fn with_one_client(will: Option<MessageSpec>) -> Result<History, Finding> {
     let mut history = History::new(1, Mutants::default(), true);
     history.set_up()?;

@@ -18,19 +18,20 @@ use crate::reference::features::Pairs;
 use crate::reference::neighbours::Neighbours;
 use crate::tenancy::{put_tenant, translated};
 
-/// The default number of random histories. A history with tenants takes about twice as long as one without.
+/// The default number of random test runs. A run with tenants takes about twice as long as one without.
 const DEFAULT_HISTORIES: u64 = 240;
 
 /// A storage budget, in bytes, that is too large for any test run to fill.
 const AMPLE: usize = 10_000 * LARGE;
 
-/// The additional state of a history that runs inside a tenant.
+/// The additional state of a random test run whose clients belong to a tenant.
 #[derive(Default)]
 pub(super) struct Tenancy {
     neighbours: Option<Neighbours>,
-    /// Whether the runs with and without other tenants are compared. If so, the history avoids actions with several valid outcomes.
+    /// Whether this seed runs twice, with and without other tenants, to check that its clients see the same. If so, the test avoids actions
+    /// with several valid outcomes.
     is_compared: bool,
-    /// Everything that each client has received, as text for the comparison.
+    /// Everything that each client has received, as text, for comparing the runs with and without other tenants.
     seen: [Vec<String>; CLIENTS + 1],
 }
 
@@ -43,7 +44,8 @@ impl History {
         history.take_all_steps().map(|()| history)
     }
 
-    /// Creates the tenant under test, if the history has one. Its quotas just fit its clients, and the cluster's budget fits all quotas.
+    /// Creates the tenant under test, if this run uses tenants. Its quotas just fit its clients. The cluster's storage limit is raised so
+    /// that only the quotas take effect.
     pub(super) fn enter_tenant(&mut self) -> Outcome {
         let Some(tenancy) = &self.tenancy else { return Ok(()) };
         let mut settings = self.subject.broker.settings().clone();
@@ -70,15 +72,16 @@ impl History {
         require(self.subject.tenant.is_some(), "a tenant is added", ())
     }
 
-    /// Whether the client may subscribe. When two runs are compared, only client 0 may join shared subscriptions and work queues, because
-    /// the choice among several members could differ between the runs.
+    /// Whether the test may give the client this subscription. When the runs with and without other tenants are compared, only client 0
+    /// joins shared subscriptions and work queues, because the broker might pick different members in the two runs.
     pub(super) fn may_join(&self, client: usize, sub: Sub) -> bool {
         client == 0
             || matches!(sub, Sub::Plain(_) | Sub::Reader)
             || self.tenancy.as_ref().is_none_or(|tenancy| !tenancy.is_compared)
     }
 
-    /// Lets the other tenants (if any) imitate a command, then applies it. Returns what the model's clients see.
+    /// Applies a command, and returns what the clients under test see. Any other tenants first send look-alike commands, to try to break
+    /// the isolation between tenants.
     pub(super) fn apply(&mut self, command: Command) -> Result<Vec<(usize, Seen)>, Finding> {
         let Some(tenancy) = &mut self.tenancy else { return Ok(self.subject.apply(command, self.model.now)) };
         if let Some(neighbours) = &mut tenancy.neighbours {
@@ -100,7 +103,8 @@ impl History {
 }
 
 fn play(seed: u64) -> Result<History, Finding> {
-    // The seed modulo 3, 4 and 5 selects features. Dividing by 7 makes this choice independent of them.
+    // Half of the seeds also run without other tenants, for comparison. Dividing by 7 makes this choice independent of the features, which
+    // the seed selects modulo 3, 4 and 5.
     let is_compared = (seed / 7).is_multiple_of(2);
     let beside = History::in_tenant(seed, is_compared, Some(Neighbours::new(seed)))?;
     if is_compared {
