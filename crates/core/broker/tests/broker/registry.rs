@@ -70,7 +70,7 @@ impl Cluster {
         })
     }
 
-    /// Applies a registry change. Returns why it was rejected, or `None` if it succeeded.
+    /// Applies a change to the users, bans or audit trail. Returns why it was rejected, or `None` if it succeeded.
     fn change(&mut self, change: RegistryChange) -> Option<Unchanged> {
         let request = self.broker.index().0;
         self.entry(self.request(change));
@@ -192,15 +192,16 @@ fn revocation_closes_the_connection_at_once_and_rejects_a_reconnect() {
         assert_eq!(cluster.closed, [(phone.0, why)]);
         assert_eq!((cluster.acknowledges(phone), cluster.acknowledges(other)), (false, true));
         assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(why));
-        // A revoked client may not publish its will either, unless only its secret has ended.
+        // A client that loses its access may not publish its will either, unless only its password was replaced.
         assert_eq!(cluster.wills_published(), u64::from(why == Revocation::SecretEnded), "{why:?}");
         assert_eq!(cluster.broker.inspect().sessions_of("ann"), (1, 0));
     }
 }
 
-/// A connection has no secret id if it logged in through a password file, and `quartet user import` added its user afterwards.
+/// A connection normally records which of its user's passwords it logged in with. It does not if it logged in through a password file, and
+/// `quartet user import` added the user afterwards.
 #[test]
-fn connection_without_secret_id_is_closed_when_its_users_secret_is_revoked() {
+fn password_file_login_is_closed_when_its_user_is_removed_or_its_password_replaced() {
     let edit = |edit| RegistryChange::EditUsers(vec![secret(edit)]);
     for (change, why) in [
         (RegistryChange::RemoveUser("ann".into()), Some(Revocation::Removed)),
@@ -255,7 +256,7 @@ fn expired_ban_is_removed_and_admits_the_client() {
 }
 
 #[test]
-fn revoked_connections_are_closed_in_steps_and_cannot_publish_meanwhile() {
+fn mass_revocation_closes_connections_over_several_entries_but_blocks_publishes_at_once() {
     for change in [disabled(true), ban(BanTarget::Address("192.0.2.7".parse().expect("a network")), None)] {
         let mut cluster = Cluster::new();
         let fleet =
@@ -278,7 +279,7 @@ fn revoked_connections_are_closed_in_steps_and_cannot_publish_meanwhile() {
 }
 
 #[test]
-fn late_duplicate_of_a_registry_request_changes_nothing() {
+fn late_duplicate_of_an_enable_request_does_not_re_enable_a_disabled_user() {
     let mut cluster = Cluster::new();
     let enable = cluster.request(disabled(false));
     cluster.entry(enable.clone());
@@ -321,7 +322,7 @@ fn full_audit_trail_keeps_the_newest_records() {
 }
 
 #[test]
-fn registry_changes_are_ignored_at_an_older_cluster_version() {
+fn user_changes_are_ignored_until_the_cluster_version_supports_them() {
     let mut cluster = Cluster::at(3);
     cluster.entry(cluster.request(disabled(true)));
     assert!(cluster.connect("phone", "ann", None).is_ok());
@@ -337,7 +338,7 @@ fn will_of_a_removed_user_is_dropped_even_if_it_logged_in_without_a_secret() {
 }
 
 #[test]
-fn token_scope_is_checked_again_when_a_user_change_is_applied() {
+fn api_token_cannot_edit_other_tenants_users_or_undo_an_operators_disabling() {
     let (mut cluster, refused) = (Cluster::new(), Some(Unchanged { why: RejectReason::OutOfScope, edit: 0 }));
     let by_token = |is_disabled| {
         RegistryChange::EditUsersInScope(

@@ -22,7 +22,7 @@ pub(crate) type Outcome = Result<(), Finding>;
 
 /// The number of MQTT clients. Each has its own user.
 pub(crate) const CLIENTS: usize = 4;
-/// The client index of the link's runner (the task that forwards messages to another system), which the model treats as a client.
+/// The client index of the task that runs the test's link (a bridge to another system). The model treats that task as one more client.
 pub(crate) const RUNNER: usize = CLIENTS;
 
 pub(crate) const TOPICS: [&str; 5] = ["a/1", "a/2", "b/1", "b/2", "dead/a"];
@@ -43,7 +43,7 @@ pub(crate) enum Sub {
     Reader,
 }
 
-/// Where a message waits. `Timers` holds the delayed messages of one user.
+/// The queue or stream in which a message waits for delivery. `Timers` holds the delayed messages of one user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Owner {
     Session(usize),
@@ -62,7 +62,7 @@ pub(crate) struct MessageSpec {
     pub(crate) qos: u8,
     pub(crate) retain: bool,
     pub(crate) expires: bool,
-    /// The delay and its key. Used only if the message is published as a delayed message.
+    /// When the message is due, and the key by which it can be replaced or cancelled. Used only if it is published to a `$delayed/` topic.
     pub(crate) timer: Timer,
 }
 
@@ -83,7 +83,8 @@ pub(crate) struct Debt {
     /// While the message is in flight: the receiving client, the packet identifier and the QoS.
     pub(crate) holder: Option<(usize, u16, u8)>,
     pub(crate) job: Job,
-    /// If the message was too large for one member of a shared subscription: the other members, in one of whose queues it may now wait.
+    /// The queues in which the message may now wait, if it exceeded the Maximum Packet Size of a shared subscription's member. The broker
+    /// then passes it to another member, and the model does not know which.
     pub(crate) passed_to: Vec<Owner>,
 }
 
@@ -113,7 +114,7 @@ pub(crate) struct Session {
     left_at: u64,
     /// Whether the client uses MQTT 3.1.1 instead of 5.0.
     pub(crate) is_v3: bool,
-    /// The topic that the connection's token forbids it to receive. `None` if there is no token.
+    /// The topic that the client's login token forbids it to receive. `None` if it logged in without a token.
     pub(crate) not_granted: Option<&'static str>,
     pub(crate) window: usize,
     pub(crate) subs: BTreeSet<Sub>,
@@ -123,9 +124,9 @@ pub(crate) struct Session {
     pub(crate) will: Option<MessageSpec>,
     /// The messages that the current connection has not acknowledged, oldest first.
     pub(crate) inbox: Vec<Sent>,
-    /// The highest packet identifier of a job that the client has answered.
+    /// The highest packet identifier of a work-queue job that the client has answered. It shows which jobs the client may have started.
     pub(crate) latest_answered: u16,
-    /// The first stream position that was written after the client subscribed to the stream.
+    /// The first stream position that was written after the client subscribed to the stream. Earlier positions are replayed history.
     live_from: u64,
     /// The last stream position that the client has received.
     read: u64,
@@ -134,7 +135,7 @@ pub(crate) struct Session {
 #[derive(Clone, Default)]
 pub(crate) struct Model {
     pub(crate) now: u64,
-    /// The offset in seconds from `now` (elapsed time) to the Unix time.
+    /// The seconds to add to `now`, the time since the test began, to get the cluster's date as Unix time.
     date_ahead: u64,
     /// The age limit of each queue: the maximum seconds that a new message may wait in it.
     pub(crate) ages: BTreeMap<Owner, u64>,
@@ -149,9 +150,9 @@ pub(crate) struct Model {
     pub(crate) queues: BTreeMap<&'static str, usize>,
     /// For each queue: the maximum number of messages, and whether it rejects publishers when full (true) or drops messages (false).
     pub(crate) limits: BTreeMap<Owner, (usize, bool)>,
-    /// How often the operator has changed the key definition of work queue `a`.
+    /// How often the operator has changed the way that work queue `a` derives a job's key. Jobs with the same key run in order.
     pub(crate) key_changes: usize,
-    /// Whether the operator has removed the dead-letter topic from the stream's filters.
+    /// Whether the operator has reconfigured the stream so that it no longer records dead letters (messages about failed jobs).
     pub(crate) stream_lacks_letters: bool,
     pub(crate) budget: usize,
     pub(crate) is_short_of_disk: bool,
@@ -161,9 +162,10 @@ pub(crate) struct Model {
     pub(crate) last_position: u64,
     /// The retained message of each topic, with its expiry time and the user who published it.
     retained: BTreeMap<&'static str, (MessageSpec, u64, Option<usize>)>,
-    /// The numbers of the accepted messages. A message's number is also its idempotency key.
+    /// The numbers of the test messages that the broker has accepted. The number is also the idempotency key, so the broker must treat a
+    /// resend of these as a duplicate.
     pub(crate) used_keys: BTreeSet<usize>,
-    /// For each message number, the message id of its first delivery.
+    /// The id under which the broker first delivered each test message, to check that all later deliveries carry the same id.
     ids: BTreeMap<usize, u128>,
     /// For each message number, the features that the message has exercised.
     pub(crate) coverage: BTreeMap<usize, FeatureSet>,
@@ -228,7 +230,8 @@ impl Model {
         }
     }
 
-    /// Makes pending retained and stream deliveries optional if they are now denied. The broker authorizes them only when their turn comes.
+    /// Stops requiring the pending retained and stream messages that the ACL or a token now denies to their subscriber. The broker
+    /// authorizes these only just before it sends them, so it may skip them.
     pub(crate) fn apply_acl(&mut self) {
         let by_tokens = (0..CLIENTS).filter_map(|client| Some((client, self.sessions[client].not_granted?)));
         for (client, topic) in Vec::from_iter(by_tokens.chain(self.denied.iter().copied())) {
@@ -292,7 +295,8 @@ impl Model {
             "the ACL and the token decide who receives",
             sent,
         )?;
-        // Dead letters are exempt: a job that an operator retries can produce a second dead letter, with a new id.
+        // Every delivery of a message must carry the same id. Dead letters are exempt: a job that an operator retries can fail again, and
+        // produce a second dead letter with a new id.
         if sent.topic != DEAD_LETTERS {
             let first = *self.ids.entry(sent.number).or_insert(sent.message_id);
             require(first == sent.message_id, "a message keeps its id", sent)?;
@@ -310,7 +314,8 @@ impl Model {
                 && (debt.owner, debt.by, debt.spec.topic, debt.position)
                     == (owner, by, sent.topic, sent.position)
         };
-        // A client that subscribes again can be owed the same retained message twice. Prefer the debt whose in-flight state matches.
+        // A client that subscribes again can be owed the same retained message twice. So match a DUP to the expected delivery that is in
+        // flight, and a first send to one that is not.
         let holder = Some((client, sent.id, sent.qos));
         let fitting =
             self.debts.iter().position(|debt| is_match(debt) && debt.holder == holder.filter(|_| sent.dup));
@@ -446,12 +451,12 @@ impl Model {
 pub(crate) enum Answer {
     Done,
     Refused,
-    /// A link has filtered the message out.
+    /// The receiver is a link (a bridge to another system), and its filter has discarded the message.
     Filtered,
     /// The message exceeds the client's Maximum Packet Size.
     TooLarge,
     /// The client's node did not forward the message, because the client is not authorized to receive it.
     Withheld,
-    /// Like `Withheld`, but for a resent QoS 2 message, which an earlier connection may have received.
+    /// The client's node blocked a resent QoS 2 message as unauthorized. The client may have received it on an earlier connection.
     LeftOut,
 }

@@ -1,7 +1,8 @@
 //! Neighbours are other tenants that try to disturb the tenant under test.
 //!
-//! They imitate most of its commands just before these are applied, with the same client ids, users, topics, names and keys. Neighbours
-//! acknowledge few messages and have small quotas. The operator randomly disables, removes and recreates them.
+//! To provoke a leak between tenants, neighbours send most commands of the tested tenant just before it does, with the same client ids,
+//! users, topics, names and keys. They acknowledge few messages and have small quotas. The operator randomly disables, removes and
+//! recreates them.
 
 use std::sync::Arc;
 
@@ -18,9 +19,9 @@ const NAMES: [&str; 2] = ["acm", "acme2"];
 
 pub(crate) struct Neighbours {
     dice: Dice,
-    /// The last CONNECT of each of the model's clients.
+    /// The last CONNECT of each client under test. The other tenants copy it to connect with the same client id.
     connects: [Option<Connect>; CLIENTS],
-    /// The definitions of the streams and work queues to create in each new neighbour tenant.
+    /// The definitions of the tested tenant's streams and work queues. Each other tenant gets copies under the same names.
     collectors: Vec<ChangeLink>,
     peers: [[Option<Peer>; CLIENTS]; NAMES.len()],
 }
@@ -35,7 +36,7 @@ impl Neighbours {
         }
     }
 
-    /// Lets the other tenants imitate a command, just before it is applied for the tenant under test.
+    /// Lets the other tenants send their own copy of a command just before the tenant under test does, to provoke a leak between tenants.
     pub(crate) fn act_before(&mut self, command: &Command, origin: Origin, subject: &mut Subject) -> Outcome {
         match command {
             Command::Cluster(ClusterCommand::ChangeLink(
@@ -57,8 +58,8 @@ impl Neighbours {
         Ok(())
     }
 
-    /// Creates a neighbour tenant if it is missing, or occasionally disables, removes or reconfigures it. Returns the tenant as it was
-    /// before, or `None` if it was missing.
+    /// Acts as the operator on one of the other tenants: creates it if it is missing, or occasionally disables, removes or reconfigures it.
+    /// Returns the tenant as it was before, or `None` if it was missing.
     fn manage(&mut self, name: &str, subject: &mut Subject) -> Result<Option<Arc<Tenant>>, Finding> {
         let find = |subject: &Subject| subject.broker.registry().tenants().named(name).cloned();
         let before = find(subject);
@@ -124,11 +125,13 @@ impl Neighbours {
         for request in requests {
             request.requester = new_connection(origin, subject);
             if request.login.is_none() {
-                // Skip the operator's message if the tenant is being removed: publishing would put the tenant's name in use again.
+                // Do not publish as the operator to a tenant that is being removed. That would leave data under its name, and the test
+                // checks that none remains.
                 if !subject.broker.registry().tenants().is_live(tenant.id) {
                     return Ok(());
                 }
-                // The operator's idempotency keys are shared by all tenants, so each neighbour needs a different key.
+                // The operator's idempotency keys are shared by all tenants. Vary the key, or the copies for different tenants would
+                // collide.
                 request.key.0[0] = 1 + at as u8;
             }
         }

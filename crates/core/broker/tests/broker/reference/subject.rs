@@ -14,9 +14,9 @@ use crate::reference::model::{Outcome, RUNNER, Sent, Sub, TOPICS, require};
 #[derive(Debug)]
 pub(crate) enum Seen {
     Connected(SessionSlot),
-    /// Whether the client's PUBLISH or SUBSCRIBE has succeeded.
+    /// The broker has answered the client's PUBLISH or SUBSCRIBE: true for success, false for a rejection.
     Accepted(bool),
-    /// A message, and whether the client's node has blocked it as not authorized.
+    /// The broker has sent a PUBLISH. The flag is true if the client's node has blocked it as not authorized.
     Message(Sent, bool),
     /// A notice that a stream reader has missed deleted messages, with the next available position.
     Missed(Sent, u64),
@@ -31,13 +31,14 @@ pub(crate) struct Subject {
     store: BTreeMap<MessageHandle, Arc<Message>>,
     items: BTreeMap<(BacklogId, u64), Delivery>,
     rows: Rows,
-    /// What the token of each client allows.
+    /// The access rules from each client's login token, which are checked together with the ACL on every delivery.
     pub(crate) grants: [quartet_acl::AccessList; RUNNER],
     /// The tenant of the model's clients. `None` in tests without tenants.
     pub(crate) tenant: Option<Arc<Tenant>>,
 }
 
-/// A connection's serial number encodes its client: `client = serial % SERIALS`.
+/// The tests choose each connection's serial number so that `serial % SERIALS` is the index of its client. That shows which client a packet
+/// is for.
 pub(crate) const SERIALS: u64 = 8;
 
 impl Subject {
@@ -201,14 +202,14 @@ impl Subject {
         ))
     }
 
-    /// Returns the model's number for a stored message.
+    /// Returns the number by which the test identifies a stored message. It is carried in a user property, or else in the payload's length.
     pub(crate) fn number(&self, handle: MessageHandle) -> usize {
         let message = &self.store[&handle];
         let named = message.properties.last_user_property("number");
         named.map_or(message.payload.len() % NUMBERS, |number| number.as_str().parse().expect("a number"))
     }
 
-    /// Returns the handle numbers of all stored copies of the test message `number`.
+    /// Returns the broker's storage ids (handle numbers) of all copies of the test message `number`.
     pub(crate) fn copies(&self, number: usize) -> Vec<u64> {
         self.store
             .keys()
@@ -217,7 +218,7 @@ impl Subject {
             .collect()
     }
 
-    /// Returns how many message copies the broker has matched to receivers so far.
+    /// The broker's running count of messages matched to receivers. A rise shows that a command has published something to a receiver.
     pub(crate) fn matched(&self) -> u64 {
         self.broker.counters().accounts.matched
     }
@@ -282,7 +283,8 @@ impl Subject {
             .collect()
     }
 
-    /// Returns the next command that a leader would propose: a queue refill, stream history or a due message. `None` if nothing is pending.
+    /// The broker does no I/O, so the leader reads from disk for it and proposes the result. Returns the next such command: queued
+    /// messages, stream history or a due message. `None` if nothing is pending.
     pub(crate) fn next_leader_command(&self) -> Option<ClusterCommand> {
         if let Some(RefillRequest { queue, backlog, from, count }) =
             self.broker.disk_reads().refill_requests(None).next()
@@ -308,8 +310,8 @@ impl Subject {
         }))
     }
 
-    /// Restores the state as if from a backup. The model's clients are rewound too and hold no stale packet identifiers, so the PUBRELs
-    /// that would free those are disabled. The simulation tests these PUBRELs.
+    /// Restores the state as if from a backup. After a real restore, the broker sends PUBRELs to clear packet ids that clients may still
+    /// hold. That is turned off here, because the model's clients are rewound too. The simulation tests these PUBRELs.
     pub(crate) fn restore(&mut self, now: Timestamp, node: NodeId) {
         self.broker.restore(now, [node]);
         let (mut parts, mutants) = (self.broker.freeze().parts(), self.broker.mutants());

@@ -2,7 +2,7 @@
 //!
 //! # Clients
 //!
-//! A name is a client id, and stands for the client's newest connection. `alice.1` is alice's first connection.
+//! In a script, a name such as `alice` is a client id, and stands for that client's newest connection. `alice.1` is her first connection.
 //!
 //! ```text
 //! alice CONNECT [node=B] [clean] [expiry=60|never] [receive_maximum=2] [read_at=-1] [principal=x] [v3] [maximum_packet_size=20]

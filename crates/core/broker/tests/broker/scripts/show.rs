@@ -146,7 +146,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
     }
 }
 
-/// The output of `show` for a session.
+/// Formats a session for the script command `show`.
 pub(crate) fn session(view: &SessionView) -> Vec<String> {
     let mut output = vec![format!(
         "{}: {}, window {}, {} queued ({} bytes), {} overflowed",
@@ -195,7 +195,7 @@ pub(crate) fn session(view: &SessionView) -> Vec<String> {
     output
 }
 
-/// The output of `show` for a shared subscription.
+/// Formats a shared subscription for the script command `show`.
 pub(crate) fn group(view: &GroupView) -> String {
     format!(
         "{}: {} members, {} waiting ({} bytes), {} overflowed",

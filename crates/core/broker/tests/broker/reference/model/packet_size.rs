@@ -35,7 +35,8 @@ impl Model {
             return;
         }
         let debt = &mut self.debts[at];
-        // A message that was passed on before may belong to one member's own queue by now, so it need not be passed on again.
+        // If the message is too large for a second member as well, the broker may drop it: by now it may belong to that member's own queue,
+        // and not to the shared subscription.
         debt.is_required &= debt.passed_to.is_empty();
         (debt.holder, debt.passed_to) = (None, eligible_members);
         self.apply_limits(&[]);

@@ -50,8 +50,8 @@ impl Model {
             let is_required = spec.qos > 0 || self.eligible_members(Sub::Shared(name), spec).any(is_there);
             debts.push(Debt { is_required, ..debt(Owner::Group(name), Feature::Shared) });
         }
-        // The manual says that links get no QoS 0 messages while disk space is short. Streams and work queues count as links here, because
-        // they have `$link/` client ids.
+        // The manual says that links (bridges to other systems) get no QoS 0 messages while disk space is short. That includes streams and
+        // work queues, which also have `$link/` client ids.
         if spec.qos == 0 && self.is_short_of_disk {
             debts.retain(|debt| {
                 debt.owner != Owner::Session(RUNNER) && !matches!(debt.by, Feature::Stream | Feature::Job)
@@ -137,8 +137,8 @@ impl Model {
         self.last_position += u64::from(debts.iter().any(|debt| debt.owner == Owner::Stream));
         self.debts.extend(debts);
         let full = self.apply_limits(&[]);
-        // Even a lossless queue may drop a message when it is full and the publisher cannot be rejected. That applies to wills, to QoS 0,
-        // and to an MQTT 3.1.1 client that publishes to its own queue.
+        // A full queue that normally rejects publishers may drop the message instead if its publisher cannot be rejected. That applies to
+        // wills, to QoS 0, and to an MQTT 3.1.1 client that publishes to its own queue.
         let cannot_reject = |owner| {
             matches!(by, Feature::Will | Feature::Qos0)
                 || by == Feature::Publish && v3_user.map(Owner::Session) == Some(owner)
