@@ -6,7 +6,7 @@
 //!                                                     └ Gap, NotAlive ─► the rest of the segment is dropped
 //! ```
 //!
-//! A command that panics may leave the state inconsistent. The driver then reloads the state, replays the log, and skips that command as
+//! A command that panics may leave the state inconsistent. The caller then reloads the state, replays the log, and skips that command as
 //! *poisoned*. This is safe because effects are performed only after the whole entry is applied.
 
 mod message_store;
@@ -43,13 +43,14 @@ pub enum EntryContent<'a> {
 
 /// What applying an entry needs from the process that hosts the state.
 pub trait Host {
-    /// Whether the command at this position of the entry is known to panic.
+    /// Whether the command at this position of the entry has panicked before, and must be skipped when the log is replayed.
     fn is_poisoned(&self, position: u32) -> bool;
 
     /// Calls [`Broker::apply`], or [`Broker::end_entry`] if `command` is `None`. Returns false if the call panicked.
     fn run(&mut self, broker: &mut Broker, command: Option<Command>, effects: &mut Effects) -> bool;
 
-    /// Whether the host wants to [`observe`](Self::observe) the effects on the connections of all nodes.
+    /// Whether to compute the packets for the clients of all nodes, and pass them to [`observe`](Self::observe). Otherwise only this node's
+    /// packets are computed.
     fn observes_all(&self) -> bool;
 
     /// Shows the host all effects of the entry, before any is performed.
@@ -73,8 +74,8 @@ impl From<Malformed> for ApplyFailure {
     }
 }
 
-/// Applies the log entry at `index`, and returns its effects on this node. `local` names this node and its current boot: only packets for
-/// the connections of that boot are returned, and none if `local` is `None`.
+/// Applies the log entry at `index`, and returns its effects on this node. `local` names this node's current incarnation (boot). Only
+/// packets for its connections are returned, and none if `local` is `None`.
 ///
 /// # Errors
 /// Fails if a command panics, or if this release cannot apply the entry.
@@ -114,7 +115,8 @@ impl<H: Host> Applying<'_, H> {
                 0
             }
         };
-        // The background work at the end of the entry gets a position like a command, so that it too can be skipped if it panics.
+        // Each entry ends with some background work. Treat that as one more command after the last, so that a replay can skip it too if it
+        // panics.
         if !self.host.is_poisoned(end) && !self.host.run(self.broker, None, &mut self.effects) {
             return Err(ApplyFailure::Panicked(end));
         }
@@ -166,7 +168,7 @@ impl<H: Host> Applying<'_, H> {
                 Admission::Next => {
                     self.apply_encoded(segment.origin, number, bytes, position)?;
                     if !self.host.observes_all() {
-                        // Collect at once, while the effects and their messages are in the processor's cache.
+                        // Process the effects after each command, while they and their messages are still in the processor's cache.
                         self.collect_effects();
                     }
                 }
@@ -253,7 +255,7 @@ impl<H: Host> Applying<'_, H> {
                     messages.backlog.add_item(backlog, position, &delivery)
                 }
                 Effect::Route(change) => outcome.routes.push(change),
-                // Copy the client id, because a slice would keep the whole log entry in memory.
+                // Copy the client id, because it may point into the buffer of a log entry, and would keep that whole buffer in memory.
                 Effect::EndedByOperator { client_id, .. } => outcome.ended.push(client_id.detach()),
                 Effect::DelayedDenied { client_id, topic } => outcome
                     .warnings
@@ -261,8 +263,8 @@ impl<H: Host> Applying<'_, H> {
                 Effect::Undelivered { receiver, reason, count } => {
                     outcome.missed.push((receiver, reason, count))
                 }
-                // Other nodes serve their own connections. `BootEnded` is not needed: the member reads the end of its boot from the state,
-                // which also works after a snapshot.
+                // Other nodes serve their own connections. `BootEnded` is not needed: a node reads from the state that it was declared
+                // down, which also works after a snapshot.
                 Effect::Send { .. } | Effect::Close { .. } | Effect::BootEnded(_) => {}
             }
         }

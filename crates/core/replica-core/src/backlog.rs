@@ -48,9 +48,10 @@ pub enum BacklogRead {
 /// The result of a [`BacklogRead`].
 #[derive(Debug)]
 pub enum BacklogReadResult {
-    /// Items that were read to refill queues.
+    /// The next items of queues, read from disk to be loaded into memory.
     Items(Refill),
-    /// The state of a stream search, and the messages that its last step found.
+    /// One step of a search through a stream's stored messages has finished. Holds the search, so that it can continue, and the messages
+    /// found.
     History(Box<Search>, History),
     /// Delayed messages and dead letters that are due to be published.
     Due(PublishDue),

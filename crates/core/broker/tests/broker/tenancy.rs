@@ -15,7 +15,7 @@ pub(crate) fn put_tenant(name: &str, is_disabled: bool, quotas: &[(Quota, u64)])
     }])
 }
 
-/// Wraps a registry change in a command. The index of the last log entry serves as the request number.
+/// Wraps a change to users, tenants, bans or tokens in a command. The index of the last log entry serves as a unique request id.
 pub(crate) fn request(broker: &Broker, change: RegistryChange) -> Command {
     let request = broker.index().0;
     ClusterCommand::ChangeRegistry(ChangeRegistry {
@@ -28,7 +28,8 @@ pub(crate) fn request(broker: &Broker, change: RegistryChange) -> Command {
     .into()
 }
 
-/// Adds the tenant's prefix to the names in a command. Links belong to the operator, so only their topics get the prefix.
+/// Adds the tenant's prefix to the client ids, topics and other names in a command, as a node would. Links (bridges to other systems)
+/// belong to no tenant, so only their topics get the prefix.
 pub(crate) fn translated(mut command: Command, tenant: Option<&Tenant>) -> Command {
     match (&mut command, tenant.map(Names)) {
         (Command::Connection(command), Some(names)) => names.of_connection(command),

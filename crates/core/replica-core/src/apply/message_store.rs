@@ -5,10 +5,10 @@
 //!                                                                    ▲ written            ▲ checkpoint_end   store ─►
 //! ```
 //!
-//! Handles are assigned in ascending order, so three cursors show where a message is. A checkpoint writes the messages that are still
-//! referenced, and deletes the messages that were released since the last checkpoint. A message that is stored and released between two
-//! checkpoints never touches the disk. A checkpoint fetches its messages in steps. If a message is released before it is fetched, the store
-//! keeps it for the checkpoint, which must contain all messages that existed at its log index.
+//! Messages get ascending ids (handles), so three boundaries show how far a message is on its way to disk. A checkpoint writes the messages
+//! that are still referenced, and deletes those released since the last checkpoint. A message that is stored and released between two
+//! checkpoints never touches the disk. A checkpoint fetches its messages in steps, but must contain all that existed at its log index. So
+//! the store keeps a released message until the running checkpoint has fetched it.
 //!
 //! A new message is a slice of its log entry's buffer. Most messages are released a few entries later, and are never copied. A message is
 //! copied when it is handed to a connection or has stayed for a while, so that a small message does not keep a large entry in memory.
@@ -27,14 +27,15 @@ use quartet_codec::message::decode_message;
 use super::unwritten_bytes::UnwrittenBytes;
 use crate::backlog::{BacklogBuffer, UnwrittenMessage};
 
-/// A message is copied out of its log entry after one to two times this many bytes of later entries. Copying sooner would free nothing,
-/// because the log caches this many bytes anyway.
+/// A new message shares the buffer of its log entry, and so keeps the whole entry in memory. It gets its own copy after one to two times
+/// this many bytes of later entries. Copying sooner would free nothing, because the log caches this many bytes anyway.
 const COPY_AFTER_BYTES: usize = 4 << 20;
 
 /// Messages of at least this many bytes are evicted first, because they free much memory and cost only one read to load again.
 const LARGE_BYTES: u64 = 32 << 10;
 
-/// Large messages are evicted as soon as the store uses more than the memory limit divided by this number.
+/// Large messages that are already on disk are dropped from memory early: as soon as the store exceeds this fraction (an eighth) of its
+/// memory limit.
 const LARGE_LIMIT_DIVISOR: u64 = 8;
 
 /// While a checkpoint writes a message, the message takes up to this many times its size in memory: once in the store, twice in a write
@@ -47,23 +48,24 @@ pub struct MessageStore {
     owned: PagedMap<u64, Arc<Message>>,
     /// New messages that still point into the buffers of their log entries. No checkpoint includes them yet.
     slices: PagedMap<u64, Message>,
-    /// The next round of copying moves the messages below this handle out of `slices`.
+    /// Messages below this handle are old enough to get their own allocation at the next periodic pass, so that their log entries can be
+    /// freed.
     older_slices: u64,
-    /// Bytes of log entries that were applied since messages were last copied out of `slices`.
+    /// Bytes of log applied since messages were last copied out of their entries' buffers. The next such pass is due at `COPY_AFTER_BYTES`.
     entry_bytes: usize,
     bytes: u64,
-    /// The handles of the large messages in memory.
+    /// The handles of the large messages in memory, which are the first to be evicted.
     large: BTreeSet<u64>,
     unwritten: UnwrittenBytes,
     /// Messages below this handle are on disk, unless they were released.
     written: u64,
-    /// Messages below this handle were fetched by the current checkpoint.
+    /// The progress of the running checkpoint: it has taken the messages below this handle for writing.
     fetched: u64,
-    /// Messages below this handle belong to the current checkpoint.
+    /// The first handle that was unused when the latest checkpoint began. That checkpoint covers only the messages below it.
     checkpoint_end: u64,
     /// The messages that the next checkpoint deletes from disk: they were released after a checkpoint had included them.
     released: Vec<MessageHandle>,
-    /// Messages of the current checkpoint that were released before they were fetched.
+    /// Messages that the state no longer needs, but that the running checkpoint has yet to write, because they existed at its log index.
     released_unfetched: Vec<(MessageHandle, Arc<Message>)>,
     /// The write buffer for backlogs (the on-disk parts of queues). Its messages are not counted in the other fields.
     pub backlog: BacklogBuffer,
@@ -124,8 +126,8 @@ impl MessageStore {
         }
     }
 
-    /// Bytes of memory for long-lived messages that cannot be evicted until a checkpoint has written them. Includes the temporary copies
-    /// that the checkpoint will make.
+    /// Bytes of memory for long-lived messages that cannot be evicted until they are on disk. Too many trigger a checkpoint. Includes the
+    /// temporary copies made while writing them.
     pub fn long_lived_bytes(&mut self, now: Timestamp, next: MessageHandle) -> u64 {
         self.unwritten.long_lived(now, next.0) * COPIES_WHILE_WRITTEN
     }
@@ -205,8 +207,8 @@ impl MessageStore {
         mem::take(&mut self.released)
     }
 
-    /// Appends up to `max` messages of the current checkpoint to `into`, plus any that were released before they could be fetched. Returns
-    /// whether more messages may remain.
+    /// Gives the running checkpoint its next messages to write. Appends up to `max` to `into`, plus any that the state has dropped since
+    /// the checkpoint began and that it still needs. Returns whether more may remain.
     pub fn fetch(&mut self, max: usize, into: &mut Vec<(MessageHandle, Arc<Message>)>) -> bool {
         into.append(&mut self.released_unfetched);
         let mut fetched = 0;
@@ -331,7 +333,8 @@ mod tests {
         let mut fetched = Vec::new();
         assert!(store.fetch(2, &mut fetched));
         assert_eq!(handles(&fetched), [1, 3]);
-        // During the checkpoint, 1 is released after it was fetched and 5 before. 7 and 8 are too new for this checkpoint.
+        // Change the store while the checkpoint runs. It has already taken message 1 but not 5, and must contain both. Messages 7 and 8 are
+        // too new for it.
         store.release(MessageHandle(1));
         store.release(MessageHandle(5));
         store.store(MessageHandle(7), message("other"));

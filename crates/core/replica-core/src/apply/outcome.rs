@@ -19,11 +19,13 @@ pub struct EntryOutcome {
     pub deliveries: Vec<ConnectionEffect>,
     /// Changes to the routing table for QoS 0 messages that bypass the log, in order.
     pub routes: Vec<RouteChange>,
-    /// Whether commands of this node were dropped because an earlier command number is missing. The node must then resend them.
+    /// Whether this node's commands were skipped, because one with an earlier sequence number never reached the log. The node must then
+    /// resend them.
     pub has_local_gap: bool,
-    /// Whether the entry has routed a QoS 0 message that was published on this node.
+    /// Whether the entry carried a QoS 0 message from a client of this node. Later QoS 0 messages that bypass the log must not overtake it.
     pub has_local_qos0: bool,
-    /// Publisher and topic of the entry's QoS 0 messages from other nodes.
+    /// Publisher and topic of the entry's QoS 0 messages from other nodes. Used to keep them in order with the QoS 0 messages that bypass
+    /// the log.
     pub peers_qos0: Vec<(ConnectionId, Topic)>,
     /// The current ACL, if the entry changed either the ACL or the groups of a user who has sessions. Otherwise `None`.
     pub access: Option<AccessState>,
@@ -48,11 +50,11 @@ pub struct EntryOutcome {
 pub struct Tally {
     /// Commands that were applied.
     pub applied: u64,
-    /// Commands that were skipped as duplicates, because their number was already applied.
+    /// Resent commands that were skipped, because their sequence number was already applied.
     pub repeated: u64,
-    /// Segments (runs of commands from one node) that were dropped because an earlier command is missing.
+    /// Batches of one node's commands that were dropped, because an earlier command of that node never reached the log.
     pub gaps: u64,
-    /// Segments (runs of commands from one node) that were dropped because the node's boot has ended or is unknown.
+    /// Batches of one node's commands that were dropped, because the node was declared down or its start is not registered in the log.
     pub not_alive: u64,
     /// Commands that are skipped because they panic.
     pub poisoned: u64,

@@ -3,13 +3,14 @@
 
 use quartet_broker::Timestamp;
 
-/// The length of one age bucket, in milliseconds. A message that is still stored after one or two such spans counts as long-lived: it has a
-/// slow receiver or is retained.
+/// Messages are grouped by age into time spans of this many milliseconds. One that is still stored after one or two spans has a slow
+/// receiver or is retained, and so is worth writing to disk.
 const SPAN: u64 = 300;
 
 #[derive(Debug, Default)]
 pub(super) struct UnwrittenBytes {
-    /// Three age buckets, each as (first message handle, bytes): the current time span, the previous span, and everything older.
+    /// The size of the messages that are not on disk yet, by age: stored in the current `SPAN`, in the previous one, and earlier. Each pair
+    /// is (handle of the group's first message, bytes).
     ages: [(u64, u64); 3],
     span_ends: u64,
 }
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unwritten_bytes_count_only_long_lived_messages() {
+    fn only_long_lived_messages_count_towards_the_next_checkpoint() {
         let mut bytes = UnwrittenBytes::default();
         [10, 200].into_iter().for_each(|size| bytes.add(size));
         assert_eq!(bytes.long_lived(Timestamp(0), 2), 0);

@@ -4,7 +4,7 @@
 use quartet_broker::{Broker, ConnectionCommand, ConnectionId, Origin};
 use quartet_packet::{Topic, Utf8String};
 
-/// A warning about one PUBLISH.
+/// A warning for the operator about a PUBLISH that was dropped or suspicious, although its client got no error.
 #[derive(Debug)]
 pub struct ClientWarning {
     /// The client that the warning is about.
@@ -13,7 +13,7 @@ pub struct ClientWarning {
     pub what: WarningCause,
 }
 
-/// Why there is a warning.
+/// What was wrong with a PUBLISH that the operator is warned about.
 #[derive(Debug)]
 pub enum WarningCause {
     /// The client sent the message again after its PUBREL, and the broker recognised the duplicate.
@@ -26,7 +26,8 @@ pub enum WarningCause {
     DelayedDenied(Topic),
 }
 
-/// A local client's PUBLISH, with the broker's counters from before it was applied. A counter that has risen afterwards causes a warning.
+/// Detects whether a local client's PUBLISH was denied, was a duplicate or reused a packet identifier. It does so by comparing the broker's
+/// counters before and after the PUBLISH is applied.
 pub(crate) struct WatchedPublish {
     connection: ConnectionId,
     topic: Topic,

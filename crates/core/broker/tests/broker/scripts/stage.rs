@@ -29,18 +29,21 @@ pub(crate) struct Stage {
     connections: BTreeMap<String, Vec<ConnectionId>>,
     slots: BTreeMap<ConnectionId, SessionSlot>,
     serials: u64,
-    /// The commands that each run of a node has proposed, in the order of their numbers.
+    /// The commands that each node has proposed, per start of its process and in sequence order. Scripts can send them again with `resend`
+    /// or `replay`.
     proposed: BTreeMap<Origin, Vec<Command>>,
     store: BTreeMap<MessageHandle, Message>,
-    /// The handles of wills. A will is stored before it is published, so the check of publishing order skips it.
+    /// The stored messages that are wills. The check of publishing order skips them, because a will is stored at CONNECT but published
+    /// later.
     wills: BTreeSet<MessageHandle>,
-    /// Every queue item ever written to disk, by backlog and position.
+    /// Stands in for the disk: every queue item that the broker has written there, by queue and position.
     spilled: BTreeMap<(BacklogId, u64), Delivery>,
-    /// The last `refill` command, which a script can repeat with `again`. `history` and `due` serve the same purpose.
+    /// The last command that loaded queued messages from disk, kept so that `refill again` can test a duplicate of it. The next two fields
+    /// do the same for `history` and `due`.
     refill: Refill,
     history: Option<History>,
     due: PublishDue,
-    /// The checkpoint rows of the state, updated incrementally.
+    /// The state as database rows, updated after each entry as a checkpoint would. The script command `restart` loads the broker from them.
     rows: Rows,
 }
 
@@ -331,7 +334,7 @@ impl Stage {
     }
 }
 
-/// Returns the run of the node that proposes and numbers a connection's command. `None` for a command without a connection.
+/// Returns which node, in which start of its process, proposes a connection's command. `None` for a command without a connection.
 fn origin_of(command: &Command) -> Option<Origin> {
     command.connection().map(|connection| connection.origin())
 }

@@ -247,7 +247,8 @@ impl Stage {
                     _ => return Err(format!("no packet {verb}")),
                 };
                 let reason = line.option("reason")?.map_or(Ok(ReasonCode::Success), reason)?;
-                // REPLAYED has no packet identifier, but an `Ack` needs one.
+                // REPLAYED is no MQTT packet: a node confirms with it that it has written retained QoS 0 messages. Its `Ack` gets a dummy
+                // packet identifier.
                 let none = ["1".to_owned()];
                 let ids = if kind == AckKind::Replayed { &none[..] } else { &line.words[2..] };
                 let ids = ids.iter().map(|id| packet_id(number(id)?));
@@ -369,7 +370,7 @@ impl Stage {
         .into())
     }
 
-    /// Resolves a node name: `A` is the newest run of node A, and `A.1` is its first run.
+    /// Resolves a script's node name to a node and one start of its process: `A` is the latest start of node A, and `A.1` its first.
     pub(super) fn origin(&self, name: &str) -> Outcome<Origin> {
         let (name, boot) = name.split_once('.').map_or((name, None), |(name, boot)| (name, Some(boot)));
         let node = node(name)?;
@@ -391,8 +392,9 @@ impl Stage {
     }
 }
 
-/// Parses `RELAY TOPIC PAYLOAD to=SINK`, whose source is `id=`, `position=` or `offset=`. Without a source, it requests the retained
-/// messages.
+/// Parses `RELAY TOPIC PAYLOAD to=SINK`, with which a link (a bridge to another system) passes a message to the broker. `id=` or
+/// `position=` names the in-flight message that it came from, and `offset=` a Kafka offset. With none of these, the link requests the
+/// retained messages.
 fn relay_step(line: &Line) -> Outcome<RelayStep> {
     let source = match (line.option("id")?, line.option("position")?, line.option("offset")?) {
         (Some(id), ..) => RelaySource::Message(packet_id(id)?),
@@ -465,7 +467,8 @@ fn subscribe(connection: ConnectionId, session: SessionSlot, line: &Line) -> Out
     .into())
 }
 
-/// Parses `report A number=1 packets_received=5`. The report comes from the node's first run, unless `boot=` is given.
+/// Parses `report A number=1 packets_received=5`, in which node A reports its counters for `$SYS`. The report comes from the node's first
+/// start, unless `boot=` names another.
 fn report(line: &Line) -> Outcome<Command> {
     let word = |key: &str| line.option(key).map(Option::unwrap_or_default);
     let letter = line.word(1)?;
