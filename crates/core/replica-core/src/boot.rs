@@ -8,7 +8,7 @@
 //!                           (all connections closed)
 //! ```
 //!
-//! A node that was declared down because it was slow continues under its next boot, in the same process.
+//! A node that was declared down because it was slow need not restart. It increments its boot number, and registers again with `NodeUp`.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -27,14 +27,15 @@ pub(crate) struct LocalBoot {
     pub(crate) origin: Origin,
     pub(crate) is_live: bool,
     phase: Phase,
-    /// When [`turn`](Self::turn) next has work to do. `None` if it has none.
+    /// When to call [`turn`](Self::turn) next, for example to propose NodeUp or NodeDown again. `None` if nothing is pending.
     pub(crate) due: Option<Moment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Stored,
-    /// The cluster has declared this boot down, and the next boot number is being written to disk.
+    /// The cluster has declared this node down while it was running. The node is writing a new boot (incarnation) number to disk, to
+    /// register again under it.
     Storing,
     /// The node is stopping, and waits until its commands up to this number are applied. NodeDown is not ordered with those commands, so it
     /// could otherwise overtake a DISCONNECT that cancels a will.
@@ -43,7 +44,8 @@ enum Phase {
 }
 
 impl LocalBoot {
-    /// Starts a boot that is not live yet. The boot number in `origin` must already be on disk.
+    /// Begins a new incarnation of this node, which has yet to be registered in the log with NodeUp. Its boot number in `origin` must
+    /// already be on disk.
     pub(crate) fn new(origin: Origin) -> Self {
         Self { origin, is_live: false, phase: Phase::Stored, due: Some(Moment::START) }
     }
@@ -64,7 +66,8 @@ impl LocalBoot {
         self.update(self.is_live.then_some(cursor));
     }
 
-    /// Updates the boot from the replicated state. `cursor` is the number of its last applied command, or `None` if the boot is not live.
+    /// Records whether the replicated state lists this node as up, and whether a stopping node's last commands are applied. `cursor` is the
+    /// sequence number of the node's last applied command, or `None` if the node is not listed as up.
     pub(crate) fn update(&mut self, cursor: Option<CommandNumber>) {
         let is_drained =
             matches!(self.phase, Phase::Draining(last) if cursor.is_none_or(|cursor| cursor >= last));
@@ -77,7 +80,8 @@ impl LocalBoot {
         self.is_live = cursor.is_some();
     }
 
-    /// Takes the next step of starting, renewing or ending the boot, if one is due. Returns the NodeUp or NodeDown to propose.
+    /// Returns the command to propose now, if any: NodeUp to register this node, or NodeDown when it is stopping. If the cluster has
+    /// declared the running node down, this first requests a new boot (incarnation) number.
     pub(crate) fn turn(
         &mut self,
         now: Moment,

@@ -37,7 +37,8 @@ const ENTRY_READ_TIME: Duration = Duration::from_micros(20);
 /// so that expensive checkpoints are written less often.
 const BACKLOG_WRITE_TIME: Duration = Duration::from_micros(4);
 
-/// The log's cumulative size is sampled at intervals of this many bytes. The samples are the points up to which the log can be purged.
+/// The log is retained by size but purged by index. To convert between the two, an entry's index is recorded once per this many bytes of
+/// log.
 const MARK_BYTES: u64 = 1 << 20;
 
 /// The maximum bytes of extra log that are kept for a lagging follower. A follower that falls further behind cannot keep up with the load.
@@ -53,17 +54,18 @@ pub(crate) struct CheckpointRule {
     pub(crate) log_bytes: u64,
     /// Bytes of buffered queue items and messages that the next checkpoint writes.
     pub(crate) backlog_bytes: u64,
-    /// The last entry that the slowest standby has. Later entries are kept even while the standby is unreachable: if it is promoted, the
-    /// messages that it lacks can be recovered from them.
+    /// The last entry that the slowest standby (a non-voting replica at a backup site) has. Later entries are kept even while it is
+    /// unreachable: if it takes over, the messages that it lacks can be recovered from them.
     pub(crate) standby_reached: Option<LogIndex>,
     /// Rows that the next checkpoint writes or deletes.
     changed: usize,
-    /// The time that applying has taken since the last checkpoint began.
+    /// An estimate of how long a restart would take to replay the entries since the last checkpoint began.
     replay_time: Duration,
     is_replay_slow: bool,
     /// The cumulative size of the log in bytes, including the entries that have been purged since the node started.
     all_bytes: u64,
-    /// Samples of (log index, cumulative log bytes up to that entry), one per [`MARK_BYTES`]. Samples of purged entries are dropped.
+    /// The points up to which the log can be purged, one per [`MARK_BYTES`] of log. Each is (log index, total log bytes up to that entry),
+    /// and is dropped once it is purged.
     marks: VecDeque<(u64, u64)>,
     /// The applied index at the previous check, to detect whether the log is growing.
     seen: LogIndex,
@@ -86,7 +88,8 @@ impl CheckpointRule {
             >= MAX_REPLAY_TIME + BACKLOG_WRITE_TIME * grown_backlogs.try_into().unwrap_or(u32::MAX);
     }
 
-    /// Accounts for the log that was written before this process started: see [`Input::EarlierLog`](crate::Input::EarlierLog).
+    /// Records the size of the log that was written before this process started, so that it can be purged too. See
+    /// [`Input::EarlierLog`](crate::Input::EarlierLog).
     pub(crate) fn add_earlier(&mut self, earlier: &[(u64, u64)]) {
         let Some((_, all)) = earlier.last() else { return };
         self.all_bytes += all;

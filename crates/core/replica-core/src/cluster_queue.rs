@@ -14,7 +14,8 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{ClusterCommand, NodeId, Origin};
 use quartet_codec::command::{decode_cluster_command, encode_cluster_command, is_bulky};
 
-/// The maximum number of cluster commands that wait to be proposed.
+/// The maximum number of cluster commands (commands that belong to no client connection) that wait to be proposed. Beyond it, the oldest is
+/// dropped.
 pub const CLUSTER_COMMANDS: usize = 1024;
 
 /// Maximum bytes of waiting commands: several ACLs of maximum length.
@@ -27,7 +28,7 @@ pub(crate) struct QueuedCommand {
     command: Bytes,
 }
 
-/// The subject of a command: a newer command about the same subject may replace an older one.
+/// What a command is about, for deduplication: a newer command may replace a queued one about the same subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
     Time,
@@ -49,12 +50,14 @@ impl QueuedCommand {
         Self::new(bytes.freeze())
     }
 
-    /// Whether the command is periodic, so that even an idle cluster produces it: a `$SYS` update, a node's counters or a digest vote.
+    /// Whether the command is periodic, so that even an idle cluster produces it: a `$SYS` update, a node's counters, or the hash of a
+    /// node's state.
     pub(crate) fn is_periodic(&self) -> bool {
         matches!(self.subject, Subject::System | Subject::Counts(_) | Subject::Digest)
     }
 
-    /// Reads the subject of an encoded command. A command that this release does not know is passed on unchanged.
+    /// Classifies an encoded command, so that the queue can detect duplicates and outdated values. A command that this release does not
+    /// know is passed on unchanged.
     pub(crate) fn new(command: Bytes) -> Self {
         if is_bulky(&command) {
             return Self { subject: Subject::Other, command };
@@ -194,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_report_or_settings_replace_the_queued_ones_and_go_last() {
+    fn newer_disk_report_or_settings_replace_the_queued_command_and_move_to_the_back() {
         let origin = Origin { node: NodeId(1), boot: Boot(1) };
         let disk = |short| ClusterCommand::ReportDisk(ReportDisk { origin, short });
         let commands = [configure(1), disk(true), acl("a"), disk(false), configure(2), configure(1)];

@@ -40,7 +40,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// One *beat*, the unit of all health-check timeouts: a fifth of `leaderless`, which is one second by default.
+    /// The time unit of all health-check timeouts, called a *beat*: one second by default. It is a fifth of the time for which a node keeps
+    /// its clients without a leader.
     pub(crate) fn beat(&self) -> Duration {
         self.leaderless / 5
     }

@@ -20,30 +20,35 @@ use quartet_broker::{Broker, DigestVerdict, LogIndex, NodeId, VoteDigest};
 
 use crate::{AppliedEntry, Failure, Notice, Output};
 
-/// Each node proposes its state digest once per this many entries, which is several seconds at full load. A vote costs a few bytes.
+/// To detect diverged replicas, each node writes a hash of its state into the log once per this many entries. That is several seconds at
+/// full load, and costs a few bytes.
 const VOTE_ENTRIES: u64 = 8192;
 
 /// Each node also proposes its state digest at this interval of replicated time, in milliseconds, so that an idle cluster detects
 /// divergence as quickly as a busy one.
 const VOTE_INTERVAL: u64 = 10_000;
 
-/// The digest votes are counted once per this many entries. The votes of all nodes arrive within a few entries of each other.
+/// The state hashes that the nodes have written into the log are compared once per this many entries. Those of all nodes arrive within a
+/// few entries of each other.
 const COUNT_ENTRIES: u64 = 64;
 
-/// The votes are also counted after this much replicated time, in milliseconds.
+/// The nodes' state hashes are also compared after this many milliseconds of replicated time, in case entries are rare.
 const COUNT_INTERVAL: u64 = 500;
 
-/// Decides when this node proposes its state digest, and compares the digests of all nodes.
+/// Detects a diverged replica: decides when this node writes a hash (digest) of its state into the log, and compares the hashes of all
+/// nodes.
 #[derive(Debug, Default)]
 pub(crate) struct DigestVotes {
-    /// The last log index when this process started. Votes on entries up to this index never stop the node: an earlier process cast them,
-    /// and the state may have been rebuilt since.
+    /// The last log index when this process started. A differing state hash up to this index never stops the node: an earlier process
+    /// computed it, and the state may have been rebuilt since.
     log_at_start: LogIndex,
-    /// The previous entry's time divided by [`VOTE_INTERVAL`]. A vote is due when this number rises. `None` before the first entry.
+    /// Which period of length [`VOTE_INTERVAL`] the previous entry's time stamp fell into. All nodes propose their state hash at the first
+    /// entry of a new period. `None` before the first entry.
     span: Option<u64>,
-    /// Replicated time when the votes were last counted.
+    /// When the nodes' state hashes were last compared, in milliseconds of replicated time.
     counted_at: u64,
-    /// The last reported verdict for each voted index, so that a verdict is logged only once. Bounded by the votes that the state keeps.
+    /// The last result of comparing the nodes' state hashes at each log index, so that a result is logged only once. Bounded by the hashes
+    /// that the state keeps.
     reported: BTreeMap<LogIndex, DigestVerdict>,
 }
 
@@ -52,7 +57,7 @@ impl DigestVotes {
         Self { log_at_start, ..Self::default() }
     }
 
-    /// Whether the nodes vote on the state digest after the entry with this index and time.
+    /// Whether every node must propose a hash of its state after the entry with this index and time.
     fn is_due(&mut self, index: u64, time: u64) -> bool {
         let span = time / VOTE_INTERVAL;
         let next_span = self.span.is_some_and(|before| before < span);
@@ -69,13 +74,14 @@ impl DigestVotes {
         due
     }
 
-    /// Returns this node's digest of the current state as a command to propose, if a vote is due.
+    /// Returns a command with the hash of this node's state, if the nodes compare their states at the entry just applied.
     pub(crate) fn vote(&mut self, node: NodeId, broker: &Broker) -> Option<VoteDigest> {
         let index = broker.index();
         self.is_due(index.0, broker.time().0).then(|| VoteDigest { node, index, digest: broker.digest() })
     }
 
-    /// Counts the digest votes if a count is due. Reports new verdicts, and stops this node if its digest differs from the majority's.
+    /// Periodically compares the state hashes that the nodes have written into the log. Reports new results, and stops this node if its
+    /// hash differs from the majority's.
     pub(crate) fn count_votes(&mut self, node: NodeId, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         if !self.is_count_due(broker.index().0, broker.time().0) {
@@ -102,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digest_votes_fall_on_the_same_entries_whenever_a_node_started() {
+    fn nodes_hash_their_state_at_the_same_entries_regardless_of_when_they_started() {
         let entries = [(5, 9_000), (6, 9_999), (7, 10_000), (8, 19_000), (9, 45_000), (8192, 45_001)];
         let due = |from: usize| {
             let mut digests = DigestVotes::default();

@@ -13,7 +13,8 @@ pub enum Input<'a> {
     /// Commands of local connections, from the [`Outbox`](crate::Outbox). Each is applied exactly once, unless this node is declared down
     /// first.
     Commands(Parcel),
-    /// A cluster command to propose. It is sent once and may be lost, so the caller must watch the state and retry.
+    /// A command that belongs to no client connection is to be proposed. It is sent once and may be lost, so the caller must watch the
+    /// state and retry.
     Cluster(&'a ClusterCommand),
     /// The deadline from [`due`](crate::Member::due) has passed, or the stream to the leader can accept messages again.
     Turn {
@@ -51,14 +52,16 @@ pub enum Input<'a> {
     Applied(AppliedEntry<'a>),
     /// A snapshot has replaced the state.
     Installed(&'a Broker),
-    /// The result of [`ReadBacklog`](crate::Output::ReadBacklog).
+    /// A disk read of queued or stored messages, requested by [`ReadBacklog`](crate::Output::ReadBacklog), has finished. Its result is to
+    /// be proposed.
     BacklogRead(BacklogReadResult),
-    /// The size of the log before the checkpoint that was loaded at startup, so that this part can be purged too. Each sample is (log
+    /// The log that precedes the checkpoint loaded at startup has been measured, so that it can be purged by size too. Each pair is (log
     /// index, bytes from that entry to the checkpoint), newest first.
     EarlierLog(&'a [(u64, u64)]),
-    /// The driver has begun to write a checkpoint.
+    /// The node has begun to write a checkpoint.
     CheckpointBegun,
-    /// The new boot number that [`NextBoot`](crate::Output::NextBoot) requested is now on disk.
+    /// The new incarnation number that [`NextBoot`](crate::Output::NextBoot) requested is on disk. The node, which was declared down, can
+    /// now register again.
     BootStored(Boot),
     /// The attempt to activate a new cluster version, requested by [`Upgrade`](crate::Output::Upgrade), has finished.
     UpgradeTried {
@@ -67,12 +70,14 @@ pub enum Input<'a> {
     },
     /// A client is connecting to this node. Its CONNECT has to wait until the commands of its old connection on another node are applied.
     AwaitTakeoverDrain(Ticket, ConnectionId),
-    /// The answer to [`AskPeer`](crate::Output::AskPeer).
+    /// A peer has answered, or failed to answer, the request to finish a reconnecting client's old connection
+    /// ([`AskPeer`](crate::Output::AskPeer)).
     PeerAnswered(Ticket, PeerAnswer),
     /// A client has reconnected to a peer. The peer asks this node to drain the client's old connection: to read and apply its last
     /// commands.
     DrainConnection(Ticket, ConnectionId),
-    /// The socket named by [`ReadToEnd`](crate::Output::ReadToEnd) has been read, and all its commands have been passed to the member.
+    /// The old socket of a client that has reconnected elsewhere has been read, as [`ReadToEnd`](crate::Output::ReadToEnd) requested. All
+    /// its commands have been passed to the member.
     WasRead(Ticket),
     /// The process is stopping, so the member should declare this node down for good. Pass in all commands from the outbox first.
     Retire,
@@ -90,7 +95,8 @@ pub struct AppliedEntry<'a> {
     pub took: Duration,
     /// Whether the entry has a leader's time stamp.
     pub is_stamped: bool,
-    /// Whether commands of this node were dropped because an earlier command number is missing.
+    /// Whether this node's commands were skipped, because one with an earlier sequence number never reached the log. They must then be
+    /// resent.
     pub has_local_gap: bool,
     /// The number of messages that the next checkpoint deletes from disk.
     pub released_messages: usize,
@@ -100,7 +106,7 @@ pub struct AppliedEntry<'a> {
     pub grown_backlogs: usize,
 }
 
-/// The status of Raft, the disk and the peers, which the driver collects for each periodic check.
+/// The status of Raft, the disk and the peers, which the I/O layer collects for each periodic check.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The time since this node last heard from a leader or, as the leader, from a majority. `None` if that is unknown.
@@ -115,7 +121,8 @@ pub struct Report {
     pub checkpoint: Option<LogIndex>,
     /// The last purged entry.
     pub purged: LogIndex,
-    /// A reason of the driver not to serve clients yet, such as initial settings or an ACL that are not committed. `None` if it has none.
+    /// What the I/O layer still waits for before clients may be served, such as the commit of the initial settings or ACL. `None` if
+    /// nothing.
     pub awaited: Option<Serving>,
     /// The status of all members. Empty unless this node is the leader.
     pub members: Vec<MemberReport>,
@@ -133,7 +140,8 @@ pub struct Report {
     pub unanswered: Duration,
     /// The local wall-clock time.
     pub wall: Timestamp,
-    /// The amount of message data in the state, and when it was measured. `None` if the state was locked.
+    /// The amount of message data in the state, and when it was measured. A decrease triggers a checkpoint to free disk space. `None` if
+    /// the state was locked.
     pub waiting: Option<(Moment, Waiting)>,
 }
 

@@ -113,8 +113,9 @@ impl Leader {
         outputs.extend(self.upgrade.check(now, &report.members, facts, config.upgrade_after));
     }
 
-    /// Uses the voters' wall clocks to start the replicated clock after a downtime, and to correct the cluster's date. The clock starts
-    /// only if `has_applied_all`, because an unapplied entry may have a later date than `facts`.
+    /// Uses the voters' wall clocks to measure how long the whole cluster was down, so that entries can be time-stamped again, and to
+    /// correct the cluster's date. The downtime is measured only if `has_applied_all`, because an unapplied entry may have a later date
+    /// than `facts`.
     fn sync_with_wall_clocks(
         &mut self,
         now: Moment,
@@ -147,7 +148,8 @@ impl Leader {
         if let Some(missed) =
             self.unsynced_start.zip(correction).and_then(|(start, agreed)| start.missed(date, agreed, now))
         {
-            // The clock jumps by one day at most. The next check corrects the date by the remainder.
+            // The wall clocks were set late, so the downtime was longer than it seemed. Add the missed time, but one day at most. The next
+            // check corrects the date by the remainder.
             self.clock =
                 Some(ReplicatedClock::begin(at, None, now, Timestamp(at.0.saturating_add(missed))).0);
             self.unsynced_start = None;

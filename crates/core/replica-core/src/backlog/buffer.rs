@@ -12,13 +12,14 @@ use quartet_codec::message::encode_message;
 
 use super::Piece;
 
-/// The maximum number of queue items in one piece (one stored row), about 4 KiB. Pieces are kept small because they are read whole.
+/// The maximum number of queue items in one database row (a piece), about 4 KiB. Rows are kept small because they are read whole.
 const MAX_PIECE_ITEMS: u32 = 1024;
 
 /// Messages are encoded into shared blocks of this many bytes, to avoid one allocation per message.
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// The memory overhead of one buffered piece and of one buffered message, in bytes.
+/// The memory overhead of one buffered row of queue items and of one buffered message, in bytes. It counts towards the buffer size that
+/// triggers a checkpoint.
 const PIECE_COST: usize = 128;
 const MESSAGE_COST: usize = size_of::<(u64, UnwrittenMessage)>();
 
@@ -34,11 +35,11 @@ pub enum UnwrittenMessage {
 /// The queue items and messages that one checkpoint writes to disk.
 #[derive(Debug, Default)]
 pub struct UnwrittenBacklog {
-    /// For each backlog id, the piece (row of items) that is still being filled, with the position of its last item.
+    /// Queue items are packed into database rows. This has each queue's row that is still being filled, with the position of its last item.
     open: PagedMap<u64, (u64, PieceWriter)>,
-    /// The encoded pieces (rows of items) that are full, keyed by backlog and by the position of their last item.
+    /// The database rows of queue items that are full and encoded, keyed by queue and by the position of their last item.
     full: BTreeMap<(BacklogId, u64), Bytes>,
-    /// The messages with their numbers, in ascending order.
+    /// The messages to write, sorted by their storage number for binary search.
     messages: Vec<(u64, UnwrittenMessage)>,
     bytes: usize,
 }
@@ -55,7 +56,7 @@ pub struct BacklogBuffer {
 }
 
 impl UnwrittenBacklog {
-    /// The database key and value of each piece (row of items) to write.
+    /// The database key and value of each row of queue items that the checkpoint must write.
     pub fn pieces(&self) -> impl Iterator<Item = ([u8; 17], Bytes)> {
         let full =
             self.full.iter().map(|((backlog, last), value)| (piece_key(*backlog, *last), value.clone()));
@@ -66,7 +67,7 @@ impl UnwrittenBacklog {
         )
     }
 
-    /// The messages, ascending by number.
+    /// The messages that the checkpoint must write, in ascending order of their storage numbers.
     pub fn messages(&self) -> impl ExactSizeIterator<Item = (u64, &UnwrittenMessage)> {
         self.messages.iter().map(|(number, message)| (*number, message))
     }
@@ -76,7 +77,7 @@ impl UnwrittenBacklog {
         Some(&self.messages[at].1)
     }
 
-    /// Returns the backlog's first piece (row of items) that ends at or after `position`.
+    /// Returns the queue's first buffered row of items that ends at or after `position`.
     fn piece(&self, backlog: BacklogId, position: u64) -> Option<Piece> {
         let full = self.full.range((backlog, position)..=(backlog, u64::MAX)).next();
         let open = || self.open.get(&backlog.0).filter(|(last, _)| position <= *last);
@@ -86,7 +87,7 @@ impl UnwrittenBacklog {
 }
 
 impl BacklogBuffer {
-    /// Appends an item to a backlog. `position` must follow the position of the previous item.
+    /// Buffers an item for the on-disk part of a queue. `position` must follow the position of the queue's previous item.
     pub fn add_item(&mut self, backlog: BacklogId, position: u64, item: &Delivery) {
         let next = &mut self.next;
         let Some((last, piece)) = next.open.get_mut(&backlog.0) else {
@@ -115,7 +116,8 @@ impl BacklogBuffer {
         self.next.messages.push((number, UnwrittenMessage::Encoded(self.block.split().freeze())));
     }
 
-    /// Adds a copy of a message that is not in memory.
+    /// Records that the next checkpoint must store a copy of the message `of` under `number`. Used when the original is not in memory,
+    /// because applying an entry never reads the disk.
     pub(crate) fn add_copy(&mut self, number: u64, of: MessageHandle) {
         // If the original is buffered for the same checkpoint, that checkpoint cannot read it from disk. So clone it here.
         let earlier = self.next.message(of.number()).filter(|_| of.is_in_backlog()).cloned();
@@ -129,8 +131,8 @@ impl BacklogBuffer {
         self.next.message(number).or_else(|| self.writing.as_ref()?.message(number))
     }
 
-    /// Returns the first buffered piece (row of items) that ends at or after `position`. If that piece also starts after `position`, the
-    /// wanted item is on disk.
+    /// Looks for a queue item that is not on disk yet. Returns the first buffered row of items that ends at or after `position`. If that
+    /// row also starts after `position`, the wanted item is on disk.
     #[must_use]
     pub fn piece(&self, backlog: BacklogId, position: u64) -> Option<Piece> {
         self.writing
@@ -139,14 +141,14 @@ impl BacklogBuffer {
             .or_else(|| self.next.piece(backlog, position))
     }
 
-    /// The size of the buffer in bytes, for deciding when a checkpoint is due. The overhead of one piece per session is not counted:
-    /// otherwise every message to a large fleet of clients would trigger a checkpoint.
+    /// The size of the buffer in bytes, for deciding when a checkpoint is due. The fixed overhead of one database row per session is left
+    /// out: otherwise every message to a large fleet of clients would trigger a checkpoint.
     #[must_use]
     pub fn bytes(&self, broker: &Broker) -> u64 {
         (self.next.bytes - PIECE_COST * self.grown().min(broker.receivers().session_count())) as u64
     }
 
-    /// The number of backlogs that have items for the next checkpoint.
+    /// The number of queues with new items for the next checkpoint to write.
     #[must_use]
     pub fn grown(&self) -> usize {
         self.next.open.len()

@@ -13,7 +13,8 @@ use crate::Moment;
 const MAX_MESSAGES: usize = 128;
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Reads the due messages. A message that cannot be read now is skipped, so that it does not block the others.
+/// Reads the delayed messages and dead letters that are due to be published. One that cannot be read now is skipped, so that it does not
+/// block the others.
 pub(super) fn read_due<S: BacklogSource>(
     due: Vec<DueMessage>,
     source: &mut S,
@@ -25,13 +26,15 @@ pub(super) fn read_due<S: BacklogSource>(
     Ok(PublishDue { messages })
 }
 
-/// The progress of the leader's current read of due messages. Only one read is in progress at a time, so that messages keep their order.
+/// The leader's progress in reading and proposing the delayed messages and dead letters that are due. It handles one batch at a time, so
+/// that messages keep their order.
 #[derive(Debug, Default)]
 pub(super) enum DueRead {
     #[default]
     Idle,
     Reading,
-    /// The `PublishDue` command was proposed at this time. It counts as applied once its first message, named here, is no longer due.
+    /// The messages were read and proposed, and the leader waits for the command to be applied. Holds the first message, which then stops
+    /// being due, and the time of the proposal, for a retry.
     Proposed(Option<MessageHandle>, Moment),
 }
 

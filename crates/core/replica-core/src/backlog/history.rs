@@ -25,21 +25,23 @@ use crate::Moment;
 const STEP_BUDGET: u64 = 256 << 10;
 const MESSAGE_COST: u64 = 128;
 
-/// The maximum number of searches that run at once, and of searches that are started but not yet applied. The first limits the CPU that
-/// stream readers use, and the second their share of a log entry.
+/// Limits on searches through stream history. The first caps those that run at once, to bound the CPU that stream readers use. The second
+/// also counts those whose result is not applied yet, to bound their share of a log entry.
 const MAX_RUNNING: usize = 2;
 const MAX_IN_FLIGHT: usize = 8;
 
-/// The maximum number of topics cached by one search, and by all paused searches together. Each topic takes about 30 bytes.
+/// A stream search caches which topics match the reader's filter, at about 30 bytes per topic. These limit the cached topics of one search,
+/// and of all searches that wait for their next step.
 const MAX_TOPICS: usize = 1 << 20;
 const MAX_TOTAL_TOPICS: usize = 4 << 20;
 
-/// A search of a stream for one reader. Each run performs one step of bounded work.
+/// A search through a stream's stored messages for those that one subscriber has asked to replay. Each call of `run` does a bounded part of
+/// the work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
     request: HistoryRequest,
     signatures: SignatureFilter,
-    /// The ranges of stream positions that have no items, in ascending order.
+    /// The ranges of stream positions that were skipped, for example by a restore, and hold no messages. In ascending order.
     gaps: Vec<Range<u64>>,
     findings: Findings,
     /// How many more items the current step may examine.
@@ -49,11 +51,11 @@ pub struct Search {
 /// The results that a search carries from one step to the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Findings {
-    /// The topics seen so far. The value is `None` if the filter does not match the topic, and otherwise the number of the topic's messages
-    /// in `chosen`.
+    /// Caches whether each topic matches the reader's filter, so that only one message per topic is read from disk. `None` means no match.
+    /// `Some(n)` is a match, with `n` messages picked so far for a request for the last N per topic.
     topics: BTreeMap<TopicSignature, Option<u32>>,
-    /// If the reader wants the last N messages of each topic: the positions of those messages, as found in the final `looked_back`
-    /// positions of the range.
+    /// The positions picked so far for a reader that wants the last N messages of each topic. The scan runs backwards, and has covered
+    /// `looked_back` positions from the end.
     chosen: RoaringTreemap,
     looked_back: u64,
 }
@@ -102,7 +104,7 @@ impl Search {
         Ok(position)
     }
 
-    /// Returns the first position at or after `position` that is not in a gap, but at most the end of the requested range.
+    /// Moves `position` forward over any range of stream positions that holds no messages, but not beyond the end of the requested range.
     fn past_gaps(&self, position: u64) -> u64 {
         self.gaps
             .iter()
@@ -110,14 +112,15 @@ impl Search {
             .min(self.request.unread.end)
     }
 
-    /// Moves the exclusive `end` of a range back until the range no longer ends in a gap.
+    /// Moves the exclusive `end` of a range back over any stream positions that hold no messages.
     fn before_gaps(&self, end: u64) -> u64 {
         self.gaps
             .iter()
             .rfold(end, |end, gap| if gap.start < end && end <= gap.end { gap.start } else { end })
     }
 
-    /// Returns a position before which all messages are older than the request's `since`. Times ascend, so this is a binary search.
+    /// Skips the messages that are older than the reader's start time, and returns the position from which to scan. Times ascend, so this
+    /// is a binary search.
     fn skip_earlier<S: BacklogSource>(&self, source: &mut S) -> Result<u64, S::Error> {
         let HistoryRequest { backlog, since, ref unread, .. } = self.request;
         let (mut low, mut high, mut probe) = (unread.start, unread.end, self.past_gaps(unread.start));
@@ -154,7 +157,8 @@ impl Search {
                 } else {
                     None
                 };
-                // A topic that did not fit into the cache has no count, so all of its messages are chosen.
+                // Pick the message unless its topic already has the requested number. A topic that did not fit into the cache cannot be
+                // counted, so all of its messages are picked.
                 if is_wanted
                     && count
                         .and_then(Option::as_mut)
@@ -194,7 +198,8 @@ impl Search {
         Ok(self.request.unread.end)
     }
 
-    /// Whether the item matches the reader's request. Returns `None` if the step's budget is used up, or the message cannot be read now.
+    /// Whether a stream item matches the reader's topic filter and start time. Returns `None` if the search must pause: this step has
+    /// reached its work limit, or the message cannot be read now.
     fn is_match<S: BacklogSource>(
         &mut self,
         item: &Delivery,
@@ -212,7 +217,8 @@ impl Search {
         let mut is_wanted = self.request.filter.as_str() == "#";
         if !is_wanted {
             let Some(message) = source.message(item.handle)? else { return Ok(None) };
-            // The placeholder of a lost message lacks the original topic. So treat it as a match, and do not cache the result.
+            // A message that a recovery could not read was replaced by a placeholder, which lacks the original topic. Treat it as a match,
+            // and do not cache the result.
             if message.is_lost() {
                 return Ok(Some(true));
             }
@@ -225,7 +231,7 @@ impl Search {
         Ok(Some(is_wanted))
     }
 
-    /// Whether the last step stopped because its budget was used up, so that another step would make progress.
+    /// Whether the search's last step stopped at its work limit, so that another step would make progress.
     fn is_unfinished(&self) -> bool {
         self.budget == 0
     }
@@ -245,12 +251,12 @@ fn matches_levels(filter: &TopicFilter, topic: &str) -> bool {
     levels.next().is_none()
 }
 
-/// Schedules the leader's stream searches among the readers.
+/// Schedules the leader's searches through stream history, so that all subscribers who replay a stream get their turn.
 #[derive(Debug, Default)]
 pub(super) struct Searches {
     /// The request in progress for each reader, with the time at which its result was proposed. The time is `None` while the search runs.
     pending: BTreeMap<SessionSlot, (HistoryRequest, Option<Moment>)>,
-    /// Each reader's incomplete search between two steps, kept so that the next step can reuse its findings.
+    /// Each reader's unfinished search, kept between steps so that its topic cache and its scan progress are not lost.
     paused: BTreeMap<SessionSlot, Box<Search>>,
     /// The reader that was served last. The next round starts after this reader, so that no reader starves.
     last: Option<SessionSlot>,
@@ -300,7 +306,8 @@ impl Searches {
             *at = Some(now);
         }
         if history.request.unread.end < history.until {
-            // Evict paused searches to bound their memory. This is also how the searches of departed readers are removed.
+            // Save the unfinished search for its next step, and evict other saved searches to bound their memory. This is also how the
+            // searches of departed readers are removed.
             let cost = |search: &Search| {
                 search.findings.topics.len()
                     + search.findings.chosen.len() as usize / 16

@@ -10,8 +10,8 @@ use super::RETRY_INTERVAL;
 use super::source::{BacklogSource, decode_piece_containing};
 use crate::Moment;
 
-/// The maximum number of queues and of items in refills that are not yet applied. The limits bound the size of a log entry, and how long it
-/// delays other clients.
+/// Limits on what the leader is loading from disk into queues at one time: the number of queues, and of items. They bound the size of a log
+/// entry, and how long it delays other clients.
 const MAX_QUEUES: usize = 256;
 const MAX_ITEMS: u64 = 8192;
 
@@ -33,7 +33,8 @@ pub(super) fn read_part<S: BacklogSource>(
     Ok(RefillPart { queue, backlog, from, items })
 }
 
-/// Tracks the queue refills that the leader has started and that are not yet applied.
+/// When the in-memory part of a queue runs low, the leader reads the next items from disk and proposes them. This tracks those refills
+/// until they are applied.
 #[derive(Debug, Default)]
 pub(super) struct Refills {
     pending: BTreeMap<BacklogId, (RefillRequest, Moment)>,
@@ -42,7 +43,7 @@ pub(super) struct Refills {
 }
 
 impl Refills {
-    /// Returns the queue refills to read from disk now. Called after each applied entry.
+    /// Returns the disk reads to start now for queues whose in-memory part is running low. Called after each applied entry.
     pub(super) fn next_reads(&mut self, now: Moment, broker: &Broker) -> Vec<RefillRequest> {
         let never_retries = mutant!(broker.mutants(), RefillSentOnce);
         self.pending.retain(|backlog, (pending, at)| {

@@ -11,7 +11,7 @@ use quartet_codec::backlog::{decode_piece, first_place};
 /// A run of consecutive items of a backlog (the on-disk part of a queue), stored as one database row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// The position of the piece's last item in its backlog.
+    /// The position in its queue of the last item in this row.
     pub last: u64,
     /// The encoded items.
     pub value: Bytes,
@@ -22,10 +22,10 @@ pub trait BacklogSource {
     /// A storage failure, after which the node must stop.
     type Error: From<Malformed>;
 
-    /// Returns the first piece (row of items) in the write buffer that ends at or after `position`.
+    /// Returns the queue's first row of items that ends at or after `position`, among the rows that are not written to disk yet.
     fn piece_in_memory(&mut self, backlog: BacklogId, position: u64) -> Option<Piece>;
 
-    /// Returns the first piece (row of items) on disk that ends at or after `position`.
+    /// Returns the queue's first row of items on disk that ends at or after `position`.
     ///
     /// # Errors
     /// The disk has failed.
@@ -38,7 +38,7 @@ pub trait BacklogSource {
     fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Self::Error>;
 }
 
-/// Returns the piece (row of items) that contains `position`, or `None` if that piece was deleted.
+/// Returns the database row that holds the queue's item at `position`, or `None` if that row was deleted.
 pub(super) fn piece_containing<S: BacklogSource>(
     source: &mut S,
     backlog: BacklogId,
@@ -48,14 +48,14 @@ pub(super) fn piece_containing<S: BacklogSource>(
         Some(piece) if first_place(piece.last, piece.value.clone())? <= position => Ok(Some(piece)),
         _ => Ok::<_, Malformed>(None),
     };
-    // Look in memory first. In the other order, a piece that a checkpoint moves to disk between the two lookups would be missed.
+    // Look in memory first. In the other order, a row that a checkpoint moves to disk between the two lookups would be missed.
     Ok(match if_containing(source.piece_in_memory(backlog, position))? {
         None => if_containing(source.piece_on_disk(backlog, position)?)?,
         found => found,
     })
 }
 
-/// Decodes the piece (row of items) that contains `position`. Returns the position of its first item, and all of its items.
+/// Decodes the database row that holds the queue's item at `position`. Returns the position of the row's first item, and all of its items.
 pub(super) fn decode_piece_containing<S: BacklogSource>(
     source: &mut S,
     backlog: BacklogId,

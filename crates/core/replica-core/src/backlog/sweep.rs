@@ -25,18 +25,20 @@ pub struct LiveMessages {
     pub bytes: u64,
 }
 
-/// Finds the stored queue items and messages that a checkpoint still refers to. Call [`row`](Self::row) for all rows of the checkpoint, and
-/// then [`piece`](Self::piece) for all pieces. A sweep needs one bit of memory per message, and 24 bytes per backlog.
+/// The mark phase of garbage collection for on-disk queues: finds the items and messages that a checkpoint still refers to. Call
+/// [`row`](Self::row) for each row of the state, and then [`piece`](Self::piece) for each row of queue items. It needs one bit of memory
+/// per message, and 24 bytes per queue.
 #[derive(Debug)]
 pub struct Sweep {
-    /// The ranges of positions that each backlog still holds. The first call of `piece` sorts them.
+    /// The ranges of positions that each on-disk queue still holds. Items outside them are garbage. The first call of `piece` sorts the
+    /// ranges.
     positions: Vec<(BacklogId, Range<u64>)>,
     is_sorted: bool,
     numbers: RoaringTreemap,
     /// The range of message numbers that each file covers, in ascending order.
     files: Vec<Range<u64>>,
     live: Vec<LiveMessages>,
-    /// The numbers of referenced messages that no file covers.
+    /// The numbers of the messages that are still referenced, but lie outside the range of every message file.
     without_file: RoaringTreemap,
     measure: BacklogMeasure,
     missing_items: u64,
@@ -45,7 +47,7 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    /// Creates a sweep. `files` has the range of message numbers of each message file, in ascending order.
+    /// Starts a garbage collection. `files` has the range of message numbers of each message file, in ascending order.
     #[must_use]
     pub fn new(files: Vec<Range<u64>>) -> Self {
         let (positions, is_sorted, numbers, without_file, measure, missing_items, mutants) =
@@ -54,7 +56,7 @@ impl Sweep {
         Self { positions, is_sorted, numbers, files, live, without_file, measure, missing_items, mutants }
     }
 
-    /// Marks the messages and backlog positions that one row of the state refers to as live.
+    /// Marks the messages and on-disk queue items that one row of the state refers to, so that they are not deleted.
     pub fn row(&mut self, row: &Row) {
         match row {
             Row::Header(header) => {
@@ -98,11 +100,11 @@ impl Sweep {
         }
     }
 
-    /// Marks the messages of the live items in one piece (a stored row of items), whose last item is at position `last`. Returns false if
-    /// the piece can be deleted.
+    /// Examines one database row of queue items, which ends at position `last`, and marks the messages of the items that are still queued.
+    /// Returns false if the row can be deleted.
     ///
     /// # Errors
-    /// Fails if the piece cannot be decoded.
+    /// Fails if the row of queue items cannot be decoded.
     pub fn piece(&mut self, backlog: BacklogId, last: u64, value: &[u8]) -> Result<bool, Malformed> {
         if !core::mem::replace(&mut self.is_sorted, true) {
             self.positions.sort_unstable_by_key(|(backlog, positions)| (*backlog, positions.start));
@@ -146,7 +148,7 @@ impl Sweep {
         &self.live
     }
 
-    /// The numbers of referenced messages that no file covers, in ascending order.
+    /// The numbers of the messages that are still referenced, but lie outside the range of every message file. In ascending order.
     pub fn without_file(&self) -> impl Iterator<Item = u64> {
         self.without_file.iter()
     }

@@ -7,8 +7,8 @@ use quartet_broker::{Broker, LogIndex};
 
 use crate::Moment;
 
-/// When at least this many bytes are freed, a checkpoint follows after [`SHORT_DELAY`]. Any smaller decrease still causes one after
-/// [`LONG_DELAY`], because the sizes of in-flight messages are unknown.
+/// Only a checkpoint frees the disk space of messages that have left their queues. It follows after [`SHORT_DELAY`] if it would free at
+/// least this many bytes. Any smaller decrease still causes one after [`LONG_DELAY`], because the sizes of in-flight messages are unknown.
 const MANY_BYTES: u64 = 1 << 20;
 const SHORT_DELAY: Duration = Duration::from_secs(3);
 const LONG_DELAY: Duration = Duration::from_secs(20);
@@ -40,9 +40,11 @@ impl Waiting {
 
 #[derive(Debug, Default)]
 pub(crate) struct FreedRule {
-    /// The message totals and the index of the newest checkpoint, as of the previous check.
+    /// The amount of message data and the newest checkpoint's index at the previous check. A different index shows that a checkpoint has
+    /// finished since.
     seen: Option<(Waiting, Option<LogIndex>)>,
-    /// An estimate of what is on disk: the highest totals seen around the last checkpoint. Later messages have not been written.
+    /// An estimate of the message data on disk: the most that the state held around the last checkpoint. Once the state holds less, a new
+    /// checkpoint would free space.
     on_disk: Waiting,
     due: Option<Moment>,
 }
@@ -51,7 +53,8 @@ impl FreedRule {
     /// Returns whether a checkpoint is due to free the disk space of messages that are gone.
     pub(crate) fn is_due(&mut self, now: Moment, waiting: Waiting, checkpoint: Option<LogIndex>) -> bool {
         match self.seen.replace((waiting, checkpoint)) {
-            // This is the first check. The log replay at startup may have released messages, so schedule a checkpoint.
+            // This is the first check after a start. Replaying the log may have removed messages that are still on disk, so schedule a
+            // checkpoint to free their space.
             None => (self.on_disk, self.due) = (waiting, checkpoint.map(|_| now + LONG_DELAY)),
             Some((before, earlier)) if earlier != checkpoint => {
                 self.on_disk = self.on_disk.max(before).max(waiting)
@@ -67,7 +70,7 @@ impl FreedRule {
         self.due.is_some_and(|due| due <= now)
     }
 
-    /// Resets the rule when a checkpoint begins.
+    /// Called when a checkpoint begins. Cancels the timer, and takes the latest message totals as what will be on disk.
     pub(crate) fn begun(&mut self) {
         (self.on_disk, self.due) = (self.seen.map(|(waiting, _)| waiting).unwrap_or_default(), None);
     }

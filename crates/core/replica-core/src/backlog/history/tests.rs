@@ -17,7 +17,7 @@ use crate::backlog::Piece;
 struct Stream {
     topics: Vec<Topic>,
     piece: usize,
-    /// The positions that a restore has skipped. The gap starts at a boundary between two pieces (rows of items).
+    /// The stream positions that hold no messages, as after the restore of a backup. The range starts between two database rows.
     gap: Range<u64>,
     pieces_read: usize,
     messages_read: usize,
@@ -79,8 +79,8 @@ impl Stream {
         if position < self.gap.start { 0 } else { self.gap.end - self.gap.start }
     }
 
-    /// Runs a search to its end, and returns the positions found, numbered as if there were no gap. After step `failover` the search loses
-    /// its findings, as it does when the leader changes.
+    /// Runs a search to its end, and returns the positions found, numbered as if the stream had skipped none. After step `failover` the
+    /// search loses its cached results, as it does when the leader changes.
     fn read(
         &mut self,
         filter: &str,
