@@ -40,7 +40,7 @@ pub struct Member {
     facts: StateFacts,
     boot: LocalBoot,
     window: Window,
-    /// Cluster commands that wait to be sent to the leader.
+    /// Commands that belong to no client connection, such as NodeUp, and wait to be sent to the leader.
     cluster: ClusterQueue,
     /// The proposal stream to the leader. `None` while no leader is known.
     stream: Option<Stream>,
@@ -62,7 +62,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates a member. `broker` is the state loaded from the checkpoint. The boot number `boot` must already be on disk.
+    /// Creates a member. `broker` is the state loaded from the checkpoint. `boot` numbers this start of the node, and must already be on
+    /// disk.
     #[must_use]
     pub fn new(config: Config, boot: Boot, broker: &Broker) -> Self {
         let mut facts = StateFacts::default();
@@ -133,7 +134,8 @@ impl Member {
             Input::DrainConnection(ticket, connection) if self.boot.live() == Some(connection.origin()) => {
                 self.takeover_drain.finish(now, ticket, connection.serial, outputs);
             }
-            // The connection belongs to a boot that has ended, so there is nothing left to drain.
+            // The node has restarted or was declared down since it had this connection, so no commands of the connection are left to wait
+            // for.
             Input::DrainConnection(ticket, _) => outputs.push(Output::WaitOver { ticket, is_complete: true }),
             Input::WasRead(ticket) => {
                 let skips = mutant!(self.config.mutants, LastCommandsNotAwaited);
@@ -147,7 +149,7 @@ impl Member {
         }
     }
 
-    /// When the next [`Input::Turn`] is due.
+    /// When the caller must next pass in [`Input::Turn`], which sends waiting commands and handles timers. `None` if nothing is pending.
     #[must_use]
     pub fn due(&self) -> Option<Moment> {
         let stream = self.stream.as_ref().and_then(Stream::opens_at);
@@ -156,13 +158,13 @@ impl Member {
         [at_once, self.boot.due, stream, leader, self.takeover_drain.due()].into_iter().flatten().min()
     }
 
-    /// When the next [`Input::Check`] is due.
+    /// When the caller must next pass in [`Input::Check`], the periodic check of health, leader duties and checkpoints.
     #[must_use]
     pub fn check_due(&self) -> Moment {
         self.check_due
     }
 
-    /// This node's id and current boot number, whether or not the log has registered that boot yet.
+    /// This node's id and current incarnation (boot) number, whether or not its `NodeUp` is applied yet.
     #[must_use]
     pub fn origin(&self) -> Origin {
         self.boot.origin
@@ -180,13 +182,14 @@ impl Member {
         self.leader.as_ref()?.queues.has_capacity(stream)
     }
 
-    /// The last command number that this node has assigned. `None` if `origin` is not this node's live boot.
+    /// The sequence number of the newest command from this node's clients. `None` unless `origin` is this node's current incarnation, and
+    /// is registered as up.
     #[must_use]
     pub fn last_number(&self, origin: Origin) -> Option<CommandNumber> {
         (self.boot.live() == Some(origin)).then(|| self.window.last())
     }
 
-    /// The count and the total bytes of this node's commands that are numbered but not yet applied.
+    /// The count and the total bytes of the commands that this node keeps for resending until they are applied.
     #[must_use]
     pub fn window_size(&self) -> (u64, u64) {
         self.window.size()
@@ -227,7 +230,8 @@ impl Member {
         self.standby.lag(node, reached, self.time(now).unwrap_or(self.facts.time))
     }
 
-    /// Estimates the current replicated time. `None` until this process has applied a newly stamped entry.
+    /// Estimates what the leader's clock shows now, from the last entry's time stamp. `None` while this process has only replayed old
+    /// entries.
     fn time(&self, now: Moment) -> Option<Timestamp> {
         let (stamp, ago) = self.last_stamp(now)?;
         Some(Timestamp(stamp.0.saturating_add(ago.as_millis().try_into().ok()?)))
@@ -317,8 +321,8 @@ impl Member {
     }
 
     fn check_standbys(&mut self, now: Moment, report: &Report, leader: Option<Vitals>) {
-        // A standby's progress is unknown if it has not answered this leader and the state records no lag for it. In that case, keep the
-        // previous index of the slowest standby.
+        // The log is kept for the slowest standby, so its index may advance only if the progress of all standbys is known. It is unknown
+        // for a standby that has not answered this leader, and has no lag recorded in the state.
         let is_known = report
             .standbys
             .iter()
@@ -440,8 +444,8 @@ impl Member {
         }
 
         self.time(now).into_iter().for_each(|time| self.standby.applied(broker.index(), time));
-        // Do not count sessions whose backlog has grown, because each broadcast changes them all again. For these sessions, the size of the
-        // backlog buffer triggers the checkpoint.
+        // Many changed rows trigger a checkpoint. Leave out the sessions whose on-disk queue has grown, because each message to a large
+        // fleet changes them all again. For these, the size of the write buffer is the trigger.
         let changed = broker.changed().saturating_sub(entry.grown_backlogs);
         self.checkpoints.applied(broker.index(), entry.bytes, changed + entry.released_messages);
         self.checkpoints.add_apply_time(entry.took, entry.grown_backlogs);
@@ -465,7 +469,8 @@ impl Member {
         self.state_changed(now, broker, outputs);
     }
 
-    /// Reads from the state whether this node's boot is live, and how many of its commands are applied.
+    /// Reacts to an applied entry or a snapshot: notices if this node was registered or declared down, and stops keeping its applied
+    /// commands for resending.
     fn state_changed(&mut self, now: Moment, broker: &Broker, outputs: &mut Vec<Output>) {
         self.facts.update(broker);
         self.standby.gaps.clone_from(&broker.sites().gaps);

@@ -1,4 +1,4 @@
-//! The monotonic time of a process, which the driver passes in.
+//! The monotonic time of a process. The caller passes it in, because this crate reads no clock.
 
 use core::ops::{Add, Sub};
 use core::time::Duration;

@@ -22,7 +22,8 @@ const MAX_PARCEL_BYTES: usize = 64 << 10;
 /// The maximum number of commands in one parcel (batch of commands).
 const MAX_PARCEL_COMMANDS: u32 = 1024;
 
-/// The maximum estimated work of applying one parcel, in [`steps`]. A more expensive command gets a parcel of its own.
+/// The maximum estimated work of applying one batch of commands, in [`steps`] (one step is one delivery). A more expensive command gets a
+/// batch of its own.
 const MAX_PARCEL_STEPS: u64 = 4096;
 
 /// Applying a CONNECT, a disconnect or one subscription filter costs about as much as this many deliveries.
@@ -33,20 +34,24 @@ const SESSION_STEPS: u64 = 8;
 pub enum Pushed {
     /// The command was added to a batch, and is ready to be proposed.
     Packed,
-    /// The command went into the fair queue, because it or an earlier command of its connection has many receivers.
+    /// The command waits for its turn, because it or an earlier command of its connection has many receivers and would slow down other
+    /// clients.
     Held,
-    /// The command was dropped. Its connection belongs to a boot of this node that is not live, so it could never be applied.
+    /// The command was dropped, because the node is not registered as up in the incarnation that accepted the connection. So it could never
+    /// be applied.
     Dropped,
 }
 
-/// The capacity that commands occupy in the node's window (its budget for unapplied commands). The driver issues permits for this capacity.
+/// How much some commands use of the node's limits on proposed but unapplied commands. The I/O layer reserves this capacity, for
+/// backpressure on clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WindowCost {
-    /// Bytes charged to the general budget, which all commands use.
+    /// Bytes counted against the node's general limit on unapplied commands.
     pub small: usize,
-    /// Bytes charged to the separate budget for large payloads.
+    /// Bytes counted against the node's separate limit on unapplied large payloads.
     pub large: usize,
-    /// The total receivers of the commands that have at least [`WIDE`] receivers each. Release them with [`Outbox::free`].
+    /// Receivers counted against the node's limit on fan-out in flight. Only commands with at least [`WIDE`] receivers count. Release them
+    /// with [`Outbox::free`].
     pub receivers: u64,
 }
 
@@ -58,7 +63,8 @@ impl AddAssign for WindowCost {
     }
 }
 
-/// A batch of encoded commands from this node's connections, all of the same boot.
+/// A batch of encoded commands from this node's client connections, on its way to be proposed. All belong to the same incarnation of the
+/// node.
 #[derive(Debug)]
 pub struct Parcel {
     pub(crate) origin: Origin,
@@ -66,11 +72,12 @@ pub struct Parcel {
     pub(crate) commands: BytesMut,
     pub(crate) cost: WindowCost,
     pub(crate) steps: u64,
-    /// When the parcel's first command arrived.
+    /// When the batch's first command arrived, for the latency metric.
     pub(crate) since: Moment,
 }
 
-/// Collects the commands of local connections until the member numbers them. Its size is bounded because each command needs a permit.
+/// Encodes and batches the commands of local connections before they are proposed. Its size is bounded because a connection must reserve
+/// capacity for each command.
 #[derive(Debug, Default)]
 pub struct Outbox {
     live: Option<Origin>,
@@ -81,13 +88,14 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Creates an empty outbox with planted bugs.
+    /// Creates an empty outbox with deliberate bugs, to check that the simulation detects them.
     #[must_use]
     pub fn mutants(mutants: Mutants) -> Self {
         Self { mutants, ..Self::default() }
     }
 
-    /// Sets the boot whose commands are accepted, or `None` to accept none. Call it for each [`Output::Live`](crate::Output::Live).
+    /// Accepts commands only from connections of this incarnation of the node, or none if the node is not registered as up (`None`). Call
+    /// it for each [`Output::Live`](crate::Output::Live).
     pub fn set_live(&mut self, live: Option<Origin>, now: Moment) {
         self.flush_delayed(now);
         self.live = live;
@@ -129,12 +137,13 @@ impl Outbox {
         self.release(now, FairQueue::is_due)
     }
 
-    /// Makes all commands in the fair queue ready to be proposed. Call it before the node's boot ends, so that none is left behind.
+    /// Makes all commands that were delayed for their high fan-out ready to be proposed. Call it before the node declares itself down, so
+    /// that none is left behind.
     pub fn flush_delayed(&mut self, now: Moment) {
         self.release(now, |_| true);
     }
 
-    /// The bytes of commands that the connection with this serial number has waiting in the fair queue.
+    /// The bytes of a connection's commands that are delayed because it publishes to many receivers. `serial` identifies the connection.
     #[must_use]
     pub fn delayed_bytes(&self, serial: u64) -> usize {
         self.turns.bytes_of(serial)
@@ -174,7 +183,7 @@ impl Outbox {
     }
 }
 
-/// Appends a command to the last parcel, or to a new parcel if the last is full. `write` encodes the command.
+/// Appends a command to the last batch, or to a new batch if the last is full. `write` encodes the command.
 fn pack(
     parcels: &mut Vec<Parcel>,
     origin: Origin,

@@ -17,14 +17,16 @@ use quartet_broker::Timestamp;
 
 use crate::Moment;
 
-/// A leader's time stamp, and when this process received it.
+/// The time stamp of a leader's entry, and when this process received it. If this node becomes the leader, it continues the clock from
+/// there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct HeardStamp {
     pub(crate) stamp: Timestamp,
     pub(crate) at: Moment,
 }
 
-/// The maximum downtime that a new leader adds to replicated time. It covers an overnight shutdown, and limits the harm of a wrong clock.
+/// After the whole cluster was down, at most this much of the downtime counts towards session and message expiry. It covers an overnight
+/// shutdown, and limits the harm of a wrong clock.
 const MAX_JUMP: Duration = Duration::from_secs(24 * 3600);
 
 /// How long after startup NTP may take to set the wall clock. Until then, a machine without a hardware clock continues from the time of its
@@ -45,8 +47,8 @@ impl UnsyncedStart {
         (started < later(stopped, NTP_SYNC_TIME)).then_some(Self { stopped, until: now + NTP_SYNC_TIME })
     }
 
-    /// Returns the milliseconds of downtime that a jump of the wall clocks from `date` to `agreed` reveals. Returns `None` if the jump is
-    /// small, or comes too long after the start.
+    /// NTP may set the wall clocks only after a restart, making them jump from `date` to `agreed`. Returns the milliseconds of downtime
+    /// that this reveals. `None` if the jump is small, or comes too long after the restart.
     pub(crate) fn missed(self, date: Timestamp, agreed: Timestamp, now: Moment) -> Option<u64> {
         agreed
             .0
@@ -64,9 +66,9 @@ pub(crate) struct ReplicatedClock {
 }
 
 impl ReplicatedClock {
-    /// Starts the clock of a new leader. `state` is the time of the replicated state. The clock continues from `heard`, the last time stamp
-    /// that this process has received. Without one it jumps forward to `wall`, by at most [`MAX_JUMP`] unless the cluster is new. Also
-    /// returns the part of the jump that exceeded the limit, if any.
+    /// Starts the clock with which a new leader stamps entries. It never starts before `state`, the time of the last applied entry.
+    /// Normally it continues from `heard`, the last stamp that this process received. Without one it jumps forward to `wall`, by at most
+    /// [`MAX_JUMP`] unless the cluster is new. Also returns the part of the jump that was cut off, if any.
     pub(crate) fn begin(
         state: Timestamp,
         heard: Option<HeardStamp>,

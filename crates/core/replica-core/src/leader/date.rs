@@ -51,8 +51,8 @@ impl Clocks {
         })
     }
 
-    /// The fallback when the clocks disagree after a downtime that began at `date`. Returns the earliest plausible clock, because that
-    /// expires the fewest sessions.
+    /// Chooses the current date after a full restart if no majority of the wall clocks agree. Takes the earliest clock that is not clearly
+    /// before `date`, when the cluster stopped, because that expires the fewest sessions.
     pub(crate) fn earliest_from(&self, date: Timestamp) -> Timestamp {
         let possible = self.heard.iter().copied().find(|clock| clock.0 + MAX_CLOCK_SKEW >= date.0);
         possible.filter(|_| self.heard.len() >= self.majority).unwrap_or(date)

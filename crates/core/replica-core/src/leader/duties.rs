@@ -14,19 +14,20 @@ use crate::state_facts::StateFacts;
 use crate::vitals::PeerVitals;
 use crate::{Config, IDLE_TICK, Moment, Notice, Output, Report};
 
-/// The interval between entries while the state has background work, of which each entry does a bounded part. The leader does not wait for
-/// this interval once all its entries are applied.
+/// Large tasks of the state machine are spread over many log entries. While such work remains, the leader proposes an entry at this
+/// interval, or at once when all its entries are applied.
 const WORK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// While a deadline in the state is overdue, the leader advances replicated time at this interval. Sessions expire at most this late.
+/// Time in the state advances only with log entries. While a deadline such as a session expiry is overdue, the leader proposes an entry at
+/// this interval. So sessions expire at most this late.
 const DEADLINE_ADVANCE: Duration = Duration::from_secs(1);
 
-/// The leader proposes an entry at least this often, unless the cluster has been idle for a while. Digest votes need new entries, and the
-/// log frees its cache only when entries arrive.
+/// The leader proposes an entry at least this often, unless the cluster has been idle for a while. Only new entries make the nodes compare
+/// their state hashes, and make the log free its cache.
 pub const IDLE_ADVANCE: Duration = Duration::from_secs(4);
 
-/// After this time without activity the leader rests: it proposes entries only rarely. By then the nodes have compared their state digests,
-/// and the log has freed its cache.
+/// After this time without client or operator commands, the leader proposes entries only rarely, to save fsyncs. By then the nodes have
+/// compared their state hashes, and the log has freed its cache.
 const RESTS_AFTER: Duration = Duration::from_secs(12);
 
 /// Even a resting (long idle) leader proposes an entry this often. The write detects a failed disk, and `$SYS` would mistake a gap of a
@@ -41,13 +42,13 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct Duties {
     term: u64,
     since: Moment,
-    /// When a node last sent a command other than a periodic report or vote.
+    /// When a node last sent a command that an idle cluster would not produce. After a long quiet time, the leader writes fewer entries.
     active_at: Moment,
-    /// When replicated time was last advanced.
+    /// When the leader last proposed a log entry, or queued a command to force one. Time in the state advances only with entries.
     advanced_at: Moment,
-    /// When to propose the next entry for the state's background work.
+    /// When to propose the next entry, so that the state machine can continue work that it spreads over several entries.
     work_due: Moment,
-    /// The boots for which this leader has proposed NodeDown, each with the time of the proposal.
+    /// The nodes for which this leader has proposed NodeDown, and when, so that it does not repeat the proposal too soon.
     ended: BTreeMap<Origin, Moment>,
     /// When the last update of `$SYS` was proposed.
     published: Option<Moment>,
@@ -94,7 +95,8 @@ impl Duties {
         }
     }
 
-    /// Called when all proposed entries are applied. Background work may then continue at once.
+    /// Called when all proposed entries are applied. If the state machine has work left, the entry that continues it may be proposed at
+    /// once.
     pub(super) fn all_applied(&mut self, now: Moment) {
         self.work_due = now;
     }
@@ -123,7 +125,7 @@ impl Duties {
             _ if self.is_resting(now, facts) => RESTING_ADVANCE,
             _ => IDLE_ADVANCE,
         };
-        // Propose one tick early, because the interval would already be exceeded at the next check.
+        // This check may run only once per `IDLE_TICK`. Propose now if the interval would be exceeded by the next check.
         if now - self.advanced_at + IDLE_TICK > interval {
             self.advance(now, queues);
         }
@@ -154,7 +156,8 @@ impl Duties {
             let member = report.members.iter().find(|member| member.node == origin.node);
             let silent =
                 member.and_then(|member| member.silent).unwrap_or(Duration::MAX).min(now - self.since);
-            // A node that has left service is declared down too. It still answers, but its clients' disconnects may never reach the log.
+            // Also declare a node down that has stopped serving clients because it is unhealthy. It still answers heartbeats, but its
+            // clients' disconnects may never reach the log.
             let out_for = peers.of(origin.node).unwrap_or_default().out_for;
             if silent.max(out_for) < config.silence
                 || self.ended.get(&origin).is_some_and(|at| now - *at < RETRY_INTERVAL)

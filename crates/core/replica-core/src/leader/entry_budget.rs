@@ -7,8 +7,8 @@ use quartet_codec::command::is_publish;
 /// interval, but far more than the fixed cost of an entry.
 const MAX_STEPS: u64 = 16_384;
 
-/// The work limit of one entry for messages whose receivers were not counted. It is higher than [`MAX_STEPS`] because each such message is
-/// charged the maximum possible number of receivers, which few messages have.
+/// A separate limit on the deliveries that one entry may cause, for messages whose number of receivers is unknown. It is higher than
+/// [`MAX_STEPS`] because each is assumed to reach the largest possible number of receivers, which few do.
 const MAX_WORST_CASE_STEPS: u64 = 8 * MAX_STEPS;
 
 /// Tracks how full a log entry is while the leader builds it. The first command always fits, however large or expensive it is.
@@ -28,8 +28,9 @@ impl EntryBudget {
         Self { max_commands, max_bytes, max_receivers, commands: 0, bytes: 0, steps: 0, worst_case_steps: 0 }
     }
 
-    /// Charges a command to the entry if it fits, and returns whether it fits. `has_estimate` means that the command's work is known, and
-    /// is charged by [`add_segment`](Self::add_segment).
+    /// Counts a command against the entry's limits if it fits, and returns whether it does. `has_estimate` means that the sender has
+    /// estimated the work of applying it, which [`add_segment`](Self::add_segment) counts. Otherwise a publish is assumed to have the
+    /// worst-case fan-out.
     pub(super) fn try_add(&mut self, command: &[u8], has_estimate: bool) -> bool {
         let (bytes, may_be_wide) =
             (self.bytes.saturating_add(command.len()), !has_estimate && is_publish(command));
@@ -44,7 +45,7 @@ impl EntryBudget {
         true
     }
 
-    /// Charges the header bytes and the estimated work of a segment (a run of one node's commands) to the entry.
+    /// Counts a batch of one node's commands against the entry's limits: the bytes of its header, and the estimated work of applying it.
     pub(super) fn add_segment(&mut self, header: usize, steps: u64) {
         self.bytes = self.bytes.saturating_add(header);
         self.steps = self.steps.saturating_add(steps);

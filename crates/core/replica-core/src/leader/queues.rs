@@ -39,9 +39,11 @@ pub(crate) struct Queues {
     cluster: ClusterQueue,
     /// The node that was served last in the round-robin.
     last_served: Option<NodeId>,
-    /// Whether a client command other than an acknowledgement has arrived since the last call of [`waiting`](Self::waiting).
+    /// Whether a client command other than an acknowledgement has arrived since the last call of [`waiting`](Self::waiting). The leader may
+    /// be delaying acknowledgements to share an entry with such a command.
     has_new_request: bool,
-    /// Whether a command other than a periodic report or vote has arrived since the last call of [`take_activity`](Self::take_activity).
+    /// Whether a command that an idle cluster would not produce has arrived since the last call of [`take_activity`](Self::take_activity).
+    /// Without such commands, the leader writes fewer entries.
     has_activity: bool,
     bytes: usize,
 }
@@ -89,8 +91,8 @@ impl Queues {
         self.cluster.pop(|command| entry.try_add(command, false))
     }
 
-    /// Takes as many commands as fit into the entry from the next node's oldest segment (run of commands). A node whose next command does
-    /// not fit is skipped until a later entry.
+    /// Takes as many commands as fit into the log entry from the oldest batch of the next node in the round-robin. A node whose next
+    /// command does not fit is skipped until a later entry.
     pub(super) fn pop(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
         let after: Vec<NodeId> = match self.last_served {
             None => self.by_node.keys().copied().collect(),
@@ -143,7 +145,7 @@ impl Queues {
         core::mem::take(&mut self.has_activity)
     }
 
-    /// Whether the queues hold nothing but periodic commands: reports for `$SYS`, `$SYS` updates and digest votes.
+    /// Whether the queues hold only commands that even an idle cluster produces: node counters, `$SYS` updates and state hashes.
     pub(super) fn is_all_periodic(&self) -> bool {
         self.bytes == 0 && self.cluster.is_all_periodic()
     }
@@ -185,7 +187,7 @@ mod tests {
         stream
     }
 
-    /// Fills one entry from the queues. Returns (node, first command number, number of commands) for each of its segments.
+    /// Fills one log entry from the queues. Returns (node, first sequence number, number of commands) for each batch in the entry.
     fn entry(queues: &mut Queues, batch_bytes: usize) -> Vec<(u64, u64, u32)> {
         let mut entry = EntryBudget::new(4096, batch_bytes, 1);
         let all = std::iter::from_fn(|| queues.pop(&mut entry));
@@ -232,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn new_stream_replaces_the_nodes_old_stream_and_drops_its_commands() {
+    fn new_proposal_stream_of_a_node_replaces_its_old_one_and_drops_its_queued_commands() {
         let mut queues = Queues::default();
         let old = open(&mut queues, 1, 1);
         queues.push(old, segment(1, 1, &[10]));

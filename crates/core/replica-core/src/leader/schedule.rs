@@ -9,11 +9,11 @@
 //! ordinary load, acknowledgements then need no entry of their own, and the nodes work on entries for at most half of the time. A leader
 //! that is idle or has many commands proposes at once. A request that arrives during the pause waits only if another is expected in time.
 //!
-//! Holding only slows down clients that wait for each acknowledgement before they publish again. With such clients the holds time out. The
-//! leader then stops holding commands, and tries again from time to time.
+//! If clients wait for each acknowledgement before they publish again, no new request can join the delayed commands, and the delay only
+//! slows those clients down. The leader notices that its waits time out, stops delaying, and tries again from time to time.
 //!
-//! A QoS 2 message causes two acknowledgements at about the same time: the publisher's PUBREL and the subscriber's PUBREC. So the first
-//! acknowledgement after a request is held until the second arrives. This also stops when the holds time out.
+//! A QoS 2 message causes two acknowledgements at about the same time: the publisher's PUBREL and the subscriber's PUBREC. So the leader
+//! delays the first until the second arrives, to commit both in one entry. This too stops if the waits keep timing out.
 
 use core::time::Duration;
 
@@ -26,8 +26,8 @@ const LARGE_BYTES: usize = 64 << 10;
 /// Commands are held back for batching only while fewer than this many bytes are queued.
 const MAX_HELD_BYTES: usize = 4 << 10;
 
-/// Queued commands below this many bytes are taken to be a single PUBREL or PUBREC. The size also allows for the final acknowledgement of
-/// the previous message.
+/// Queued commands below this many bytes are taken to be a lone PUBREL or PUBREC, which may wait for its counterpart to share a log entry.
+/// The size also allows for the final acknowledgement of the previous message.
 const SINGLE_ACK_BYTES: usize = 64;
 
 /// The next entry waits at most this long for the entry in flight. A slower entry is bound by the network or the disk rather than the CPU,
@@ -37,25 +37,26 @@ const OVERLAP_AFTER: Duration = Duration::from_millis(5);
 /// The maximum pause between applying one entry and proposing the next. Together with [`HOLD`], it bounds the latency that batching adds.
 const MAX_PAUSE: Duration = Duration::from_millis(2);
 
-/// How long queued commands wait, after the pause between entries, for a new request to share their entry. The timer may add a millisecond.
+/// How much longer than the usual pause between entries the leader delays commands, hoping to batch them with a new PUBLISH or other
+/// request. The timer may add a millisecond.
 const HOLD: Duration = Duration::from_millis(1);
 
-/// The credit that is lost when commands were held back and no other command joined them. A successful hold earns one credit, so three in
-/// four holds must succeed for holding to continue.
+/// The leader delays commands for batching only while a score (credit) shows that this pays off. A delay earns one point if another command
+/// joins, and loses this many if none does. So three in four delays must succeed.
 const TIMEOUT_PENALTY: u32 = 3;
 
-/// The cap on the credit that successful holds earn, so that the leader stops holding commands back after eight timeouts in a row.
+/// Caps the score that successful batching delays earn, so that the leader stops delaying commands after eight useless waits in a row.
 const MAX_CREDIT: u32 = 8 * TIMEOUT_PENALTY;
 
-/// After the leader has stopped holding commands back, it tries one hold per this many entries. That slows a client that waits for each
-/// acknowledgement by a few per cent.
+/// After the leader has given up delaying commands for batching, it tries one delay per this many entries, in case the load has changed.
+/// That slows a client that waits for each acknowledgement by a few per cent.
 const RETRY_ENTRIES: u32 = 256;
 
 /// A summary of the commands that are queued for the next log entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingCommands {
     pub(super) bytes: usize,
-    /// The number of segments (runs of commands from one node) in the queues.
+    /// The number of queued batches, each with commands from one node.
     pub(super) segments: usize,
     /// Whether a client command other than an acknowledgement has arrived since the previous summary.
     pub(super) has_new_request: bool,
@@ -65,12 +66,14 @@ pub(super) struct WaitingCommands {
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     last_entry: Option<Moment>,
-    /// When the pause after the last entry ends. `None` while that entry is not yet applied.
+    /// After an entry is applied, the leader may pause briefly to collect commands for the next. This is when that pause ends, or `None`
+    /// while the entry is not yet applied.
     pause_ends: Option<Moment>,
     last_request: Option<Moment>,
     /// Whether the queued commands include a request (a client command other than an acknowledgement).
     has_request: bool,
-    /// Whether the previous entry included a request (a client command other than an acknowledgement).
+    /// Whether the previous entry had a client command other than an acknowledgement. If that was a QoS 2 PUBLISH, a PUBREL and a PUBREC
+    /// will follow, and can share an entry.
     had_request: bool,
     for_request: Hold,
     for_ack: Hold,
@@ -85,7 +88,8 @@ struct Hold {
 }
 
 impl Hold {
-    /// Updates the credit when an entry is proposed. `has_timed_out` means that the wait ended by its timer, not by a new command.
+    /// Called when an entry is proposed, to score whether delaying its commands for batching paid off. `has_timed_out` means that it did
+    /// not: the timer ended the wait, and not a new command.
     fn end(&mut self, has_timed_out: bool) {
         if core::mem::take(&mut self.is_active) {
             self.credit = match has_timed_out {
@@ -100,7 +104,8 @@ impl Hold {
 }
 
 impl Schedule {
-    /// Called when all proposed entries are applied. Starts a pause as long as the last entry took, up to [`MAX_PAUSE`].
+    /// Called when all proposed entries are applied. Starts a pause in which commands collect for the next entry. It lasts as long as the
+    /// last entry took, up to [`MAX_PAUSE`].
     pub(super) fn all_applied(&mut self, now: Moment) {
         self.pause_ends = self.last_entry.map(|last| now + (now - last).min(MAX_PAUSE));
     }
@@ -121,7 +126,7 @@ impl Schedule {
     /// Returns the time until which to delay the queued commands, or `None` if the caller must propose them now. Call it again when more
     /// commands arrive or an entry is applied.
     pub(super) fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
-        // Predict the next request's arrival by assuming the same gap as between the last two requests.
+        // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
         let next_request =
             waiting.has_new_request.then(|| now + (now - self.last_request.replace(now).unwrap_or(now)));
         self.has_request |= waiting.has_new_request;
@@ -160,7 +165,8 @@ mod tests {
     const PUBREL: WaitingCommands = WaitingCommands { bytes: 10, segments: 2, has_new_request: false };
     const ENTRY: Duration = Duration::from_micros(400);
 
-    /// Runs handshakes and returns how many PUBRELs were held. A client that `waits` publishes only after its PUBCOMP.
+    /// Simulates QoS 2 handshakes, and returns how many PUBRELs the leader delayed for batching. If `waits` is set, the client publishes
+    /// again only after its PUBCOMP.
     fn holds(schedule: &mut Schedule, now: &mut Moment, handshakes: u32, waits: bool) -> u32 {
         let mut held = 0;
         for _ in 0..handshakes {
@@ -236,8 +242,8 @@ mod tests {
         assert_eq!(schedule.wait_until(now + OVERLAP_AFTER, PUBLISH), None);
     }
 
-    /// Runs 1000 QoS 2 handshakes, one at a time. Returns how often the first acknowledgement was held back and, if `has_second`, shared
-    /// its entry with the second.
+    /// Simulates 1000 QoS 2 messages, one at a time, and returns how often the leader delayed the first of PUBREL and PUBREC. With
+    /// `has_second` the other one arrives too, and only delays that put both into one entry count.
     fn held_acks(schedule: &mut Schedule, now: &mut Moment, has_second: bool) -> usize {
         let handshake = |_: &u32| {
             *now = *now + ENTRY;

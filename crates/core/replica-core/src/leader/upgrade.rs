@@ -28,7 +28,8 @@ pub fn next_cluster_version(active: u16, supported: impl Iterator<Item = u16>) -
 /// The leader's waiting period before it activates a newer cluster version.
 #[derive(Debug, Default)]
 pub(crate) struct UpgradeWait {
-    /// Set while all members support a newer cluster version: their boots, to detect a restart, and the time to attempt the upgrade.
+    /// Set while all members support a newer cluster version. Holds each member's incarnation, because a restart begins the wait again, and
+    /// the time at which to attempt the upgrade.
     ready: Option<(Vec<Origin>, Moment)>,
     is_trying: bool,
 }

@@ -1,5 +1,5 @@
-//! The leader uses the voters' health data to decide which nodes may leave service, and whether to transfer the leadership. Times are in
-//! *beats* of one second by default (see `Config::beat`).
+//! The leader uses the voters' health data to decide which unhealthy nodes may stop serving clients, and whether to transfer the
+//! leadership. Times are in *beats* of one second by default (see `Config::beat`).
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,7 +10,7 @@ use crate::serving::sickness::{MAX_DELAY_BEATS, SLOW_FACTOR, Since};
 use crate::{Moment, Output, Vitals};
 
 /// A follower whose proposals have stalled for this many beats (seconds, by default) is taken to be unable to reach the leader. The value
-/// is below [`MAX_DELAY_BEATS`], so that the leader can step down before its followers leave service.
+/// is below [`MAX_DELAY_BEATS`], so that a faulty leader steps down before its followers disconnect their clients.
 const UNREACHABLE_BEATS: u32 = MAX_DELAY_BEATS - 2;
 
 /// After this many beats (seconds, by default), a new leader assumes that it has heard from every running voter.
@@ -25,9 +25,9 @@ const STABLE_BEATS: u32 = 5;
 /// A voter's priority for becoming the leader. The highest priority sorts first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeadRank {
-    /// The node is in the preferred site.
+    /// The node is in the site where the operator wants the leader to be.
     Preferred,
-    /// The node is neither in the preferred site nor a witness.
+    /// The node has normal priority: it is neither in the site preferred for the leader, nor a witness (a voter that serves no clients).
     #[default]
     Usual,
     /// The node is a witness, which serves no clients. It leads only until another voter has caught up with its log.
@@ -43,7 +43,7 @@ pub enum HandOverReason {
     Slow,
     /// The leader has stopped serving clients because it is unhealthy.
     Sick,
-    /// Another node has a better [`LeadRank`].
+    /// Another node has a higher priority for leading ([`LeadRank`]), for example because it is in the preferred site.
     Outranked,
 }
 
@@ -73,8 +73,8 @@ impl Voters {
         self.ranks.iter().find(|(other, _)| *other == node).map(|(_, rank)| *rank).unwrap_or_default()
     }
 
-    /// Returns a leadership transfer if a healthy voter has had a better [`LeadRank`] than the leader for some time. A leader that is a
-    /// witness skips that wait.
+    /// Returns a leadership transfer if a voter with a higher priority ([`LeadRank`]) has been healthy for some time. A leader that is a
+    /// witness (a voter that serves no clients) skips that wait.
     pub(crate) fn hand_over_by_rank(
         &mut self,
         now: Moment,
@@ -98,7 +98,8 @@ impl Voters {
         Some(Output::HandOver(to, HandOverReason::Outranked))
     }
 
-    /// Whether the healthy voters form a majority without `node`. `None` while this leader is too new to know.
+    /// Whether the healthy voters form a majority without `node`, so that it may stop serving when it is short of disk or memory. `None`
+    /// while this leader is too new to know.
     pub(crate) fn can_spare(&self, node: NodeId) -> Option<bool> {
         let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_healthy).count());
         (is_spared || self.has_heard_all).then_some(is_spared)
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn node_may_leave_service_only_if_a_healthy_majority_remains() {
+    fn node_is_dispensable_only_if_the_other_healthy_voters_form_a_majority() {
         let (voters, _) = lead(&[fit(0, 0), fit(0, 0), Some(Vitals::default())]);
         assert_eq!([0, 1, 2].map(|node| voters.can_spare(NodeId(node))), [false, false, true].map(Some));
         assert_eq!(lead(&[fit(0, 0), None, fit(0, 0)]).0.can_spare(NodeId(2)), Some(false));

@@ -43,13 +43,13 @@ fn rounds(mut outbox: Outbox) -> Vec<Vec<usize>> {
 }
 
 #[test]
-fn broadcasting_connection_does_not_delay_other_connections() {
+fn connection_publishing_to_many_subscribers_does_not_delay_other_connections() {
     let commands = [(1, 20_000), (1, 20_000), (1, 20_000), (1, 0), (2, 1), (3, 100)];
     assert_eq!(rounds(filled(&commands)), [vec![0, 4, 5], vec![1], vec![2, 3]]);
 }
 
 #[test]
-fn fair_queue_gives_connections_equal_shares_weighted_by_receivers() {
+fn competing_publishers_get_equal_shares_of_deliveries_rather_than_of_commands() {
     let commands = [vec![(1, 40_000); 10], vec![(2, 4000); 100]].concat();
     let half = &rounds(filled(&commands)).concat()[..56];
     assert_eq!(half.iter().filter(|index| **index < 10).count(), 6, "{half:?}");

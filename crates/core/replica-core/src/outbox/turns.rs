@@ -1,8 +1,8 @@
 //! Fair queueing of commands by their number of receivers, so that a connection that broadcasts delays only itself.
 //!
-//! Commands are applied in the order of their numbers, so a *wide* command (one with many receivers) has to wait before it gets its number.
-//! Later commands of the same connection queue up after it. The algorithm is self-clocked fair queueing: the next command is the one that
-//! would finish first if all connections shared the work evenly.
+//! A command's sequence number fixes when it is applied, so a *wide* command (one with many receivers) has to wait before it gets its
+//! number. Later commands of the same connection queue up after it. The algorithm is self-clocked fair queueing: the next command is the
+//! one that would finish first if all connections shared the work evenly.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,15 +10,15 @@ use bytes::BytesMut;
 
 use super::WindowCost;
 
-/// A command with at least this many receivers is *wide*, and subject to fair queueing. With fewer receivers, applying a command costs
-/// about as much as reading and answering it.
+/// A command with at least this many receivers may be delayed, so that its fan-out does not slow down other clients. With fewer receivers,
+/// applying a command costs about as much as reading and answering it.
 pub const WIDE: u64 = 16;
 
 /// The maximum total receivers of one node's high-fan-out commands in flight. Applying them takes some tens of milliseconds, which bounds
 /// the delay for other commands. A command that exceeds the limit is sent when no other such command is in flight.
 pub(super) const MAX_IN_FLIGHT: u64 = 32_768;
 
-/// An encoded command that waits in the fair queue.
+/// An encoded command that is delayed because it, or an earlier command of its connection, has many receivers.
 #[derive(Debug)]
 pub(super) struct HeldCommand {
     pub(super) bytes: BytesMut,
@@ -33,21 +33,24 @@ struct Lane {
     bytes: usize,
 }
 
-/// Delays commands with many receivers, and shares the work fairly among connections. Its size is bounded because each command needs a
-/// permit.
+/// Delays commands with many receivers, and shares the work fairly among connections. Its size is bounded because a connection must reserve
+/// capacity for each command.
 #[derive(Debug, Default)]
 pub(super) struct FairQueue {
     /// The waiting commands of each connection, keyed by the connection's serial number.
     lanes: BTreeMap<u64, Lane>,
-    /// The order of service: (virtual finish time of the connection's first command, connection serial).
+    /// The waiting connections in the order in which they are served, as (virtual finish time, connection serial). The more receivers a
+    /// connection's next command has, the later it finishes.
     order: BTreeSet<(u64, u64)>,
-    /// The virtual time of fair queueing, measured in receivers: the finish time of the last command that left the queue.
+    /// The clock of fair queueing, which counts receivers instead of seconds: the finish time of the last command served. A connection that
+    /// starts to wait is scheduled from here.
     virtual_time: u64,
     in_flight: u64,
 }
 
 impl FairQueue {
-    /// Returns whether a command may bypass the queue. If so, its receivers are counted as in flight.
+    /// Returns whether a command may be proposed without waiting for its turn. If so, its receivers count against the limit on fan-out in
+    /// flight.
     pub(super) fn try_bypass(&mut self, serial: u64, receivers: u64) -> bool {
         let passes = match receivers {
             0 => !self.lanes.contains_key(&serial),
@@ -66,7 +69,7 @@ impl FairQueue {
         lane.commands.push_back(command);
     }
 
-    /// Whether there is a waiting command, and it fits within the limit on receivers in flight.
+    /// Whether the next waiting command can be proposed now, within the limit on the total receivers of unapplied commands.
     pub(super) fn is_due(&self) -> bool {
         let next = self.order.first().and_then(|(_, serial)| self.lanes.get(serial)?.commands.front());
         next.is_some_and(|command| self.fits(command.cost.receivers))
