@@ -1,4 +1,4 @@
-//! The actions that a member asks of its driver.
+//! The actions that a member asks the I/O layer to perform.
 
 use core::time::Duration;
 
@@ -29,11 +29,13 @@ pub enum Output {
         /// The number of the entry's commands.
         commands: u32,
     },
-    /// Release this capacity for new commands. The commands that occupied it were applied or dropped.
+    /// Give this reserved capacity back, so that connections can submit more commands. The commands that held it were applied or dropped.
     Free(WindowCost),
-    /// This node's boot has become live, or has ended (`None`). Call [`Outbox::set_live`](crate::Outbox::set_live) before the next input.
+    /// Start accepting client commands, because the log has registered this node as up, or stop (`None`), because it was declared down.
+    /// Call [`Outbox::set_live`](crate::Outbox::set_live) before the next input.
     Live(Option<Origin>),
-    /// Increment the node's boot number on disk, and answer with [`BootStored`](crate::Input::BootStored).
+    /// Increment the node's incarnation (boot) number on disk, so that it can register again after it was declared down. Answer with
+    /// [`BootStored`](crate::Input::BootStored).
     NextBoot,
     /// The node has started or stopped serving clients, or its reason for not serving has changed.
     Serving(Serving),
@@ -43,23 +45,26 @@ pub enum Output {
     HandOver(NodeId, HandOverReason),
     /// Begin a checkpoint, unless one is being written.
     Checkpoint,
-    /// Perform this disk read with [`BacklogRead::run`], and answer with [`BacklogRead`](crate::Input::BacklogRead).
+    /// Read stored messages that the state machine needs from disk, with [`BacklogRead::run`]. Answer with
+    /// [`BacklogRead`](crate::Input::BacklogRead).
     ReadBacklog(BacklogRead),
     /// Purge the log up to this entry.
     Purge(LogIndex),
     /// Confirm that all members support the next cluster version, activate it, and answer with
     /// [`UpgradeTried`](crate::Input::UpgradeTried).
     Upgrade,
-    /// Ask the node that has this connection to drain it ([`DrainConnection`](crate::Input::DrainConnection)), and answer with
-    /// [`PeerAnswered`](crate::Input::PeerAnswered).
+    /// A client has reconnected here. Ask the node of its old connection to read and apply what the client last sent there
+    /// ([`DrainConnection`](crate::Input::DrainConnection)). Answer with [`PeerAnswered`](crate::Input::PeerAnswered).
     AskPeer(Ticket, ConnectionId),
-    /// The peer is still draining the client's old connection. This wait has ended, so start a new one.
+    /// Keep the client's CONNECT waiting and ask the peer again, because it is still busy with the last commands of the client's old
+    /// connection. The wait with this ticket has ended.
     AskAgain(Ticket),
-    /// Read the socket of the connection with this serial to its end, and answer with [`WasRead`](crate::Input::WasRead).
+    /// A client has reconnected to a peer. Read what remains on its old socket, named by its serial number, and answer with
+    /// [`WasRead`](crate::Input::WasRead).
     ReadToEnd(Ticket, u64),
     /// The wait for the last commands of a client's old connection has ended.
     WaitOver {
-        /// Identifies the wait.
+        /// Identifies the request that was waiting for the client's old connection.
         ticket: Ticket,
         /// True if the old connection's commands are all applied. False if the wait timed out or the peer failed.
         is_complete: bool,
@@ -73,8 +78,7 @@ pub enum Output {
 /// Why all connections of this node are to be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseAllReason {
-    /// The cluster has declared this boot (incarnation of the node) down, which ends its connections. The node continues under its next
-    /// boot.
+    /// The cluster has declared this node down, which ends its connections. The node then registers again as a new incarnation.
     BootEnded(Origin),
     /// The node has had no leader for [`leaderless`](crate::Config::leaderless), has become a standby, or its cluster was replaced.
     NoLeader,
@@ -89,11 +93,11 @@ pub enum CloseAllReason {
 pub enum Failure {
     /// The node was removed from the cluster.
     Removed,
-    /// The log has a higher boot number for this node than its disk has, so the data directory is an old copy.
+    /// The log records a later start of this node (a higher boot number) than its disk does, so the data directory is an old copy.
     StaleBoot {
-        /// The boot number of this process.
+        /// The node's start counter (boot number) according to its data directory.
         own: Boot,
-        /// The highest boot number that the log has for this node.
+        /// The highest start counter (boot number) that the log has for this node.
         known: Boot,
     },
     /// The node's state differed from the majority's after this entry.
@@ -103,7 +107,7 @@ pub enum Failure {
 /// An event that is only logged or counted, and needs no other action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// A latency sample: the time from a command's arrival until it was applied on this node.
+    /// A command took this long from its arrival until it was applied on this node. For the latency metric.
     CommandTook(Duration),
     /// This many commands were dropped, because the node was declared down after they were made.
     DeadBoot(u32),
@@ -113,7 +117,8 @@ pub enum Notice {
     Resent,
     /// Raft rejected an entry that this leader proposed.
     EntryRefused,
-    /// This new leader's wall clock is far ahead of replicated time. The jump was capped, and the duration is the part that was cut off.
+    /// This new leader's wall clock is far ahead of the log's last time stamp. The jump was capped, so that a wrong clock cannot expire all
+    /// sessions. The duration is the part that was cut off.
     ClockJumped(Duration),
     /// This leader declares a node down because the node has not answered for the given time.
     DeclaredDown(Origin, Duration),

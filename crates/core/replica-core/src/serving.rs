@@ -15,15 +15,15 @@ use apply_lag::{ApplyLag, LogPosition};
 /// The interval of health checks while this node is not serving clients, or may soon have to stop serving.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The reported lag decays slowly after a peak, but exceeds the current lag by at most this much. So even after an outage of hours, the
-/// report is accurate again within seconds.
+/// The delay in applying entries that a node reports to its peers decays slowly after a peak. It exceeds the current delay by at most this
+/// much, so even after an outage of hours it is accurate again within seconds.
 const MAX_LAG_CARRY_OVER: Duration = Duration::from_secs(5);
 
 /// If other nodes have had a leader for this many beats (seconds, by default) and this node has not, the leader cannot reach this node.
 const UNREACHABLE_BEATS: u32 = 2;
 
-/// A node that becomes a standby keeps serving for this many beats (seconds, by default), so that load balancers can notice the
-/// switch-over.
+/// When its site becomes the standby (backup) site, a node keeps serving clients for this many beats (seconds, by default), so that load
+/// balancers can notice the switch.
 const SWITCH_OVER_BEATS: u32 = 5;
 
 /// Whether this node serves clients, or why not. Unless it is [`Serving::Yes`], CONNECT is refused and the node is reported as not ready.
@@ -39,11 +39,11 @@ pub enum Serving {
     Sick(Sickness),
     /// There is a leader, but this node has too many entries to apply, or one has waited too long.
     Behind,
-    /// The `NodeUp` command that registers this run of the node is not applied yet.
+    /// The `NodeUp` command that announces this node's start to the cluster is not applied yet.
     BootNotApplied,
-    /// The node asks the other members whether another cluster has replaced this one.
+    /// The node has just started, and asks the other members whether a site failover or a recovery has replaced its cluster.
     AskingMembers,
-    /// Another cluster has replaced this one, and the node is about to join the other cluster.
+    /// A site failover or a recovery has replaced this cluster with a new one, which the node is about to join.
     Replaced,
     /// This node has formed a new cluster, whose initial settings are not committed yet.
     InitialSettings,
@@ -88,7 +88,7 @@ impl Serving {
     }
 }
 
-/// The member's own inputs to the health check, in addition to the driver's [`Report`].
+/// What the member itself knows about this node's health. The health check combines it with the [`Report`] from the I/O layer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalState {
     pub(crate) applied: LogIndex,
@@ -170,7 +170,8 @@ impl ServingRule {
         let position = LogPosition { applied: applied.0, committed: report.committed.0, last: report.last.0 };
         let is_behind = self.apply_lag.is_behind(position, now);
         let lag = self.apply_lag.lag(now);
-        // Compare with the leader only once the node has served: a node that is catching up after its start is not unhealthy.
+        // A node counts as unhealthy if it is far slower than the leader. Compare them only once the node has served clients, because
+        // catching up after a start is normal.
         let baseline = leader.filter(|_| {
             self.has_clients || matches!(self.serving, Serving::Sick(Sickness::Slow | Sickness::CutOff))
         });

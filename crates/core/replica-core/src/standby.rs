@@ -1,8 +1,8 @@
 //! Tracks how far the standby nodes have replicated the log. Every node does so, because any node may become the leader, or be the only one
 //! whose log survives the loss of the main site.
 //!
-//! A node loses this information when it restarts. So as soon as a standby falls behind, the leader records its lag in the replicated
-//! state.
+//! A node forgets the standbys' progress when it restarts. So as soon as a standby falls behind, the leader records its lag in the
+//! replicated state.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -10,10 +10,12 @@ use core::time::Duration;
 
 use quartet_broker::{LogIndex, NodeId, NoteSite, StandbyGap, Timestamp};
 
-/// The minimum time between two samples of (log index, time), in milliseconds. This is the resolution of a standby's lag.
+/// To express a standby's lag as a time, the node records when it applied an entry, at most once per this many milliseconds. This is the
+/// resolution of the lag.
 const MARK_INTERVAL: u64 = 50;
 
-/// The maximum number of (log index, time) samples, 64 kB. At the limit every second sample is dropped, so a long lag is less precise.
+/// The maximum number of entries whose time is remembered for computing a standby's lag, 64 kB. At the limit every second one is dropped,
+/// so a long lag is less precise.
 const MAX_MARKS: usize = 4096;
 
 /// A standby's lag is recorded in the replicated state once it reaches this many milliseconds, and is updated at most this often. A healthy
@@ -25,7 +27,7 @@ pub(crate) struct StandbyProgress {
     exists: bool,
     /// The last log index of the slowest standby that can still catch up from the log. `None` if it is unknown.
     pub(crate) reached: Option<LogIndex>,
-    /// Samples of log indexes, each with the replicated time at which this node applied the entry.
+    /// Some log indexes, each with the time at which this node applied the entry. They convert a standby's last index into a lag in time.
     marks: VecDeque<(LogIndex, Timestamp)>,
     applied: LogIndex,
     /// The lagging standbys, as recorded in the replicated state.

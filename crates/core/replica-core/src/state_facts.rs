@@ -18,7 +18,7 @@ pub(crate) struct StateFacts {
     pub(crate) deadline: Option<Timestamp>,
     /// Whether the leader of an idle cluster may propose its periodic entries less often.
     pub(crate) may_rest: bool,
-    /// Each node's latest boot (incarnation), and whether that boot is still live.
+    /// Each node's latest incarnation (boot), and whether it is still up, meaning that no NodeDown has ended it.
     boots: Vec<(Origin, bool)>,
 }
 
@@ -27,7 +27,8 @@ impl StateFacts {
         (self.applied, self.time, self.cluster_version) =
             (broker.index(), broker.time(), broker.cluster_version());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
-        // The leader retries a lost disk read only after it applies an entry. So ask for an entry while a read is pending.
+        // The state may be waiting for the leader to read messages from disk and propose them. A lost proposal is retried only after an
+        // entry is applied, so set an immediate deadline to force an entry.
         self.deadline =
             if crate::backlog::is_awaited(broker) { Some(self.time) } else { broker.next_deadline() };
         self.may_rest = Capability::QuietLog.is_in(self.cluster_version) && !broker.has_system_subscriber();

@@ -28,15 +28,16 @@ use crate::{Moment, Notice, Output};
 /// resending in those cases would only add duplicates to the log.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum stall timeout. The timeout doubles with each stall, and is reset when the leader or the term changes.
+/// The longest wait for a sent command to be applied before the stream is restarted. The wait doubles with each such restart, and is reset
+/// when the leader or the term changes.
 const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(16);
 
 /// The initial wait before the stream is reopened. The wait doubles with each failure, up to [`MAX_BACKOFF`].
 const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
-/// The size limit of one stream message in bytes, applied separately to cluster commands and to client commands. A single command or
-/// segment may exceed it.
+/// The size limit of one message to the leader in bytes, applied separately to client commands and to all others. A single command or batch
+/// may exceed it.
 const MESSAGE_BYTES: usize = 256 << 10;
 
 /// One message of a node's proposal stream to the leader.
@@ -44,16 +45,17 @@ const MESSAGE_BYTES: usize = 256 << 10;
 pub struct Proposals {
     /// Encoded cluster commands, which belong to no connection and have no sequence number.
     pub cluster: Vec<Bytes>,
-    /// The commands of client connections, in runs with consecutive numbers.
+    /// The commands of client connections, in batches with consecutive sequence numbers.
     pub segments: Vec<EstimatedCommands>,
 }
 
-/// A run of numbered commands, with an estimate of the work of applying them.
+/// A batch of one node's commands, with an estimate of the work of applying them. The leader uses the estimate to limit the work per log
+/// entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EstimatedCommands {
     /// The encoded commands and their sequence numbers.
     pub numbered: NumberedCommands,
-    /// The sending node's estimate of the work, in steps (about one per command and one per receiver).
+    /// The sending node's estimate of the work of applying the commands: about one unit per command, and one per receiver of a message.
     pub steps: u64,
 }
 

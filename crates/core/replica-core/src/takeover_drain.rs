@@ -7,7 +7,8 @@
 //!                ◄── index ───────────────── … and applied there
 //!   applied up to index ─► CONNECT proposed
 //! ```
-//! Draining only improves the order, and safety does not depend on it. So the CONNECT proceeds if the other node does not answer in time.
+//! Waiting for the old connection only improves the order of the client's packets, and safety does not depend on it. So the CONNECT
+//! proceeds if the other node does not answer in time.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -17,22 +18,25 @@ use quartet_broker::{CommandNumber, ConnectionId, LogIndex, NodeId};
 
 use crate::{Moment, Output};
 
-/// The timeout of one wait for a client's old connection to be drained. It allows for many commits of a busy cluster, and bounds how many
-/// waits can pile up.
+/// How long a CONNECT waits, per attempt, for the last packets of the client's old connection on another node to be applied. It allows for
+/// many commits of a busy cluster, and bounds how many waits can pile up.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(1800);
 
-/// A node that did not answer is not asked again for this long. Otherwise every client that fails over from that node would have to wait.
+/// If a node does not answer a request to finish a client's old connection, it is not asked again for this long. Otherwise the CONNECT of
+/// every client that fails over from that node would have to wait.
 const SILENT_BACKOFF: Duration = Duration::from_secs(2);
 
-/// After a node has answered `Busy`, requests to it that time out are retried for this long. By default, a leader waits equally long before
-/// it declares a silent node down.
+/// A peer that has answered `Busy` is alive but slow, so requests to finish a client's old connection there are retried for this long even
+/// if they time out. By default, a leader waits equally long before it declares a silent node down.
 const BUSY_GRACE: Duration = Duration::from_secs(10);
 
-/// Identifies one wait for a client's old connection to be drained. A later wait has a higher number.
+/// Identifies one wait for the last packets of a client's old connection, during a session takeover between nodes. A later wait has a
+/// higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// The result of asking a peer to drain a client's old connection (see [`DrainConnection`](crate::Input::DrainConnection)).
+/// The result of asking a peer to read and apply the last packets of a reconnecting client's old connection (see
+/// [`DrainConnection`](crate::Input::DrainConnection)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerAnswer {
     /// All commands of the connection are in the log up to this entry.
@@ -45,7 +49,8 @@ pub enum PeerAnswer {
     Late,
 }
 
-/// What a drain is waiting for: a peer's answer, a log entry to be applied, a socket to be read, or a local command to be applied.
+/// What a session takeover between nodes is waiting for. The client's new node awaits the old node's answer, and then the log entry that it
+/// names. The old node awaits the end of the socket, and then the applying of its last command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
     Peer(NodeId),
@@ -54,7 +59,8 @@ enum Awaited {
     Command(u64),
 }
 
-/// Tracks the waits for old connections to be drained before a session takeover: both this node's requests and those of its peers.
+/// Delays a session takeover until the last packets of the client's old connection on another node are applied. Tracks the waits on both
+/// sides: as the client's new node, and as its old one.
 #[derive(Debug, Default)]
 pub(crate) struct TakeoverDrain {
     /// The open waits with their deadlines. A higher ticket never has an earlier deadline, so the first wait expires first.
@@ -62,7 +68,7 @@ pub(crate) struct TakeoverDrain {
     by_awaited: BTreeSet<(Awaited, Ticket)>,
     /// When each node last failed to answer. The map is bounded by the number of members.
     silent: BTreeMap<NodeId, Moment>,
-    /// When each node last answered [`PeerAnswer::Busy`].
+    /// When each node last answered [`PeerAnswer::Busy`]. For a while after that, a timeout means that the node is slow rather than dead.
     busy: BTreeMap<NodeId, Moment>,
 }
 
@@ -109,15 +115,16 @@ impl TakeoverDrain {
         outputs.push(Output::ReadToEnd(ticket, serial));
     }
 
-    /// Called when the old connection's socket has been read to its end. The drain now waits until the commands up to `last` are applied.
+    /// Called when a client's old socket has been read to its end. The session takeover now waits until this node's commands up to `last`
+    /// are applied.
     pub(crate) fn was_read(&mut self, ticket: Ticket, last: CommandNumber) {
         if let Some((until, _)) = self.remove(ticket) {
             self.wait(ticket, until, Awaited::Command(last.0));
         }
     }
 
-    /// Completes the waits for log entries up to `applied`, and for local commands up to `cursor`. If `cursor` is `None`, this node's boot
-    /// has ended, and all waits for commands complete.
+    /// Lets the session takeovers proceed whose awaited entry or command is now applied. `cursor` is the sequence number of this node's
+    /// last applied command. `None` means that the node was declared down, so no command is worth waiting for.
     pub(crate) fn update(
         &mut self,
         applied: LogIndex,

@@ -114,7 +114,7 @@ impl Fixture {
         self.outbox.take().into_iter().flat_map(|parcel| self.handle(Input::Commands(parcel))).collect()
     }
 
-    /// Lets the member send its pending commands. Returns (first command number, number of commands) for each segment sent.
+    /// Lets the member send its pending commands. Returns (first sequence number, number of commands) for each batch sent.
     fn sent(&mut self) -> Vec<(u64, u32)> {
         let segments =
             self.messages().into_iter().flat_map(|message| message.segments).map(|segment| segment.numbered);
@@ -179,7 +179,7 @@ fn proposal_stream_restarts_only_when_a_sent_command_stays_unapplied() {
 }
 
 #[test]
-fn node_declared_down_drops_its_commands_and_stores_a_new_boot_number_before_node_up() {
+fn node_declared_down_drops_its_commands_and_persists_a_new_incarnation_before_rejoining() {
     let mut fixture = Fixture::led_by(OTHER.node);
     fixture.propose(3);
     let freed = Output::Free(WindowCost { small: 3, large: 0, receivers: 0 });
@@ -228,7 +228,7 @@ fn clients_are_closed_once_after_some_seconds_without_a_leader() {
 }
 
 #[test]
-fn node_closes_its_clients_as_sick_when_only_other_nodes_hear_the_leader() {
+fn node_disconnects_its_clients_when_only_other_nodes_hear_the_leader() {
     let mut fixture = Fixture::led_by(OTHER.node);
     fixture.handle(Input::Check(&led()));
     let closed =
@@ -273,7 +273,7 @@ fn session_takeover_retries_a_busy_node_for_a_limited_time() {
 }
 
 #[test]
-fn leader_declares_silent_nodes_down_and_upgrades_the_cluster_after_the_wait() {
+fn leader_declares_silent_nodes_down_and_upgrades_the_cluster_after_configured_delays() {
     let mut fixture = Fixture::led_by(LOCAL.node);
     let mut check = |milliseconds, silent| {
         let member = |node| MemberReport {
@@ -300,7 +300,7 @@ fn leader_declares_silent_nodes_down_and_upgrades_the_cluster_after_the_wait() {
 }
 
 #[test]
-fn garbage_collection_keeps_the_message_of_an_unfinished_broadcast() {
+fn garbage_collection_keeps_a_message_that_is_still_being_queued_for_subscribers() {
     use quartet_broker::{Broadcast, Delivery, MessageHandle, NEWEST_CLUSTER_VERSION, Row, RowKey};
     use quartet_codec::rows::{decode_row, put_key, put_row};
     let mut header = Broker::new(1, Settings::default()).freeze().header().clone();
@@ -322,7 +322,7 @@ fn garbage_collection_keeps_the_message_of_an_unfinished_broadcast() {
 }
 
 #[test]
-fn window_withholds_capacity_until_a_broadcast_is_fully_delivered() {
+fn fan_out_capacity_is_fully_freed_only_once_the_message_is_queued_for_all_subscribers() {
     let (mut window, mut outputs) = (window::Window::default(), Vec::new());
     let cost = |receivers| WindowCost { receivers, ..WindowCost::default() };
     let since = Moment::START;

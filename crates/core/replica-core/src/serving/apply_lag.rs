@@ -33,7 +33,8 @@ pub(super) struct ApplyLag {
     committed: Awaited,
 }
 
-/// A sample for measuring lag: the index of an unapplied entry, and when the wait for it began. `None` if all entries are applied.
+/// One unapplied entry that is timed to measure how late this node applies the log: its index, and when the wait began. `None` if all
+/// entries are applied.
 #[derive(Debug, Default)]
 struct Awaited(Option<(u64, Moment)>);
 
@@ -54,12 +55,14 @@ impl ApplyLag {
         Self { max_lag, is_behind: true, known: Awaited::default(), committed: Awaited::default() }
     }
 
-    /// How long the sampled unapplied entry has waited since this node learnt of it. Zero if all entries are applied.
+    /// How late this node applies the log: the time since it learnt of an entry, committed or not, that is still unapplied. One entry is
+    /// timed at a time. Zero if all are applied.
     pub(super) fn lag(&self, now: Moment) -> Duration {
         self.known.age(now)
     }
 
-    /// How long the sampled committed entry has waited to be applied. Zero if all committed entries are applied.
+    /// How long a committed entry has been waiting to be applied on this node. One entry is timed at a time. Zero if all committed entries
+    /// are applied.
     pub(super) fn unapplied(&self, now: Moment) -> Duration {
         self.committed.age(now)
     }

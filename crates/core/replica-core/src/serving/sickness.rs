@@ -14,8 +14,8 @@ use core::time::Duration;
 
 use crate::{Moment, Vitals};
 
-/// A node is too slow if its delay reaches this many beats (seconds, by default) and stays there for one more beat. The extra beat lets a
-/// process that was only paused catch up.
+/// A node is too slow to serve clients if its delay in applying or proposing reaches this many beats (seconds, by default), and stays there
+/// for one more. The extra beat lets a process that was only paused catch up.
 pub(crate) const MAX_DELAY_BEATS: u32 = 4;
 
 /// To count as slow, a node's delay must also be this many times the leader's. The margin is wide because even a healthy node's proposal
@@ -26,18 +26,19 @@ pub(crate) const SLOW_FACTOR: u32 = 4;
 /// each relapse.
 const QUARANTINE_BEATS: [u32; 2] = [5, 80];
 
-/// After a node has served for this many beats (seconds, by default), its quarantine time is reset to the minimum.
+/// A node that keeps turning slow must wait longer each time before it serves clients again. That wait returns to its minimum after the
+/// node has served for this many beats (seconds, by default).
 const QUARANTINE_RESET_BEATS: u32 = 300;
 
 /// A node that is short of disk or memory waits this many beats (seconds, by default) before it leaves service. Equal disks fill up at
 /// about the same time, and in that case all nodes should stay.
 const SHORTAGE_BEATS: u32 = 2;
 
-/// The leader's report that the cluster can do without this node stays valid for this many beats (seconds, by default). That is long enough
-/// for a new leader to send its own report.
+/// A node that is short of disk or memory refuses clients only while the leader reports a healthy majority without it. That report stays
+/// valid for this many beats (seconds, by default), long enough for a new leader to send its own.
 const REPORT_EXPIRY_BEATS: u32 = 4;
 
-/// Why a node has left service.
+/// Why a node considers itself unhealthy, and has stopped serving clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sickness {
     /// The node applies the log far later than its leader.
@@ -86,7 +87,8 @@ impl Since {
 #[derive(Debug, Default)]
 pub(super) struct DelayRule {
     sickness: Option<Sickness>,
-    /// How long the measured delays have contradicted `sickness`. The verdict changes only when that lasts.
+    /// How long a serving node has looked too slow, or a node that stopped serving has looked healthy. Its status changes only when that
+    /// lasts, to avoid flapping.
     contradicted: Since,
     /// How long the node must be healthy before it serves again, in beats (seconds, by default).
     quarantine: u32,
@@ -148,7 +150,8 @@ impl ShortageRule {
         let is_expired = self.unreported.update(is_spared.is_none(), now) >= Some(beat * REPORT_EXPIRY_BEATS);
         self.is_needed = is_spared.map_or(self.is_needed || is_expired, |is_spared| !is_spared);
         let short_for = self.short.update(shortage.is_some() && !self.is_needed, now);
-        // Leave service only when the leader confirms it. A new leader does not know yet whether the other disks are full too.
+        // Stop serving clients only once the leader confirms that a healthy majority remains. A new leader does not know yet whether the
+        // other disks are full too.
         self.has_left =
             short_for >= Some(beat * SHORTAGE_BEATS) && (self.has_left || is_spared == Some(true));
         shortage.filter(|_| self.has_left)

@@ -1,9 +1,9 @@
 //! Resolves a split brain: decides what a node does when it meets a node of a related cluster (one with a common ancestor).
 //!
-//! A promoted cluster is *undecided* until it is used. It then *stays*, unless it has *yielded* to another cluster before. Of two clusters
-//! that stay, the one with the higher rank (the later fork) wins. An undecided cluster yields to a higher rank, or to a lower rank that
-//! stays and has kept serving. It commits its decision to its own log before any node stops permanently. So clusters cannot stop each other
-//! in a cycle, however late their answers arrive.
+//! A cluster that a failover has created is *undecided* until a client or operator uses it. From then on it *stays*, unless it has already
+//! *yielded* (stepped down for another cluster). Of two clusters that stay, the one created later wins: it has the higher *rank*. An
+//! undecided cluster yields to a later one, or to an earlier one that stays and has kept serving. It commits its decision to its own log
+//! before any node stops permanently. So clusters cannot stop each other in a cycle, however late their answers arrive.
 
 use core::time::Duration;
 
@@ -11,10 +11,12 @@ use quartet_broker::{Mutants, Timestamp, mutant};
 
 use super::{ForkDecision, Lineage};
 
-/// When nodes of two related clusters meet, they wait this long for both clusters to elect a leader before they act without one.
+/// A site failover can leave an old and a new cluster running. When their nodes meet, they wait this long for both clusters to elect a
+/// leader before they resolve the split brain without one.
 pub const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
-/// The status that nodes exchange to find out whether one's cluster has replaced the other's.
+/// The status that nodes exchange to detect a split brain: whether a site failover or a recovery has replaced one node's cluster with the
+/// other's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Greeting {
     /// The identity and ancestry of the node's cluster, as of the node's last applied entry.
@@ -23,18 +25,20 @@ pub struct Greeting {
     pub has_leader: bool,
     /// Whether the node is its cluster's leader.
     pub leads: bool,
-    /// Whether the node has passed its startup check for a cluster that replaces its own, and so may have served clients.
+    /// Whether the node may have served clients since it started. It does so only after it has checked that no failover has replaced its
+    /// cluster.
     pub is_open: bool,
-    /// The date of the replicated state that the node loaded at startup.
+    /// The date of the state that the node loaded at startup. It shows whether the node was still running after another cluster took over.
     pub date_at_start: Timestamp,
 }
 
-/// The local inputs to [`meet`], in addition to the status of the two nodes.
+/// What [`meet`] needs to know about this node to resolve a split brain, in addition to the status that the two nodes exchange.
 #[derive(Clone, Copy, Debug)]
 pub struct Meeting<'a> {
     /// This node's site.
     pub site: &'a str,
-    /// Whether this node has been in contact with a related cluster for at least [`ELECTION_WAIT`].
+    /// Whether this node has been in contact with the other side of a split brain for [`ELECTION_WAIT`], so that both had time to elect a
+    /// leader.
     pub has_waited: bool,
     /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
@@ -47,19 +51,20 @@ pub enum Verdict {
     Continue,
     /// Do not start serving clients yet, because it is not yet decided which cluster continues.
     Wait,
-    /// Propose this decision on whether the local cluster stays or yields to the other.
+    /// Propose this decision to the local cluster's log: whether that cluster continues, or steps down in favour of the other.
     Decide(ForkDecision),
-    /// Join the other cluster automatically (see [`rejoin::way`](super::rejoin::way)).
+    /// Leave the local cluster and join the other one, without an operator (see `rejoin::join_method`).
     Follow,
-    /// Stop, but allow a restart: the local cluster has no leader, and the other cluster may still yield to it.
+    /// Stop, but allow a restart. The local cluster has no leader, but the other cluster is still unused and may yet step down in its
+    /// favour.
     Stop,
     /// Stop permanently and wait for an operator, because the other cluster has replaced the local one.
     Fence,
 }
 
 impl Greeting {
-    /// Whether the node may have served clients after the cluster `fork` split off. A node that was down at that time has not, because it
-    /// checks for such forks before it serves.
+    /// Whether the node may have served clients after a failover created the cluster `fork`, whose rank is its creation date. A node that
+    /// was down at that time has not, because it checks for a newer cluster before it serves.
     fn has_served_after(&self, fork: &Lineage) -> bool {
         self.is_open || self.date_at_start.0 > fork.standing.rank
     }
@@ -105,7 +110,8 @@ pub fn meet(
         }
         (ForkDecision::Undecided, ForkDecision::Undecided) if theirs.outranks(ours) => yields,
         (ForkDecision::Undecided, ForkDecision::Stays) if other.has_served_after(ours) => yields,
-        // Only the other cluster's leader can confirm that it has not served: a follower may have been down while the rest continued.
+        // Our new cluster wins if the old one has served no clients since the failover. Only the old cluster's leader can confirm that: a
+        // follower may have been down while the rest continued.
         (ForkDecision::Undecided, ForkDecision::Stays) if other.leads => Verdict::Decide(ForkDecision::Stays),
         (ForkDecision::Stays, ForkDecision::Undecided) if !local.has_served_after(theirs) => {
             match (has_waited, other.has_leader, local.has_leader) {

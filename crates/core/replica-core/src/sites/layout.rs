@@ -17,8 +17,8 @@ pub fn rank(placement: &Placement) -> LeadRank {
     }
 }
 
-/// Returns `member` with the site and role from its configuration. If the site already has members, they determine whether the member is a
-/// standby, so that no file has to be edited after a promotion. A voter keeps its vote.
+/// Returns `member` with the site and role from its configuration. If its site already has members, it is a standby (a non-voting backup)
+/// when they are, so that no file has to be edited after a site failover. A voter keeps its vote.
 #[must_use]
 pub fn with_placement(
     mut member: MemberRecord,
@@ -29,7 +29,8 @@ pub fn with_placement(
     let neighbour =
         members.values().map(|other| &other.placement).find(|other| other.site == configured.site);
     configured.is_preferred = neighbour.is_some_and(|other| other.is_preferred);
-    // A restore on a standby node marks all other members as standbys before their sites are known. Correct that mark now.
+    // Restoring a backup on a standby node marks all other members as standbys, because their sites are not known yet. Now that this
+    // member's site is known, clear the mark if that is a main site.
     if member.placement.is_standby && member.placement.site.is_empty() {
         let is_near = neighbour.is_some_and(|other| !other.is_standby);
         member.placement.is_grouped &= !is_near && !configured.is_standby;
@@ -45,8 +46,8 @@ pub fn with_placement(
     MemberRecord { placement: configured, ..member }
 }
 
-/// Makes `site` the preferred site for the leader. If it is a standby site, it also swaps roles with the main site, together with the sites
-/// that used to vote with it.
+/// Makes `site` the preferred site for the leader. If it is a standby (non-voting) site, it becomes the main site, and the old main site
+/// becomes a standby. Sites that once voted together with `site` are promoted with it.
 pub fn promote(members: &mut Members, site: &str, cluster_version: u16, mutants: Mutants) {
     let remembers = Capability::RankedForks.is_in(cluster_version) && !mutant!(mutants, LayoutForgotten);
     let placements = || members.values().map(|member| &member.placement);

@@ -9,9 +9,9 @@ use super::{ForkDecision, Predecessor, Standing};
 pub struct Lineage {
     /// The cluster's id.
     pub cluster_id: u128,
-    /// The cluster's precedence among related clusters, and whether it may still yield to one of them.
+    /// Decides which cluster wins a split brain after a failover: this cluster's precedence, and whether it may still step down.
     pub standing: Standing,
-    /// The clusters that this cluster descends from, the newest last.
+    /// The clusters from which this one was created by site failovers or recoveries, the newest last.
     pub predecessors: Vec<Predecessor>,
 }
 
@@ -34,7 +34,8 @@ impl Lineage {
     pub fn replaces(&self, other: &Self) -> bool {
         self.is_relative_of(other)
             && match self.standing.decision {
-                // A cluster that was forked before cluster version 6 has no rank, and replaces only its ancestors.
+                // A cluster that was created by a failover before cluster version 6 has no rank (creation date) to compare. It replaces
+                // only the clusters that it descends from.
                 ForkDecision::Stays if self.standing.rank == 0 => self.fork_point(other.cluster_id).is_some(),
                 ForkDecision::Stays => self.outranks(other),
                 ForkDecision::Undecided | ForkDecision::Yielded => {
@@ -47,7 +48,7 @@ impl Lineage {
         (self.standing.rank, self.cluster_id) > (other.standing.rank, other.cluster_id)
     }
 
-    /// The site whose promotion created this cluster. `None` if the cluster was not created by a promotion.
+    /// The site that took over when a failover created this cluster. `None` if the cluster was created in another way.
     #[must_use]
     pub fn promoted_site(&self) -> Option<&str> {
         self.predecessors.last().map(|last| last.promoted_site.as_str()).filter(|site| !site.is_empty())

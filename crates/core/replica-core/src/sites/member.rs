@@ -21,8 +21,8 @@ pub struct MemberRecord {
     pub stays_learner: bool,
     /// The member's site and role.
     pub placement: Placement,
-    /// The clusters that this cluster has replaced, the newest last. Every member's record has the list, so that removing a member cannot
-    /// lose it.
+    /// The clusters that this one has replaced in site failovers or recoveries, the newest last. Every member's record has the list, so
+    /// that removing a member cannot lose it.
     pub predecessors: Vec<Predecessor>,
 }
 
@@ -33,17 +33,20 @@ pub struct Placement {
     pub site: String,
     /// Whether the member is a witness: it votes, but serves no clients, runs no links, and passes the leadership on.
     pub is_witness: bool,
-    /// Whether the member is a standby, which only replicates the log. A voter with this flag is about to lose its vote in a switch-over.
+    /// Whether the member is a standby at a backup site, which only replicates the log. A voter with this flag is about to lose its vote,
+    /// because the votes are moving to another site.
     pub is_standby: bool,
     /// Whether the member is in the site where the leader should be.
     pub is_preferred: bool,
-    /// Whether this standby's site used to vote together with other sites. Promoting one of those sites gives all of them their votes back.
+    /// Whether this standby's site is one of several over which the voters were spread before another site took over. Switching back to one
+    /// of those sites gives all of them their votes back.
     pub is_grouped: bool,
     /// Whether this standby was already a learner before its site became a standby site. If so, it gets no vote when the site is promoted.
     pub was_learner: bool,
 }
 
-/// A cluster that a recovery or a promotion has replaced, and the last entry that both have.
+/// After the majority is lost, a recovery or a site failover starts a new cluster from one node's log. This names the old cluster, and the
+/// last entry that both have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Predecessor {
     /// The id of the old cluster.
@@ -54,7 +57,7 @@ pub struct Predecessor {
     pub index: u64,
     /// The date of the entry at `index`, in milliseconds since 1970.
     pub date: u64,
-    /// The site that has taken over; empty after a recovery.
+    /// The site that took over from the old cluster. Empty if the new cluster was recovered from a single node instead.
     pub promoted_site: String,
 }
 

@@ -10,15 +10,16 @@ use quartet_broker::{Broker, Capability, Effects, ForkKind, LogIndex, Mutants, N
 
 use super::{MemberRecord, Members, Predecessor, layout};
 
-/// The maximum number of predecessors that a cluster remembers. It is small because the membership repeats the list for each member.
+/// Each site failover or recovery replaces the cluster with a new one, which remembers at most this many of its ancestors. The limit is
+/// small because the membership repeats the list for each member.
 const MAX_PREDECESSORS: usize = 16;
 
-/// A reachable node with a copy of the state, from which a promotion could start the new cluster.
+/// A reachable node from whose state a new cluster could start after the main site is lost.
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
     /// The term and the index of the node's last log entry.
     pub last: (u64, u64),
-    /// Whether the node is in the promoted site and is not a witness.
+    /// Whether the node is in the site that takes over, and can serve clients (it is not a vote-only witness).
     pub is_wanted: bool,
 }
 
@@ -30,7 +31,7 @@ pub fn choose<T>(candidates: impl IntoIterator<Item = (T, Candidate)>, mutants: 
     allowed.max_by_key(|(_, candidate)| (candidate.last, candidate.is_wanted)).map(|(node, _)| node)
 }
 
-/// The node that starts a new cluster from its whole log, in a promotion or a recovery.
+/// The node that starts a new cluster from its whole log after the old cluster has lost its majority.
 #[derive(Clone, Copy, Debug)]
 pub struct Founder<'a> {
     /// The id of the node's old cluster.
@@ -41,9 +42,10 @@ pub struct Founder<'a> {
     pub name: &'a str,
     /// The term and the index of the node's last log entry.
     pub last: (u64, u64),
-    /// The site that is promoted. `None` for a recovery, which keeps no other member.
+    /// The site that takes over from the lost main site. `None` for a recovery from this node alone, which keeps no other member.
     pub promoted_site: Option<&'a str>,
-    /// If another cluster has replaced this node's cluster and fenced the node, that cluster's rank (precedence). Otherwise 0.
+    /// If this node was stopped because another cluster had replaced its own: that cluster's rank (precedence in a split brain), which a
+    /// recovered cluster must exceed. Otherwise 0.
     pub fenced_by: u64,
 }
 
@@ -67,7 +69,8 @@ impl Founder<'_> {
                 (placement.is_standby, placement.is_grouped, placement.was_learner) = (false, false, false);
             }
         }
-        // Removing the old nodes ends their connections. The sessions are released in steps when the node runs.
+        // Remove the old cluster's nodes from the state, which ends their clients' connections. The sessions are detached over several
+        // entries once the new cluster runs.
         broker.begin_entry(LogIndex(self.last.1), broker.time());
         old_ids.into_iter().for_each(|node| broker.remove_node(NodeId(node), &mut Effects::of(None)));
         let local = members.remove(&self.node).unwrap_or_default();

@@ -10,7 +10,8 @@ use super::{ForkDecision, Lineage, Predecessor};
 /// How a node joins the cluster that has replaced its own, without an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinMethod {
-    /// The node downloads the new state next to its old state, and then swaps the two. So it always has a complete state to take over with.
+    /// The node downloads the new cluster's state next to its old state, and then swaps the two. So it has a complete state at all times,
+    /// in case it must take over.
     Copy,
     /// The node moves its old data aside and joins empty, under a new id. The other cluster must have a majority without the node.
     SetAside,
@@ -27,8 +28,8 @@ pub fn join_method(other: &Greeting, has_free_id: bool, mutants: Mutants) -> Opt
     }
 }
 
-/// Chooses, from the `answers` of other nodes, the cluster that an operator may tell this stopped node to join. `None` if no cluster
-/// qualifies.
+/// Chooses the cluster that this stopped node may join on an operator's command after a failover, from the status `answers` of other nodes.
+/// `None` if no cluster qualifies.
 pub fn successor<'a>(
     local: &Lineage,
     answers: impl IntoIterator<Item = &'a Greeting>,
@@ -46,17 +47,18 @@ pub fn successor<'a>(
     answers.into_iter().filter(may_follow).max_by_key(weight).map(|other| &other.lineage)
 }
 
-/// A range of a replaced cluster's log entries that the succeeding cluster lacks.
+/// A range of log entries that a failover has lost: the old cluster wrote them, but the cluster that replaced it lacks them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostPart {
     /// The cluster that wrote the entries, and the last entry before the range.
     pub after: Predecessor,
-    /// The last index of the range, if an ancestor cluster wrote the entries. `None` if the range extends to the end of the node's own log.
+    /// The last index of the lost range, if it was written by an earlier cluster from which this node's cluster descends. `None` if the
+    /// range extends to the end of the node's own log.
     pub until: Option<u64>,
 }
 
-/// Returns the ranges of log entries that are in the history of `local` but not of `successor`, oldest first. The last range is in the
-/// node's own log.
+/// Finds the log entries that are lost when this node leaves the cluster `local` for `successor`, so that their messages can be saved.
+/// Returns their ranges, oldest first. The last range is in the node's own log.
 #[must_use]
 pub fn lost_parts(local: &Lineage, successor: &Lineage, mutants: Mutants) -> Vec<LostPart> {
     let (mut parts, mut ancestors) = (Vec::new(), local.predecessors.iter().rev());
