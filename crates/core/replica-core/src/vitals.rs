@@ -18,9 +18,11 @@ pub struct Vitals {
     pub stall: Duration,
     /// Whether the node serves clients, and has enough disk and memory.
     pub is_healthy: bool,
-    /// How long the node has been out of service without having been declared down. Zero while it is healthy.
+    /// How long the node has refused clients because it is unhealthy. The leader declares it down if this lasts. Zero while it is healthy,
+    /// and once it is declared down.
     pub out_for: Duration,
-    /// Set by the leader: whether the healthy voters form a majority without the recipient. `None` while that is unknown.
+    /// Set by the leader: whether the healthy voters form a majority without the recipient, which may then stop serving if it is short of
+    /// disk or memory. `None` while that is unknown.
     pub is_dispensable: Option<bool>,
     /// Whether the node recently gave up the leadership because it was unhealthy, and should not get it back yet.
     pub declines_lead: bool,

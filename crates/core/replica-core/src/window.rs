@@ -1,4 +1,4 @@
-//! The send window: the commands that this node has numbered and not yet applied.
+//! The send window: this node's commands get sequence numbers here, and are kept for resending until they are applied.
 //!
 //! ```text
 //!   numbers   1 … cursor | cursor+1 … sent  | sent+1 … last
@@ -6,9 +6,10 @@
 //!                        ◄───── rewind ─────┘
 //! ```
 //!
-//! A timeout does not show whether a proposal was committed. Retrying without a number could duplicate a command, and not retrying could
-//! lose it. So a command is kept until this node applies it from its own log, even if its connection has ended. No answer of the leader
-//! counts as proof. Numbers belong to a boot: when the boot ends, its commands can never be applied, and the window drops them.
+//! A timeout does not show whether a proposal was committed. Retrying without a sequence number could duplicate a command, and not retrying
+//! could lose it. So a command is kept until this node applies it from its own log, even if its connection has ended. No answer of the
+//! leader counts as proof. Once the node is declared down, its pending commands can never be applied, so the window drops them and the
+//! numbering starts again.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -31,14 +32,15 @@ pub(crate) struct Window {
     last: u64,
     /// When a command was last applied, or was added to an empty window. Stalls are measured from this time.
     progressed_at: Moment,
-    /// When the commands were last marked for sending again.
+    /// When the node last began to resend its unapplied commands. The timeout for the next resend starts no earlier than this.
     rewound: Moment,
-    /// The number and arrival time of the command whose latency is being sampled. Sampling one at a time keeps the cost constant.
+    /// The sequence number and arrival time of the command that is being timed for the latency metric. Timing one at a time keeps the cost
+    /// constant.
     timed: Option<(u64, Moment)>,
     segments: VecDeque<(EstimatedCommands, WindowCost)>,
     bytes: usize,
-    /// 1 while the state is still delivering a broadcast over several entries, and otherwise 0. This many receivers are not yet released to
-    /// the outbox, which delays the next very large broadcast but no smaller command.
+    /// A message with very many subscribers is queued for them over several log entries. Until that is done, one of its receivers still
+    /// counts as in flight, which delays the next such message but no smaller command. This is 1 during that time, and otherwise 0.
     withheld: u64,
 }
 
@@ -70,7 +72,7 @@ impl Window {
         self.sent < self.last
     }
 
-    /// Returns the next run of unsent commands, and marks them as sent. `None` if all commands were sent.
+    /// Returns the next batch of commands to send to the leader, and marks them as sent. `None` if all commands were sent.
     pub(crate) fn take_unsent(&mut self) -> Option<EstimatedCommands> {
         let at = self.segments.partition_point(|(segment, _)| last_of(segment) <= self.sent);
         let (EstimatedCommands { numbered, steps }, _) = self.segments.get(at)?;
@@ -80,13 +82,14 @@ impl Window {
         Some(unsent)
     }
 
-    /// Marks all unapplied commands as unsent. Returns whether any of them had already been sent.
+    /// Marks all unapplied commands as unsent, so that a new stream to the leader resends them. Returns whether any had already been sent.
     pub(crate) fn rewind(&mut self, now: Moment) -> bool {
         self.rewound = now;
         core::mem::replace(&mut self.sent, self.cursor) > self.cursor
     }
 
-    /// Drops the commands up to `cursor`, which this node has applied, and releases their capacity.
+    /// Drops the commands up to the sequence number `cursor`, which are applied and need no resending. Frees their capacity for new
+    /// commands.
     pub(crate) fn advance(
         &mut self,
         now: Moment,
@@ -127,17 +130,18 @@ impl Window {
         freed
     }
 
-    /// The last command number that was assigned.
+    /// The sequence number of this node's newest command.
     pub(crate) fn last(&self) -> CommandNumber {
         CommandNumber(self.last)
     }
 
-    /// The number of the last command that this node has applied.
+    /// The sequence number up to which this node's own commands are applied.
     pub(crate) fn cursor(&self) -> CommandNumber {
         CommandNumber(self.cursor)
     }
 
-    /// The time from which the sent commands count as stalled. Resending resets it. `None` if no sent command is waiting to be applied.
+    /// The start of the timeout after which sent commands are presumed lost and sent again. Progress or a resend restarts it. `None` if no
+    /// sent command is waiting to be applied.
     pub(crate) fn stalled_since(&self) -> Option<Moment> {
         (self.sent > self.cursor).then(|| self.progressed_at.max(self.rewound) + self.travel_time())
     }
