@@ -33,7 +33,7 @@ use crate::values::timestamp::LogIndex;
 pub struct BrokerBuilder {
     broker: Broker,
     expected: u64,
-    /// These sessions are not in the state yet, since their queues are still being read.
+    /// The sessions that were loaded so far. `finish` moves them into the state, because the rows of their queues come later.
     sessions: BTreeMap<SessionSlot, Arc<Session>>,
     groups: BTreeMap<GroupId, Group>,
 }
@@ -46,7 +46,7 @@ fn refer(messages: &mut Messages, item: &QueueItem) {
 }
 
 impl BrokerBuilder {
-    /// Starts building a state from its header row.
+    /// Starts loading a stored state from its first row, which holds the settings, the counters and the expected digest.
     ///
     /// # Errors
     /// [`Error::NodeTwice`] if the header lists a node twice.
@@ -88,7 +88,7 @@ impl BrokerBuilder {
     /// Adds a row. Rows must come in the order of their keys.
     ///
     /// # Errors
-    /// The row does not belong to a valid state.
+    /// Fails if the row is a duplicate, is out of order, or belongs to a missing session or shared subscription.
     pub fn row(&mut self, row: Row) -> Result<(), Error> {
         match row {
             Row::Header(_) => Err(Error::NoHeader),
@@ -144,7 +144,7 @@ impl BrokerBuilder {
         self.broker.set_access(access);
     }
 
-    /// Adds a client whose session has ended.
+    /// Loads the record of an ended session. It is kept so that a delayed, older CONNECT with this client id can be rejected.
     pub fn ended(&mut self, client_id: Utf8String, last_connect: LogIndex) {
         self.broker.receivers.ends.restore(client_id, last_connect);
     }
@@ -165,7 +165,7 @@ impl BrokerBuilder {
         }
     }
 
-    /// Adds the group of a shared subscription.
+    /// Adds a stored shared subscription to the state that is being loaded.
     ///
     /// # Errors
     /// [`Error::GroupTwice`] if the group's id is taken.
@@ -315,10 +315,10 @@ impl BrokerBuilder {
 }
 
 impl Broker {
-    /// Rebuilds a state from the parts of a copy that `freeze` has made.
+    /// Rebuilds a state from the plain values of a snapshot. This is the inverse of `freeze`.
     ///
     /// # Errors
-    /// The parts are inconsistent, or do not match the digest in their header.
+    /// Fails if the snapshot is inconsistent, or does not match the digest that was stored with it.
     pub fn thaw(parts: BrokerParts) -> Result<Self, Error> {
         let mut builder = BrokerBuilder::new(parts.header)?;
         builder.access(parts.access);

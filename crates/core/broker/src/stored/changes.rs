@@ -1,4 +1,5 @@
-//! The rows that changed since the last checkpoint, collected at one index in bounded steps while `apply` continues.
+//! Collects the rows that an incremental checkpoint must write. They show the state at one log index, although they are collected in small
+//! steps while later entries are applied.
 //!
 //! ```text
 //!   begin_changes ─► Changes ─┬─► drain: rows to write and to delete, outside apply
@@ -7,9 +8,9 @@
 //!        └── the next checkpoint
 //! ```
 //!
-//! The cost of [`begin_changes`](Broker::begin_changes) does not depend on the number of changed sessions. It copies one pointer per
-//! changed group, and groups are few. The cost of a step is proportional to the sessions that it collects. Collected sessions are shared
-//! with the state, and `apply` copies them on write.
+//! Starting a checkpoint must not stall `apply`. So [`begin_changes`](Broker::begin_changes) copies one pointer per changed shared
+//! subscription, of which there are few, and leaves the sessions to later steps. Each step takes time in proportion to the sessions that it
+//! collects. Collected sessions are shared with the state, and `apply` copies them on write.
 //!
 //! The state treats collected changes as written. So if writing fails, drop the state and load it again from the stored rows.
 
@@ -60,7 +61,7 @@ pub struct Changes {
 }
 
 impl Broker {
-    /// About how many rows the next [`Changes`] would write or delete, without rows of queues.
+    /// Estimates how many rows the next checkpoint ([`Changes`]) would write or delete. Queued messages are not included.
     #[must_use]
     pub fn changed(&self) -> usize {
         let access = usize::from(self.acl.access_changed);
@@ -179,7 +180,7 @@ impl Changes {
                 each(RowChange::Put(Row::Waiting { group: id, position, item: item.clone() }));
             }
         }
-        // Delete ended sessions before writing the others, because a new session may have reused a freed slot.
+        // Delete ended sessions before writing the others. Rows are keyed by the index in the session table, which a new session may reuse.
         for (slot, positions) in mem::take(&mut self.freed) {
             each(RowChange::Delete(RowKey::Session(slot)));
             delete_queued(slot, positions, &mut each);

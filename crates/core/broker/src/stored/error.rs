@@ -6,17 +6,17 @@ use crate::values::connection_id::{Boot, NodeId};
 use crate::values::receiver::{GroupId, SessionSlot};
 use crate::values::timestamp::LogIndex;
 
-/// Why stored parts are not a valid state. The node must not serve: the copy is damaged, or belongs to another log.
+/// Why a stored state cannot be loaded. The node must not serve: its data is damaged, or belongs to another Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Two sessions have the same slot, or one client id has two sessions that have not ended.
+    /// Two stored sessions have the same index in the session table, or one client id has two sessions that have not ended.
     #[error(
         "session slot {} comes twice or its client id has two sessions; \
          the stored state is damaged: rebuild this node from its peers",
         slot.0
     )]
     SessionTwice {
-        /// The slot of the second session.
+        /// The duplicate session's index in the session table.
         slot: SessionSlot,
     },
     /// The rows do not begin with a header, or have a second one.
@@ -29,7 +29,7 @@ pub enum Error {
         slot.0
     )]
     QueuePosition {
-        /// The session.
+        /// The session that the queue item belongs to.
         slot: SessionSlot,
         /// The item's position in the queue.
         position: u64,
@@ -41,19 +41,19 @@ pub enum Error {
         id.0
     )]
     WaitingPosition {
-        /// The group.
+        /// The shared subscription that the queue item belongs to.
         id: GroupId,
         /// The item's position in the queue.
         position: u64,
     },
-    /// Two groups have the same id, or one shared subscription has two active groups.
+    /// Two stored shared subscriptions have the same id, or two active ones have the same `$share/` filter.
     #[error(
         "group {} comes twice or its filter has two groups; \
          the stored state is damaged: rebuild this node from its peers",
         id.0
     )]
     GroupTwice {
-        /// The id of the second group.
+        /// The id of the duplicate shared subscription.
         id: GroupId,
     },
     /// Two retained messages of one topic.
@@ -64,16 +64,16 @@ pub enum Error {
         /// The topic.
         topic: Topic,
     },
-    /// A node is listed twice.
+    /// The stored table of each node's last applied command has two entries for one node.
     #[error(
         "node {} is listed twice, again with boot {}; \
          the stored state is damaged: rebuild this node from its peers",
         node.0, boot.0
     )]
     NodeTwice {
-        /// The node.
+        /// The node that is listed twice.
         node: NodeId,
-        /// The boot number in the node's second entry.
+        /// The node's incarnation number in the duplicate entry.
         boot: Boot,
     },
     /// The state that was read is not the state that was written.

@@ -3,7 +3,7 @@
 //! The old cluster may have continued after the copy was made. Clients have then seen message ids, packet identifiers and stream
 //! positions that the copy does not know. Reusing them would make a new message look like a duplicate (invariant 35).
 //!
-//! A fork is not a log command: it changes a state that no node runs yet.
+//! These changes do not go through the Raft log. They are made to the copied state before any node of the new cluster runs it.
 
 use alloc::vec::Vec;
 
@@ -14,22 +14,22 @@ use crate::stores::cluster::value_dates::ValueDates;
 use crate::values::capability::Capability;
 use crate::values::timestamp::Timestamp;
 
-/// How long the old cluster is assumed to keep serving until it is fenced: a day, in milliseconds. Streams skip as many positions as the
-/// old cluster could use in that time at full speed.
+/// How long the old cluster is assumed to keep serving after a restore or a failover to another site: a day, in milliseconds. The new
+/// cluster's streams skip as many positions as the old cluster could assign in that time, so that no position is used twice.
 const MAX_UNFENCED_TIME: u64 = 24 * 3_600_000;
 
 /// The source of the state from which a new cluster is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForkKind {
-    /// From a backup.
+    /// The new cluster starts from a backup.
     Restore,
-    /// From the disk of a stopped node.
+    /// The new cluster starts from the disk of a stopped node.
     Recovery {
-        /// The rank (precedence) of the cluster that has fenced this disk, or 0 if none has. The new cluster gets a higher rank, even if
-        /// the clocks are wrong.
+        /// If another cluster has already replaced the one on this disk, this is its rank; otherwise 0. Ranks decide which of two related
+        /// clusters keeps running. The recovered cluster gets a higher one, even if the clocks are wrong.
         fenced_by: u64,
     },
-    /// From a running node, for a standby site.
+    /// A standby site takes over, and starts from the state of a running node.
     Promotion,
 }
 
@@ -54,7 +54,8 @@ impl Broker {
         }
     }
 
-    /// Gives the new cluster a rank above all its ancestors, and records the point of the fork.
+    /// Ranks the new cluster above all clusters that it descends from. The rank decides which cluster continues if the old one returns.
+    /// Also records where the two histories split, so that messages rescued from the old cluster do not overwrite newer ones.
     fn assign_rank(&mut self, now: Timestamp, kind: ForkKind) {
         let before = self.cluster.sites.standing;
         let (above, decision) = match kind {
@@ -78,15 +79,17 @@ impl Broker {
         };
     }
 
-    /// Marks the sessions' packet identifiers as uncertain, because clients may have used them with the old cluster.
+    /// Stops trusting the sessions' records of which packet identifiers are in use. Clients may have started or finished QoS 2 handshakes
+    /// with the old cluster after this copy of the state was made.
     fn mark_packet_ids_uncertain(&mut self, kind: ForkKind) {
         let mutants = self.cluster.mutants;
         let clients = self.receivers.sessions.iter().filter(|(_, session)| !session.ending);
         for slot in Vec::from_iter(clients.map(|(slot, _)| slot)) {
             self.receivers.sessions.change(slot, |session| {
-                // A publisher may have finished its open QoS 2 handshakes with the old cluster, and then reused an identifier for equal
-                // content. So equal content no longer proves a duplicate. A restore is exempt: backups are also used to move a cluster
-                // whose clients have stopped, and their open handshakes must then complete exactly once.
+                // Forget the content hashes by which resent QoS 2 messages are recognised. A publisher may have finished these handshakes
+                // with the old cluster, and then reused an identifier for a new message with equal content. A restore keeps the hashes:
+                // backups are also used to move a cluster whose clients have stopped, and their open handshakes must then complete exactly
+                // once.
                 if kind != ForkKind::Restore && !mutant!(mutants, ForkKeepsHeldIds) {
                     session.inbound.forget_contents();
                     session.inbound.shrink();
@@ -99,8 +102,8 @@ impl Broker {
         }
     }
 
-    /// Skips the stream positions that the old cluster could have used within `milliseconds`. A reader may have saved such a position,
-    /// and would miss all new messages up to it.
+    /// Advances each stream past all positions that the replaced cluster could have assigned within `milliseconds`. Otherwise a reader that
+    /// resumes from such a position would miss the new cluster's messages below it.
     fn skip_stream_positions(&mut self, milliseconds: u64) {
         if self.cluster.has(Capability::LastingIds) {
             self.receivers.collectors.used_positions.leave_gap(milliseconds);

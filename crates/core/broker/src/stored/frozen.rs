@@ -1,6 +1,6 @@
 //! A cheap copy of the state at one index, which can be written while `apply` continues.
 //!
-//! Sessions are shared by pointer: `apply` copies a session when it first changes it after the freeze.
+//! The snapshot shares its sessions with the live state. `apply` copies a session only when it first changes it afterwards.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -115,7 +115,7 @@ impl FrozenBroker {
         &self.header
     }
 
-    /// Clients whose session has ended, with the index of their last CONNECT.
+    /// The client ids of recently ended sessions, each with the log index of its last CONNECT. They serve to reject delayed CONNECTs.
     #[must_use]
     pub fn ends(&self) -> &[(Utf8String, LogIndex)] {
         &self.ends

@@ -1,7 +1,7 @@
 //! The first state of a cluster that replaces another broker: its sessions, open handshakes and retained messages.
 //!
-//! An import is not a log command: it builds a state that no node runs yet. The state may exceed the limits, as it may after an operator
-//! has lowered them.
+//! An import does not go through the Raft log: it builds the state before any node runs. The imported data may exceed the configured
+//! limits, just as existing data may after an operator has lowered them.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -50,7 +50,7 @@ pub struct ImportedState {
     pub retained: Vec<usize>,
     /// The sessions. Their client ids must be distinct.
     pub sessions: Vec<ImportedSession>,
-    /// The links that replace the other broker's bridges.
+    /// The other broker's bridges, converted to links (Quartet's connections to other systems).
     pub links: Vec<ImportedLink>,
     /// The users. Their names and their client ids must be distinct.
     pub users: Vec<UserEdit>,
@@ -74,7 +74,7 @@ pub struct ImportedSession {
     pub traffic: ImportedTraffic,
 }
 
-/// A link that replaces a bridge of the other broker.
+/// A bridge of the other broker, converted to a link (Quartet's connection to another system).
 #[derive(Clone, Debug)]
 pub struct ImportedLink {
     /// The link's name.
@@ -94,7 +94,8 @@ pub struct ImportedTraffic {
     pub received: Vec<PacketId>,
     /// The queued and unacknowledged messages to the client, in order.
     pub deliveries: Vec<ImportedDelivery>,
-    /// QoS 2 identifiers that the client has not released, each with its message if that is not routed yet.
+    /// The client's QoS 2 publishes that still await PUBREL. Each has its packet identifier and, if subscribers have yet to get the
+    /// message, its index in `ImportedState::messages`.
     pub unreleased: Vec<(PacketId, Option<usize>)>,
 }
 
@@ -155,8 +156,8 @@ impl ImportedState {
             .map(|message| (broker.store.messages.allocate_handle(), message))
             .collect();
         let mut import = Import { broker, messages, unrouted: Vec::new() };
-        // The order matters. Sessions and continued bridges subscribe before the retained messages are added, so that they do not get
-        // those again. New links subscribe afterwards, and do get them.
+        // The order matters. Sessions, and bridges that were imported with their queues, subscribe before the retained messages are added,
+        // so that they do not get them again. Other bridges subscribe afterwards, and do get them.
         let (continued, new): (Vec<_>, Vec<_>) =
             self.links.into_iter().partition(|link| link.traffic.is_some());
         self.sessions.into_iter().for_each(|session| import.session(session));
@@ -170,7 +171,8 @@ impl ImportedState {
 struct Import {
     broker: Broker,
     messages: Vec<(MessageHandle, Message)>,
-    /// Messages that the other broker would have routed at their PUBREL, with their publishers.
+    /// Imported QoS 2 messages that subscribers have yet to get, because the other broker routes only at PUBREL. Each entry is an index
+    /// into `messages`, with the publisher's session.
     unrouted: Vec<(usize, SessionSlot)>,
 }
 
@@ -221,7 +223,7 @@ impl Import {
             }
             for imported in traffic.deliveries {
                 let (handle, message) = &self.messages[imported.message];
-                // A link forwards each message at the QoS with which it was published.
+                // A bridge to another system forwards each message at the QoS with which it was published.
                 let qos = if session.link.is_some() { message.qos } else { imported.qos };
                 let delivery = Delivery {
                     handle: *handle,
@@ -246,8 +248,8 @@ impl Import {
             }
             outbound.continue_with(traffic.next_packet_id.unwrap_or(PacketId::MIN));
             for (packet_id, message) in traffic.unreleased {
-                // Duplicates are detected by a hash of the content. Skip the hash for a message with properties, because the other broker
-                // may have reordered them.
+                // A resent QoS 2 PUBLISH is recognised by a hash of its content. Store no hash for a message with properties: the other
+                // broker may have reordered them, so the client's resend would not match.
                 let known = message
                     .map(|message| &self.messages[message].1)
                     .filter(|message| message.properties.is_empty());

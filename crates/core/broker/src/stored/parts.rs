@@ -65,13 +65,13 @@ pub struct BrokerParts {
     pub retained: Vec<RetainedPart>,
     /// All sessions, ordered by slot.
     pub sessions: Vec<SessionPart>,
-    /// Clients whose session has ended, with the index of their last CONNECT.
+    /// The client ids of recently ended sessions, each with the log index of its last CONNECT. They serve to reject delayed CONNECTs.
     pub ends: Vec<(Utf8String, LogIndex)>,
     /// Idempotency keys from before cluster version 6, ascending.
     pub publish_keys: Vec<(PublishKey, UsedKey)>,
-    /// The rows of the registry.
+    /// The rows of users, tenants, bans, API tokens and the audit trail.
     pub registry: Vec<RegistryRow>,
-    /// The rows of streams, work queues, delayed messages, links' notes and idempotency keys.
+    /// The rows of streams, work queues, delayed messages, idempotency keys, and the key-value data of bridges.
     pub others: Vec<Row>,
 }
 
@@ -80,7 +80,7 @@ pub struct BrokerParts {
 pub struct RetainedPart {
     /// The topic.
     pub topic: Topic,
-    /// The message's handle and properties.
+    /// The reference to the stored message, with its QoS, expiry and other metadata.
     pub retained: RetainedMessage,
 }
 
@@ -89,52 +89,57 @@ pub struct RetainedPart {
 pub struct StateHeader {
     /// The key of the hash functions, which is the same on all nodes.
     pub seed: u64,
-    /// The cluster version in force.
+    /// The feature level that all nodes have agreed on. It selects the rules by which log entries are applied.
     pub cluster_version: u16,
     /// Settings in force.
     pub settings: Settings,
-    /// The last entry that is part of this state.
+    /// The index of the last Raft log entry that was applied to this state.
     pub index: LogIndex,
-    /// Replicated time.
+    /// The state machine's clock, which advances with the timestamps that the leader puts on log entries.
     pub time: Timestamp,
-    /// The handle that the next message gets.
+    /// The key under which the next message will be put into the message store.
     pub next_message: MessageHandle,
-    /// The id that the next group gets.
+    /// The id that the next new shared subscription gets.
     pub next_group: GroupId,
-    /// The number that the next retained message gets.
+    /// The sequence number for the next retained message. These numbers show whether a message was retained before a SUBSCRIBE.
     pub next_retained: u64,
-    /// The log index up to which ended sessions have been dropped from [`BrokerParts::ends`]. A CONNECT of an unknown client that a node
-    /// read before this index is rejected, because a newer CONNECT may have been forgotten.
+    /// Ended sessions are remembered in [`BrokerParts::ends`] to detect delayed CONNECTs, but those up to this log index have been
+    /// forgotten. So an unknown client's CONNECT that was received before this index is rejected: it may be stale.
     pub horizon: LogIndex,
-    /// Events counted so far.
+    /// Cluster-wide statistics, such as the numbers of dropped messages and rejected CONNECTs.
     pub counters: EventCounters,
-    /// The last applied proposal of every node that has ever run, ordered by node id.
+    /// The number of the last applied command of every node that has ever run, ordered by node id. It keeps a resent command from being
+    /// applied twice.
     pub streams: Vec<(NodeId, CommandStream)>,
-    /// The boots (runs of a node) that have ended while sessions still refer to their connections, each with its end time.
+    /// The node incarnations that have stopped or were declared down, each with its end time. An entry stays until all of its connections
+    /// are detached from their sessions.
     pub ended_boots: Vec<(Origin, Timestamp)>,
-    /// The state digests that nodes have reported: log index, node, digest.
+    /// The state hashes that nodes have reported in order to detect diverged replicas, as log index, node and hash.
     pub votes: Vec<(LogIndex, NodeId, u64)>,
-    /// The node reports and published values of the `$SYS` topics.
+    /// The statistics that the nodes have reported, and the `$SYS` values that were published from them.
     pub system: Box<SysState>,
-    /// The next shared subscription whose waiting messages must be offered again after an ACL change. `None` if all are done.
+    /// After an ACL change, each shared subscription retries its waiting messages, because other members may now receive them. This is the
+    /// next subscription to retry, or `None` if all are done.
     pub recheck_from: Option<GroupId>,
-    /// Full queues for which publishers are refused, ascending.
+    /// The full queues that make the broker reject new publishes instead of dropping messages, in ascending order.
     pub full_queues: Vec<(QueueName, FullQueue)>,
-    /// The nodes' capacities and the usage of the disk budget.
+    /// How much disk space queued messages may use and do use, with the capacity that each node has reported.
     pub budget: BudgetState,
-    /// The mapping between replicated time and wall-clock dates.
+    /// The clock corrections that convert the timestamps of log entries to wall-clock dates.
     pub calendar: Calendar,
     /// Messages with many offline subscribers, which background work still has to add to their queues.
     pub broadcasts: Broadcasts,
-    /// The prefix of new message ids. `None` before cluster version 6.
+    /// A value that goes into every new message id, and changes with each restore so that ids do not repeat. `None` before cluster
+    /// version 6.
     pub era: Option<Era>,
-    /// The state for disaster recovery: this cluster's rank, and the lag of standby nodes.
+    /// The state for disaster recovery: whether this cluster prevails over other copies of itself, and how far standby nodes lag.
     pub sites: Box<SiteState>,
     /// The positions that removed streams have used, so that a stream that is added again does not reuse them.
     pub used_positions: UsedPositions,
     /// The numbers of duplicates, conflicts and rejections among idempotency keys.
     pub key_counts: KeyCounts,
-    /// For filters with many offline subscribers: the number of QoS 0 messages that they have missed, counted once per filter.
+    /// How many QoS 0 messages were dropped for offline subscribers, for each filter that has many of them. One counter per filter saves
+    /// updating every offline session for each message.
     pub missed_by_crowds: MissedByCrowds,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
@@ -149,21 +154,22 @@ pub struct GroupPart {
     pub filter: TopicFilter,
     /// The group has no consumers any more, and its messages are being dropped.
     pub abandoned: bool,
-    /// Whether background work still has to offer the waiting messages to the consumers.
+    /// Whether waiting messages still have to be dispatched to the members. Later log entries do that in bounded steps.
     pub unpumped: bool,
-    /// The consumer chosen last.
+    /// The member that was last chosen to receive a message. The round-robin continues after it.
     pub cursor: SessionSlot,
     /// The number of messages dropped because the group's queue was full.
     pub overflowed: u64,
     /// The numbers of messages that no consumer will get, by reason. `None` if there are none.
     pub undelivered: Option<Box<UndeliveredCounts>>,
-    /// The position of the queue's first item, or of the next item if the queue is empty.
+    /// The sequence number of the oldest item in the queue, or of the next item to be added if the queue is empty.
     pub head_position: u64,
     /// The queue's in-memory items with their positions. QoS and RETAIN are as published.
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.
     pub backlog: Option<Box<Backlog>>,
-    /// Messages returned by sessions that ended. They come before the queue, in the order of their handles.
+    /// Unacknowledged messages that were taken back from members, for example because their session ended. They go to other members before
+    /// the queued messages, in publishing order.
     pub returned: Vec<Delivery>,
 }
 
@@ -180,7 +186,7 @@ pub struct SessionPart {
     pub version: Version,
     /// The session's connection, if any. Its node may already be down (see [`StateHeader::ended_boots`]).
     pub connection: Option<ConnectionId>,
-    /// The entry that applied the last CONNECT of this client id.
+    /// The log index of this client id's last accepted CONNECT. It serves to reject an older CONNECT that arrives late.
     pub last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds; `u32::MAX`: never.
     pub session_expiry: u32,
@@ -188,7 +194,7 @@ pub struct SessionPart {
     pub expires_at: Option<Timestamp>,
     /// Whether the session has ended, and background work is still cleaning it up.
     pub ending: bool,
-    /// Whether background work still has to send queued messages, because a log entry's work budget ran out first.
+    /// Whether sending the queued messages was interrupted, because one log entry may do only limited work. A later entry continues it.
     pub unpumped: bool,
     /// The number of messages dropped because the session's queue was full.
     pub overflowed: u64,
@@ -196,49 +202,52 @@ pub struct SessionPart {
     pub undelivered: Option<Box<UndeliveredCounts>>,
     /// The Maximum Packet Size of the last connection, in bytes. `None` if it set no limit.
     pub maximum_packet_size: Option<u32>,
-    /// How the session's last connection logged in.
+    /// The address, secret and tenant of the last connection, kept to check it again when users or bans change.
     pub login: Login,
-    /// The topics that the connection's token allows. If no list is loaded, the token allows all topics.
+    /// The topic rules from the client's JWT or login service, which apply in addition to the ACL. An unset list allows all topics.
     pub grants: AccessList,
-    /// Whether the token of the last connection restricted its topics.
+    /// Whether the last connection's JWT or login service restricted its topics.
     pub had_grants: bool,
-    /// The baseline to subtract from [`StateHeader::missed_by_crowds`] for this session's filters. It covers the messages that the
-    /// session did not miss, such as those from before it went offline.
+    /// QoS 0 messages that offline sessions miss are counted once per popular filter ([`StateHeader::missed_by_crowds`]). This is the part
+    /// of those counts that this session did not miss, such as the messages from before it went offline.
     pub missed_before: u64,
-    /// QoS 2 identifiers that the client has not released, ascending.
+    /// The client's QoS 2 publishes that still await PUBREL, ordered by packet identifier.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
     /// The maximum number of unacknowledged messages to the current or last connection.
     pub window: u16,
-    /// The current connection's adjustments to `window`, such as limits on bytes and on QoS 2 handshakes.
+    /// Further flow control for the current connection, such as limits on the bytes and the QoS 2 handshakes in flight.
     pub window_limits: WindowLimits,
     /// The number of QoS 2 deliveries whose PUBREC came on one connection and which were completed on a later one.
     pub resumed_handshakes: u32,
     /// Which of the client's QoS 2 messages were accepted or rejected, by packet identifier.
     pub outcomes: Outcomes,
-    /// The packet identifier to try next.
+    /// Where the search for a free packet identifier starts for the next message to the client.
     pub next_packet_id: PacketId,
-    /// The sequence number of the next in-flight message. Resends do not advance it.
+    /// The sequence number for the next message that is sent to the client. It records the order for resends, which do not advance it.
     pub next_sequence: u64,
     /// The unfinished deliveries to the client, ordered by packet identifier.
     pub inflight: Vec<(PacketId, InflightMessage)>,
-    /// The position of the queue's first item, or of the next item if the queue is empty.
+    /// The sequence number of the oldest item in the queue, or of the next item to be added if the queue is empty.
     pub head_position: u64,
     /// The queue's in-memory items with their positions.
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.
     pub backlog: Option<Box<Backlog>>,
-    /// The client's first PUBLISH that is held back because a receiver's queue is full, if any.
+    /// The packet identifier of the client's oldest PUBLISH that must be retried because a subscriber's queue is full, if any. The client's
+    /// later messages wait for it, to keep their order.
     pub deferred: Option<PacketId>,
-    /// The session's positions in the streams that it reads live.
+    /// How far the session has got in each stream that it follows. If its queue drops messages, it rereads the stream from there.
     pub cursors: Vec<Cursor>,
-    /// The packet identifiers that the client may still hold from before a restore or a promotion. PUBRELs free them before they are
-    /// reused.
+    /// After a restore or a failover to a standby site, the client may still hold these packet identifiers from QoS 2 deliveries of the old
+    /// cluster. The broker clears each with a PUBREL before reusing it.
     pub unfreed_ids: UnfreedIds,
-    /// How the client has responded to the PUBRELs for `unfreed_ids`.
+    /// After a restore, the broker sends PUBRELs to clear packet identifiers that the client may still hold. This tracks whether the client
+    /// answers them, so that the broker can give up.
     pub freeing_answers: FreeingAnswers,
     /// The subscriptions that are still being sent retained messages or a stream's history, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
-    /// Whether the replay waits for the connection to confirm that it has written the last batch of QoS 0 messages.
+    /// Whether sending retained messages or stream history is paused until the connection has written the last QoS 0 batch. QoS 0 has no
+    /// acknowledgements, so this provides the back-pressure.
     pub replay_writing: bool,
     /// The session's subscriptions, ordered by the bytes of their filters.
     pub subscriptions: Vec<(TopicFilter, Subscription)>,
@@ -248,9 +257,10 @@ pub struct SessionPart {
     pub repetitions: Option<Box<Repetitions>>,
     /// The state for detecting the client's duplicate QoS 2 messages since cluster version 4.
     pub deduplication: Option<Deduplication>,
-    /// When the client disconnected. Recorded only if full queues block publishers, or if the session has messages to return to a shared
-    /// subscription.
+    /// When the client disconnected. Recorded only if a timeout needs it: when full queues block publishers, or when unacknowledged
+    /// messages must later go to other members of a shared subscription.
     pub left_at: Option<Timestamp>,
-    /// Present if this is the session of a link.
+    /// Bridges to other systems, streams and work queues are stored as internal sessions, and keep their extra data here. `None` for an
+    /// MQTT client.
     pub link: Option<Box<Link>>,
 }

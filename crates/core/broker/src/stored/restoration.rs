@@ -3,7 +3,7 @@
 //! Sessions behave as if every client had just lost its connection. Session expiry and will delays start again, so that no session
 //! expires because the backup is old. Messages keep their age, and expired messages are not delivered.
 //!
-//! A restore is not a log command: it changes a state that no node runs yet.
+//! A restore does not go through the Raft log: it changes the backup's state before any node runs it.
 
 use alloc::vec::Vec;
 
@@ -35,8 +35,8 @@ impl Broker {
         nodes.into_iter().for_each(|node| self.remove_node(node, &mut Effects::all()));
     }
 
-    /// Advances time to the date `now`, and restarts session expiry and will delays. The downtime must not expire sessions, because their
-    /// clients could not connect.
+    /// Advances the clock of a restored state to `now`, and restarts session expiry and will delays. The downtime must not expire sessions,
+    /// because their clients could not connect.
     pub fn extend_sessions(&mut self, now: Timestamp) {
         let now = self.cluster.calendar.due_time(now);
         let away = self.receivers.sessions.iter().filter(|(_, session)| {
@@ -63,7 +63,8 @@ impl Broker {
         }
     }
 
-    /// Records a restore or a promotion in the audit trail, because it undoes all changes that were made after this state.
+    /// Records a restore or a failover to a standby site in the audit trail. Operators need to know, because it undoes all changes that
+    /// were made after this copy of the state.
     pub fn record_restore(&mut self, action: &str, node: &str, now: Timestamp) {
         if self.cluster.has(Capability::Registry) {
             let subject = alloc::format!("the state after entry {}", self.cluster.index.0).into();
@@ -75,7 +76,7 @@ impl Broker {
                 action: action.into(),
                 subject,
             };
-            // Suppress the audit event: no node is running that could store its message.
+            // Do not publish the audit record under `$events/`: no node is running yet that could store the message.
             let events = core::mem::take(&mut self.cluster.settings.events);
             self.record(deed, now, &mut Effects::of(None));
             self.cluster.settings.events = events;
@@ -155,7 +156,7 @@ mod tests {
         broker.restore(Timestamp(WEEK), [ORIGIN.node]);
         assert!(broker.was_removed(ORIGIN.node));
         assert_eq!((broker.index(), broker.time()), (LogIndex(2), Timestamp(WEEK)));
-        // The first log entry runs the background work that detaches the old connections.
+        // Sessions that were connected at the time of the backup go offline during the first log entry after the restore.
         broker.begin_entry(LogIndex(3), Timestamp(WEEK + 10));
         broker.end_entry(&mut Effects::all());
         for client_id in ["here", "away"] {

@@ -65,25 +65,25 @@ pub enum RowKey {
     Session(SessionSlot),
     /// An item of a session's queue, by its position since the queue was created.
     Queued(SessionSlot, u64),
-    /// A client whose session has ended.
+    /// The record of an ended session, by client id. It serves to reject a delayed CONNECT.
     Ended(Utf8String),
     /// A topic's retained message.
     Retained(Topic),
     /// An idempotency key from before cluster version 6.
     UsedKey(PublishKey),
-    /// A row of the registry.
+    /// A user, tenant, ban, API token, audit record or similar administrative data.
     Registry(RegistryKey),
-    /// A stream or a work queue, by the slot of the internal session that collects its messages.
+    /// A stream or a work queue. Each subscribes through an internal session, whose index is the key.
     Collector(SessionSlot),
     /// A delayed message, by its number.
     Delayed(u64),
-    /// A key-value note that a link keeps, by the link's session and the note's key.
+    /// A key-value pair that a bridge remembers across a failover, by the bridge's session and the pair's key.
     LinkNote(SessionSlot, String),
     /// The idempotency keys that one client used in one millisecond.
     KeyBatch(KeyBatchId),
 }
 
-/// A row with its key.
+/// One record of the stored state. A checkpoint writes only the records that have changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Row {
     /// The single row with settings, counters and other small fields.
@@ -94,44 +94,44 @@ pub enum Row {
     QueueRules(QueueRules),
     /// A shared subscription. Its `queue` is empty, because the items are `Waiting` rows.
     Group(GroupPart),
-    /// An item of a group's queue.
+    /// A message that waits in the queue of a shared subscription.
     Waiting {
-        /// The group.
+        /// The shared subscription that owns the queue.
         group: GroupId,
         /// The item's position, counted since the queue was created.
         position: u64,
-        /// The item.
+        /// The queued message, without its payload.
         item: QueueItem,
     },
     /// A session. Its `queue` is empty, because the items are `Queued` rows.
     Session(SessionPart),
     /// An item of a session's queue.
     Queued {
-        /// The session.
+        /// The session that owns the queue.
         session: SessionSlot,
         /// The item's position, counted since the queue was created.
         position: u64,
-        /// The item.
+        /// The queued message, without its payload.
         item: QueueItem,
     },
-    /// A client whose session has ended.
+    /// The record of an ended session, kept to reject an older CONNECT of its client that arrives late.
     Ended {
         /// The client's id.
         client_id: Utf8String,
-        /// The entry that applied the session's last CONNECT.
+        /// The log index of the session's last CONNECT.
         last_connect: LogIndex,
     },
     /// A topic's retained message.
     Retained(RetainedPart),
     /// An idempotency key from before cluster version 6.
     UsedKey(PublishKey, UsedKey),
-    /// A row of the registry.
+    /// A user, tenant, ban, API token, audit record or similar administrative data.
     Registry(RegistryRow),
     /// A stream or a work queue.
     Collector(SessionSlot, Arc<Collector>),
     /// A delayed message without its payload.
     Delayed(DelayedMessage),
-    /// A key-value note that a link keeps, with the link's session.
+    /// A key-value pair that a bridge to another system remembers across a failover, with the bridge's session.
     LinkNote(SessionSlot, LinkNote),
     /// The idempotency keys that one client used in one millisecond.
     KeyBatch(KeyBatch),
@@ -212,7 +212,7 @@ impl Rows {
     /// Builds the state from these rows.
     ///
     /// # Errors
-    /// The rows are inconsistent, or do not match the digest in their header.
+    /// Fails if the rows are inconsistent, or do not match the digest that was stored with them.
     pub fn thaw(&self) -> Result<Broker, Error> {
         let mut rows = self.iter().cloned();
         let Some(Row::Header(header)) = rows.next() else {

@@ -13,13 +13,13 @@
 //! A subscription that a new ACL denies is kept, but delivers nothing. A client that resumes its session does not subscribe again. So if
 //! subscriptions were removed, an ACL that was wrong for a minute would cut devices off permanently.
 //!
-//! The core knows only the handle of a queued message, not its topic. Messages before [`checked_from`](AccessState::checked_from) were
-//! published under an earlier ACL. The subscriber's node checks each of them before sending it, and reports a denied message through the
+//! A new ACL also applies to messages that are already queued, but the state machine does not know their topics. So the subscriber's node
+//! checks each message older than [`checked_from`](AccessState::checked_from) before sending it. It reports a denied message through the
 //! log ([`AckKind::Withheld`](crate::values::ack::AckKind::Withheld)).
 //!
 //! Two settings leave out the checks at CONNECT and SUBSCRIBE, as Mosquitto does: `when_will_denied` and `when_subscription_denied`.
 //!
-//! A change of a user's groups is treated like a new ACL.
+//! Changing a user's groups changes its rights, so queued messages are then checked again, as after loading a new ACL.
 //!
 //! Without an ACL everything is allowed.
 //!
@@ -70,18 +70,18 @@ pub fn substitution_in(cluster_version: u16) -> Substitution {
 pub struct AccessState {
     /// The current rules. If no list is loaded, everything is allowed.
     pub list: AccessList,
-    /// The entry that loaded the ACL; 0 if none was ever loaded.
+    /// The index of the log entry that loaded the ACL; 0 if none was ever loaded.
     pub loaded_at: LogIndex,
     /// The first message that was routed under this ACL. Earlier messages are checked again before they are sent.
     pub checked_from: MessageHandle,
     /// The [digest](crate::values::digest::text_digest) of the last ACL that came from a node's file, if any. A file is loaded again only
     /// when it has changed.
     pub file: Option<u64>,
-    /// The earlier ACLs.
+    /// The earlier versions of the ACL, kept so that an operator can roll back.
     pub history: AccessHistory,
 }
 
-/// The stored ACL, with the bookkeeping for digests, checkpoints and rechecks.
+/// The cluster's ACL, with its cached hash and the work that is still pending after it has changed.
 #[derive(Clone, Debug)]
 pub(crate) struct Acl {
     pub(crate) access: AccessState,
@@ -89,12 +89,13 @@ pub(crate) struct Acl {
     pub(crate) text_hash: u64,
     /// Whether the ACL has changed since the last checkpoint.
     pub(crate) access_changed: bool,
-    /// The next shared subscription whose waiting messages must be offered again after an ACL change. `None` if all are done.
+    /// After an ACL change, each shared subscription retries its waiting messages, because other members may now receive them. This is the
+    /// next subscription to retry, or `None` if all are done.
     pub(crate) recheck_from: Option<GroupId>,
 }
 
 impl AccessState {
-    /// The ACL's hash in the digest of the state; `text` is the hash of the list's text.
+    /// The ACL's contribution to the hash by which replicas compare their states. `text` is the hash of the ACL's text.
     pub(crate) fn element(&self, text: u64) -> u64 {
         self.history
             .mix(DigestHasher::new(DigestKind::Access))
@@ -134,9 +135,10 @@ pub(crate) struct Rights<'a> {
     pub(crate) users: &'a UserTable,
     pub(crate) tenants: &'a Tenants,
     pub(crate) cluster_version: u16,
-    /// Whether the cluster publishes Sparkplug certificates (retained copies of birth messages). If so, `reads_births` applies.
+    /// Whether the broker republishes Sparkplug birth messages under `$sparkplug/certificates/`. Reading such a copy also requires the
+    /// right to read the original topic.
     has_certificates: bool,
-    /// A hash of the ACL, the registry and `has_certificates`. Cached decisions are discarded when it changes.
+    /// A hash of the ACL, the users and the other inputs of authorization. Cached decisions are discarded when it changes.
     pub(crate) version: u64,
 }
 
@@ -171,10 +173,11 @@ impl<'a> Rights<'a> {
         self.allow(client, |rights| rights.share(filter).allowed) && self.reads_births(client, filter)
     }
 
-    /// Whether the client may read the original birth message of every Sparkplug certificate (a retained copy) that `filter` matches.
+    /// The broker republishes Sparkplug birth messages under `$sparkplug/certificates/`. Returns whether the client may read the original
+    /// topic of every such copy that `filter` matches.
     ///
-    /// A consumer of a shared subscription needs this right. Otherwise the check before sending would withhold a certificate, and the
-    /// group would choose the same consumer again.
+    /// A member of a shared subscription must be allowed to read all the original topics. Otherwise a copy would be denied just before it
+    /// is sent, return to the shared queue, and be assigned to the same member again.
     pub(crate) fn reads_births(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
         let of_tenants =
             || tenant_births_behind(filter).filter(|_| client.tenant.is_none() && !self.tenants.is_empty());
@@ -200,13 +203,14 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// Whether any rules can restrict this client: an ACL is loaded, or its token has grants.
+    /// Whether any rules can restrict this client: an ACL is loaded, or its JWT or login service limits its topics.
     #[inline]
     pub(crate) fn restricts(self, client: ClientIdentity<'a>) -> bool {
         self.list.is_loaded() || client.grants.is_some()
     }
 
-    /// Returns true if `allows` accepts both the ACL and the client's grants. A missing list allows everything.
+    /// Runs the check `allows` against the ACL, and against the topic rules from the client's credentials. Both must allow the action. A
+    /// missing list allows everything.
     #[inline]
     fn allow(self, client: ClientIdentity<'a>, allows: impl Fn(StoredRights<'a>) -> bool) -> bool {
         let of_grants = |grants: &'a Grants| ClientRights {
@@ -218,7 +222,8 @@ impl<'a> Rights<'a> {
             && client.grants.map(of_grants).map(StoredRights).is_none_or(&allows)
     }
 
-    /// The client's rights under the ACL. `None` if no ACL is loaded, or if this kind of receiver is exempt (a link, for example).
+    /// The client's rights under the ACL. `None` if no ACL is loaded, or for the internal session of a bridge, stream or work queue, to
+    /// which the ACL does not apply.
     pub(crate) fn of(self, client: ClientIdentity<'a>) -> Option<StoredRights<'a>> {
         (self.list.is_loaded() && client.kind.belongs_to_clients()).then(|| {
             StoredRights(ClientRights {
@@ -235,7 +240,8 @@ impl<'a> Rights<'a> {
     }
 }
 
-/// The client to authorize. It is converted to a [`Subject`] only if there are rules to check, because that reads both strings.
+/// The client to authorize. Building the ACL's [`Subject`] from it reads the user name and the client id, so that cost is paid only if
+/// there are rules to check.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientIdentity<'a> {
     pub(crate) principal: &'a Principal,
@@ -246,7 +252,7 @@ pub(crate) struct ClientIdentity<'a> {
 }
 
 impl<'a> ClientIdentity<'a> {
-    /// The namespace of the client's tenant. `None` without a tenant, and for receivers that are not clients.
+    /// The topic namespace of the client's tenant. `None` without a tenant, and for internal sessions such as those of bridges.
     #[inline]
     pub(crate) fn namespace(self) -> Option<Namespace<'a>> {
         self.tenant.filter(|_| self.kind.belongs_to_clients())?;
