@@ -1,8 +1,8 @@
 //! The disk budget: how much disk space the backlogs (the on-disk parts of queues) may use, and how much they use now.
 //!
-//! `apply` never looks at a disk. Nodes report their capacity, and `apply` counts the bytes that it adds. It cannot count the bytes that
-//! deliveries free, because another queue may hold the same message. So nodes also measure the live bytes, and the count continues from
-//! the newest measurement.
+//! The state machine must be deterministic, so it cannot look at a disk. Nodes report their capacity through the log, and `apply` counts
+//! the bytes that it queues. It cannot count the bytes that deliveries free, because another queue may hold the same message. So nodes also
+//! measure the bytes in use, and the count continues from the newest measurement.
 //!
 //! When the budget is used up, an *eviction search* looks for queued messages whose removal would free space.
 
@@ -18,8 +18,8 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// The maximum number of tenants whose eviction searches are paused individually. At this number the searches of all tenants pause, which
-/// bounds the time spent on searches that find nothing.
+/// A long, fruitless search for messages to evict pauses such searches in its tenant. Once this many tenants are paused, all tenants are,
+/// which bounds the time wasted on searching.
 const MAX_PAUSED_TENANTS: usize = 8;
 
 /// The measured size of all backlogs (the on-disk parts of queues) after one log entry. It is the same on every node.
@@ -29,7 +29,8 @@ pub struct BacklogMeasure {
     pub index: LogIndex,
     /// The bytes of all queue items and their messages. A message in several queues is counted once.
     pub live: u64,
-    /// The value of [`BudgetState::balance`] at `index`.
+    /// The running count of queued bytes ([`BudgetState::balance`]) at the time of the measurement. The current disk usage is estimated
+    /// from how far that count has moved since.
     pub balance: u64,
 }
 
@@ -38,13 +39,13 @@ pub struct BacklogMeasure {
 pub struct NodeCapacity {
     /// The bytes available to on-disk queues on this node, including the bytes that they already use.
     pub disk: u64,
-    /// Whether the node's memory use is far above its soft limit (the memory mark).
+    /// Whether the node's memory use is far above its soft limit.
     pub short_of_memory: bool,
     /// The node's soft memory limit in bytes; 0 if the node has none, and before cluster version 6.
     pub memory: u64,
 }
 
-/// The replicated state from which the disk budget and its usage are computed.
+/// The replicated data that determines how much disk space queued messages may use, and how much they use now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BudgetState {
     /// The number of backlogs (on-disk parts of queues) ever created, which is also the last id assigned.
@@ -56,23 +57,26 @@ pub struct BudgetState {
     /// The last report of each member. The report of a node that is down is kept, because that node must store everything when it
     /// returns.
     pub nodes: BTreeMap<NodeId, NodeCapacity>,
-    /// The disk space of which the budget is a share. Read it through
+    /// The disk size from which the limit for all queues is computed, as a percentage. Read it through
     /// [`Ledger::budget_basis`](crate::receivers::ledger::Ledger::budget_basis).
     pub basis: Option<BudgetBasis>,
-    /// The pause after the last long search that found no messages to evict.
+    /// When the queues' disk space is used up, the broker searches for messages to evict. This is the back-off after a long search that
+    /// found none.
     pub search_pause: Option<SearchPause>,
-    /// Like `search_pause`, for searches within one tenant. A search that fails in one tenant may still succeed in another.
+    /// Each tenant's back-off after a fruitless search for messages to evict. A search that fails in one tenant may succeed in another.
     pub tenant_pauses: BTreeMap<TenantId, SearchPause>,
 }
 
-/// A pause after a long search that found no messages to evict. Without it, the search would be repeated for each copy of each message.
+/// A back-off after the broker has searched for long without finding queued messages to evict. Without it, full storage would trigger the
+/// same search for every subscriber of every new message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchPause {
-    /// When the pause ends.
+    /// When the broker may search for messages to evict again.
     pub until: Timestamp,
-    /// A search still runs if it may evict from queues smaller than this many bytes, because the failed search did not cover those.
+    /// The queue size in bytes from which eviction is known to be fruitless. A search that may also evict from smaller queues runs despite
+    /// the pause.
     pub from_weight: u64,
-    /// Whether the pause also applies to searches on behalf of a queue that rejects publishers rather than drop messages.
+    /// Whether eviction is paused even if the space is needed by a lossless queue, which rejects publishers instead of dropping messages.
     pub applies_to_lossless: bool,
 }
 
@@ -87,7 +91,8 @@ impl BudgetState {
         self.balance = self.balance.wrapping_add(bytes);
     }
 
-    /// Subtracts dropped queue items from the disk usage. `samples.rs` handles the bytes that several queues share.
+    /// Subtracts dropped messages from the estimated disk usage. For messages that several queues share, `samples.rs` estimates when their
+    /// bytes become free.
     pub(crate) fn free(&mut self, dropped: Amount) {
         self.balance = self.balance.wrapping_sub(dropped.weight());
     }
@@ -97,7 +102,8 @@ impl BudgetState {
         self.nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0).min()
     }
 
-    /// The active pause of eviction searches in this tenant, or cluster-wide if `tenant` is `None`. Returns `None` if searches may run.
+    /// Returns the current back-off from searching for messages to evict: in this tenant, or cluster-wide if `tenant` is `None`. Returns
+    /// `None` if a search may run now.
     pub(crate) fn pause(&self, tenant: Option<TenantId>, now: Timestamp) -> Option<SearchPause> {
         let is_active = |pause: &SearchPause| now < pause.until;
         let Some(tenant) = tenant else { return self.search_pause.filter(is_active) };
@@ -120,7 +126,7 @@ impl BudgetState {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }
 
-    /// The digest is 0 while nothing is recorded, so that older releases get the same digest.
+    /// This value's part of the hash by which replicas compare their states. It is 0 while nothing is recorded, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
         if *self == Self::default() {
             return 0;

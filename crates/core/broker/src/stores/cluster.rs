@@ -1,4 +1,4 @@
-//! The replicated state of the cluster itself: time, version, settings, digest votes, and each node's applied proposals.
+//! The replicated state of the cluster itself: time, version, settings, and each node's state hashes and last applied command.
 
 pub(crate) mod command_stream;
 pub(crate) mod sites;
@@ -30,19 +30,21 @@ pub(crate) struct ClusterState {
     pub(crate) index: LogIndex,
     pub(crate) time: Timestamp,
     pub(crate) calendar: Calendar,
-    /// The prefix of new message ids. It changes with each restore, recovery or promotion. `None` before cluster version 6.
+    /// A value that goes into every new message id. It changes with each restore, recovery or failover to a standby site, so that ids do
+    /// not repeat. `None` before cluster version 6.
     pub(crate) era: Option<Era>,
     pub(crate) proposal_cursors: ProposalCursors,
-    /// The boots (runs of a node) that have ended while sessions still refer to their connections, each with its end time.
+    /// The node incarnations that have stopped or were declared down, each with its end time. An entry stays until all of its connections
+    /// are detached from their sessions.
     pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
     pub(crate) votes: Votes,
     pub(crate) sites: SiteState,
-    /// The bugs that a test has planted.
+    /// The deliberate bugs that are enabled to check that the tests detect them. Always empty in production.
     pub(crate) mutants: Mutants,
 }
 
 impl ClusterState {
-    /// The wall-clock date that corresponds to the current replicated time.
+    /// The current wall-clock date: the timestamp of the last log entry, adjusted by the cluster's clock correction.
     pub(crate) fn date(&self) -> Timestamp {
         self.calendar.due_date(self.time)
     }
@@ -51,14 +53,15 @@ impl ClusterState {
         capability.is_in(self.cluster_version)
     }
 
-    /// The id of a new message that is stored under this handle. `None` before cluster version 6.
+    /// Derives the unique id that subscribers can see from a new message's key in the store. `None` before cluster version 6.
     pub(crate) fn message_id(&self, handle: MessageHandle) -> Option<MessageId> {
         self.era
             .filter(|_| !mutant!(self.mutants, IdFollowsHandle))
             .map(|era| MessageId { era, number: handle.number() })
     }
 
-    /// Chooses a new era (the prefix of message ids). `now` is hashed in, so that two restores of one backup get different eras.
+    /// Chooses a new prefix for message ids, so that a restored cluster does not repeat the ids of the original. `now` is hashed in, so
+    /// that two restores of one backup get different prefixes.
     pub(crate) fn begin_era(&mut self, now: Timestamp) {
         if self.has(Capability::LastingIds) && (self.era.is_none() || !mutant!(self.mutants, IdsReused)) {
             let earlier = self.era.map(|era| era.0.get());

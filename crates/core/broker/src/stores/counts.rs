@@ -5,17 +5,18 @@ use crate::values::faults::Faults;
 use crate::values::limit::LimitCounts;
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 
-/// Event counters, internal faults, and the work budgets of the current log entry.
+/// Statistics, detected internal bugs, and the counters that limit how much work the current log entry may do.
 #[derive(Clone, Debug)]
 pub(crate) struct Counts {
     pub(crate) counters: EventCounters,
     /// Internal inconsistencies found by commands. Some tables, such as the sessions, count their faults separately.
     pub(crate) faults: Faults,
-    /// The work units left in this log entry for background work. Each entry resets it.
+    /// How many more steps of deferred work, such as deleting an ended session, the current log entry may do. Each entry resets it.
     pub(crate) work_left: u32,
     /// The ACL matching steps left in this log entry for checking SUBSCRIBE filters.
     pub(crate) filter_steps: usize,
-    /// The number of message copies that this log entry has made for receivers, or has scheduled.
+    /// How many deliveries to subscribers the current log entry has made or scheduled. A command with many messages stops when this reaches
+    /// a limit, so that one entry cannot take too long.
     pub(crate) copies: u64,
 }
 
@@ -46,20 +47,20 @@ pub struct EventCounters {
     pub abandoned: u64,
     /// Messages with RETAIN that were not kept because of the limits.
     pub retained_refused: u64,
-    /// Retained messages that expired.
+    /// Retained messages that were removed because their Message Expiry Interval had passed.
     pub retained_expired: u64,
     /// How often each limit was reached.
     pub reached: LimitCounts,
-    /// Events that are counted since cluster version 3.
+    /// Counters of QoS 2 duplicates and rejected publishes. They are separate because they were added in cluster version 3.
     pub newer: NewerCounters,
-    /// New QoS 2 messages that reused the packet identifier of an earlier, unreleased message. Counted since cluster version 4.
+    /// New QoS 2 messages whose packet identifier still awaited the PUBREL of an earlier message. Counted since cluster version 4.
     pub held_identifiers_reused: u64,
     /// How many message copies were routed, delivered and dropped. Counted since cluster version 4.
     pub accounts: Accounts,
 }
 
 impl EventCounters {
-    /// The hash of the counters in the digest.
+    /// The counters' contribution to the hash by which replicas compare their states.
     pub(crate) fn element(&self) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Header)
             .word(self.overflowed)
@@ -96,7 +97,7 @@ impl EventCounters {
     }
 }
 
-/// Events counted since cluster version 3; all 0 before.
+/// Counters of QoS 2 duplicates and rejected publishes. They stay 0 until the cluster is upgraded to version 3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NewerCounters {
     /// QoS 2 PUBLISHes that clients repeated after PUBREL, recognised and not published again.
@@ -122,19 +123,20 @@ impl NewerCounters {
     }
 }
 
-/// Cluster-wide totals of message copies. Each matched copy is delivered, undelivered, or still waiting.
+/// Cluster-wide delivery totals, in which a message counts once per matching subscriber. Each such copy is delivered, dropped, or still
+/// waiting, so no message can vanish unnoticed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Accounts {
-    /// The number of copies that were routed to sessions, links and shared subscriptions.
+    /// The number of messages routed to sessions, bridges and shared subscriptions, counted once per receiver.
     pub matched: u64,
-    /// The number of copies that were delivered.
+    /// The number of messages that were delivered, counted once per receiver.
     pub delivered: u64,
-    /// The numbers of copies that will never be delivered.
+    /// The number of messages that were dropped, by reason and counted once per receiver.
     pub undelivered: UndeliveredCounts,
 }
 
 impl Accounts {
-    /// The number of copies that should still be waiting. `None` if it would be negative, which is a bug.
+    /// How many deliveries should still be pending: those routed, minus those delivered or dropped. `None` if negative, which is a bug.
     #[must_use]
     pub fn balance(&self) -> Option<u64> {
         self.matched.checked_sub(self.delivered + self.undelivered.total())

@@ -26,11 +26,12 @@ pub struct DelayedMessage {
     pub number: u64,
     /// When the message is published.
     pub due: Timestamp,
-    /// True if `due` is a wall-clock date, false if it is replicated (elapsed) time.
+    /// True if the publisher gave an absolute date, so `due` is wall-clock time. False for a relative delay, which is measured by the
+    /// timestamps of log entries and ignores clock corrections.
     pub is_date: bool,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// The hash of the publisher's key and the topic, if a key was given. A later message with the same hash replaces this one.
+    /// The hash of KEY and TOPIC in `$delayed/WHEN:KEY/TOPIC`, if a key was given. A later message with the same hash replaces this one.
     pub key: Option<[u64; 2]>,
     /// The message's publisher; `None` before cluster version 5.
     pub by: Option<Arc<DelayedBy>>,
@@ -41,8 +42,8 @@ pub struct DelayedMessage {
 pub struct DelayedBy {
     /// The user whose limits the message counts towards. Empty for anonymous publishers.
     pub user: Arc<str>,
-    /// [`User::added`](crate::stores::registry::user::User::added), if the user was in the registry. It distinguishes the user from a
-    /// later one with the same name.
+    /// When the publisher's user was created ([`User::added`](crate::stores::registry::user::User::added)), if the cluster manages that
+    /// user. It distinguishes the user from a later one with the same name.
     pub added: Option<u32>,
     /// The client's address, for bans.
     pub address: Option<IpAddr>,
@@ -54,10 +55,11 @@ pub struct DelayedBy {
 #[derive(Clone, Debug, Default)]
 pub struct DelayedMessages {
     by_number: BTreeMap<u64, DelayedMessage>,
-    /// Two indexes: messages that are due at a replicated time, and messages that are due at a date.
+    /// The messages by due time: first those with a relative delay, then those with an absolute date. The two use different clocks.
     by_time: [BTreeSet<(Timestamp, u64)>; 2],
     by_key: BTreeMap<[u64; 2], u64>,
-    /// The total size of each user's messages, and the user's latest publisher record. Messages of the same publisher share that `Arc`.
+    /// The total size of each user's delayed messages, for per-user limits. The user's latest publisher identity is kept too, so that
+    /// messages from the same publisher can share one allocation.
     by_user: BTreeMap<Arc<str>, (Amount, Arc<DelayedBy>)>,
     /// The users, ordered by the total bytes of their delayed messages.
     by_size: BTreeSet<(u64, Arc<str>)>,
@@ -73,13 +75,13 @@ pub struct DelayedMessages {
 pub(crate) type DelayedChanges = BTreeMap<u64, Option<DelayedMessage>>;
 
 impl DelayedMessage {
-    /// The message's handle.
+    /// The key of the message's content in the on-disk message store.
     #[must_use]
     pub fn handle(&self) -> MessageHandle {
         MessageHandle(self.number).in_backlog()
     }
 
-    /// The replicated time at which the message is due.
+    /// When the message is due, on the clock of the log's timestamps. An absolute date is converted to that clock.
     #[must_use]
     pub fn due_time(&self, calendar: &Calendar) -> Timestamp {
         if self.is_date { calendar.due_time(self.due) } else { self.due }
@@ -155,7 +157,7 @@ impl DelayedMessages {
         self.size
     }
 
-    /// The number of the message with this key, if there is one.
+    /// Finds the pending message that a publisher wants to replace or cancel with this key, and returns its number.
     pub(crate) fn with_key(&self, key: [u64; 2]) -> Option<u64> {
         self.by_key.get(&key).copied()
     }

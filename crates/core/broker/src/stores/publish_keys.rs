@@ -17,16 +17,16 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// How long a key is kept if memory allows, in seconds. Programs retry a request within minutes, and job queues within hours.
+/// How long an idempotency key is kept if memory allows, in seconds. Programs retry a request within minutes, and job queues within hours.
 pub(crate) const MAX_KEY_LIFETIME: u32 = 24 * 60 * 60;
 
-/// The minimum time for which a key is kept, in seconds. If the table is full of younger keys, a new key is rejected.
+/// The minimum time for which an idempotency key is kept, in seconds. If the table is full of younger keys, a new key is rejected.
 pub(crate) const MIN_KEY_LIFETIME: u32 = 10 * 60;
 
 /// The record of an idempotency key that a message has used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct UsedKey {
-    /// The hash of the message that was published with the key.
+    /// The hash of the message that was published with the key. It distinguishes a retry from a different message that reuses the key.
     pub content: u64,
     /// When the message was published.
     pub at: Timestamp,
@@ -39,13 +39,14 @@ pub struct UsedKey {
 pub struct KeyCounts {
     /// Duplicates: messages that were acknowledged but not published again.
     pub repeated: u64,
-    /// Messages whose key was used for other content.
+    /// Messages whose idempotency key had already been used for a different message.
     pub conflicts: u64,
     /// How often a new key was rejected because the table was full.
     pub refused: u64,
 }
 
-/// Changes to the keys from before cluster version 6, oldest first. `None` deletes the key.
+/// The changes that the next checkpoint must write for idempotency keys in the format before cluster version 6, oldest first. `None`
+/// deletes the key.
 pub(crate) type KeyChanges = Vec<(PublishKey, Option<UsedKey>)>;
 
 /// All idempotency keys that the cluster remembers.
@@ -57,7 +58,8 @@ pub(crate) struct PublishKeys {
 }
 
 impl UsedKey {
-    /// The key's hash in the state digest. `holder` is the hash of its client, or `None` for a key from before cluster version 6.
+    /// The idempotency key's contribution to the hash by which replicas compare their states. `holder` identifies the client that used the
+    /// key, and is `None` for a key from before cluster version 6.
     pub(crate) fn element(self, key: PublishKey, holder: Option<NonZeroU64>) -> u64 {
         let mixer =
             DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(self.content).word(self.at.0);
@@ -79,7 +81,7 @@ impl PublishKeys {
         self.table.changed.0.len() + self.earlier.changed.len()
     }
 
-    /// The digest is 0 without keys and counts, so that older releases get the same digest.
+    /// The keys' part of the hash by which replicas compare their states. It is 0 without keys and counts, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
         self.table.digest() ^ self.earlier.digest() ^ self.digest_of_counts()
     }

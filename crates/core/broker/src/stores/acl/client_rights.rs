@@ -16,11 +16,11 @@ use crate::values::stream_request::{SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, 
 /// The rights of one client under one list of rules.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientRights<'a> {
-    /// The ACL, or the client's grants.
+    /// The rules to check: the cluster's ACL, or the topic rules from the client's JWT or login service.
     pub list: &'a AccessList,
     /// The client, with the groups of its user.
     pub subject: Subject<'a>,
-    /// The cluster version in force.
+    /// The cluster's feature level. Older levels check `$delayed/`, `$stream/` and `$queue/` differently.
     pub cluster_version: u16,
 }
 
@@ -62,7 +62,8 @@ impl ClientRights<'_> {
         self.subscribe_within(filter, jobs, &mut steps)
     }
 
-    /// Decides whether the client may subscribe, within a budget of steps, like [`AccessList::decide_filter_within`].
+    /// Decides whether the client may subscribe. `steps` limits the matching work, so that a costly filter cannot stall the state machine
+    /// (see [`AccessList::decide_filter_within`]).
     pub(crate) fn subscribe_within(
         self,
         filter: &TopicFilter,
@@ -72,7 +73,8 @@ impl ClientRights<'_> {
         if let Some((name, jobs)) = queue_named_by(filter).zip(jobs) {
             return self.work(name, jobs);
         }
-        // Connections replace `SHARED_STREAM_PREFIX` before the core sees it, but an operator who tests the ACL may still use it.
+        // `$share/$stream:` is another spelling of `$stream/`. A client's connection has already rewritten it, but an operator who tests a
+        // filter against the ACL may still use it.
         let respelt = filter
             .as_str()
             .strip_prefix(SHARED_STREAM_PREFIX)
@@ -93,8 +95,8 @@ impl ClientRights<'_> {
         self.list.decide_filter(self.subject, filter)
     }
 
-    /// Checks the original birth topics of the Sparkplug certificates (retained copies) that a filter matches. Returns the first denial,
-    /// or `None` if the client may read them all.
+    /// The broker republishes Sparkplug birth messages under `$sparkplug/certificates/`. For a filter on those copies, this checks the
+    /// right to read the original topics. Returns the first denial, or `None` if the client may read them all.
     #[must_use]
     pub fn denied_birth(self, certificates: &TopicFilter) -> Option<Decision> {
         let mut decisions = sparkplug::births_behind(certificates).map(|births| self.receive_all(&births));

@@ -1,7 +1,7 @@
 //! [`Grants`]: the topics that a connection's JWT or login service allows. They are checked in addition to the ACL.
 //!
-//! Grants end with their connection. So messages are queued for an offline session regardless of its last token. They are checked against
-//! the next connection's token before they are sent.
+//! A token's topic rules apply only while its connection lasts. So messages are queued for an offline session regardless of its last token.
+//! They are checked against the next connection's token before they are sent.
 
 use alloc::boxed::Box;
 

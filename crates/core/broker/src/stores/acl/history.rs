@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 4 << 20;
 pub struct EarlierAccess {
     /// The ACL's text.
     pub text: Arc<str>,
-    /// The entry that loaded the ACL.
+    /// The index of the log entry that loaded the ACL.
     pub loaded_at: LogIndex,
     /// The date at which the ACL was replaced.
     pub until: Timestamp,

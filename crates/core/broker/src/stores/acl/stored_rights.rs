@@ -11,7 +11,8 @@ use crate::values::tenant::namespace::Namespace;
 
 const OUTSIDE_TENANT: Decision = Decision { allowed: false, rule: None };
 
-/// Builds the ACL's subject for a client. `client_id` is the stored form; its tenant prefix is removed.
+/// Builds the identity that ACL rules are matched against. The tenant's prefix is removed from `client_id`, because rules refer to the id
+/// that the client sent.
 #[must_use]
 pub fn subject_of<'a>(user: &'a str, client_id: &'a str, tenant: Option<TenantId>) -> Subject<'a> {
     match tenant.and_then(|_| Namespace::split_client_id(client_id)) {
@@ -63,7 +64,8 @@ impl<'a> StoredRights<'a> {
         self.with_seen_filter(filter, |filter| self.0.share(filter))
     }
 
-    /// Whether the client may read the original birth messages of all Sparkplug certificates that the filter matches.
+    /// For a filter on the copies of Sparkplug birth messages under `$sparkplug/certificates/`: whether the client may read all their
+    /// original topics.
     pub(crate) fn reads_births(self, certificates: &TopicFilter) -> bool {
         let decide = |filter: &TopicFilter| {
             self.0.denied_birth(filter).unwrap_or(Decision { allowed: true, rule: None })

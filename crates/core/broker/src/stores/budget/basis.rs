@@ -1,12 +1,12 @@
-//! The *basis*: the disk space of which the disk budget is a share. It is measured when the cluster forms, and can only rise.
+//! Queued messages may use a percentage of a reference disk size, the *basis*. It is measured when the cluster forms, and can only rise.
 //!
-//! Queues drop messages when the budget is used up, so a later measurement must not lower the budget. If a disk fills up, new messages
-//! are rejected instead, once its free space falls below the reserve.
+//! Queues drop messages when their disk limit is reached, so a later measurement must not lower that limit. If a disk fills up anyway, new
+//! messages are rejected once its free space falls below the configured reserve.
 
 use crate::stores::budget::BudgetState;
 use crate::values::connection_id::NodeId;
 
-/// The disk space of the node that had the least. The disk budget is a share of it.
+/// The smallest disk space that was measured on any node. All queues together may use a percentage of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BudgetBasis {
     /// The bytes available to on-disk queues on that node.
@@ -16,7 +16,8 @@ pub struct BudgetBasis {
 }
 
 impl BudgetState {
-    /// Stores the smallest reported disk space as the permanent basis. Called at the upgrade, so that the budget stays as it was.
+    /// Fixes the disk size from which the queues' limit is computed at the smallest size that a node has reported. Called at the upgrade to
+    /// cluster version 5, which begins to store that size, so that the limit stays as it was.
     pub(crate) fn keep_basis(&mut self) {
         self.basis = self.smallest_report().filter(|smallest| smallest.disk > 0);
     }

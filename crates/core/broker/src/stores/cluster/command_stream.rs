@@ -16,7 +16,8 @@
 //!   any of them ── the node leaves the membership ──► ended(the highest possible boot)
 //! ```
 //!
-//! Commands of an unknown, ended or older boot are ignored: only `NodeUp` starts a boot. The highest boot of each node is kept for ever.
+//! A node must announce each new incarnation with `NodeUp`. Commands from an unknown, ended or older incarnation are ignored. For that
+//! purpose, each node's highest incarnation number is kept for ever.
 
 use alloc::collections::BTreeMap;
 
@@ -27,37 +28,37 @@ use crate::values::mutants::Mutants;
 /// The result of checking a command's sequence number. The command is applied only on [`Admission::Next`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Admission {
-    /// The command has the expected number, and the cursor has advanced: apply it.
+    /// The command is the next one expected from its node, and its number is now used up: apply it.
     Next,
     /// The command was applied before: skip it.
     Repeated,
     /// An earlier command is missing: skip this command and the following ones of its node. The node will resend them.
     Gap,
-    /// The boot (run of a node) that proposed the command is unknown or has ended: skip the command.
+    /// The command comes from a node incarnation that is unknown, has restarted or was declared down: skip it.
     NotAlive,
 }
 
-/// The newest boot (run) of one node, and how many of its commands have been applied.
+/// How many commands of a node's newest incarnation have been applied. This keeps a resent proposal from being applied twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CommandStream {
-    /// The highest known boot number of the node. It never decreases and is never forgotten.
+    /// The node's highest known incarnation number, which rises with each restart. It is never forgotten, so late commands are recognised.
     pub boot: Boot,
-    /// Whether `boot` is still running.
+    /// Whether this incarnation of the node is still up. Once it is declared down, its commands are ignored.
     pub alive: bool,
-    /// The number of the last command of `boot` that was applied; 0 if none was.
+    /// The sequence number of the last command that was applied from this incarnation of the node; 0 if none was.
     pub cursor: CommandNumber,
-    /// Whether the node has reported, during `boot`, that its free disk space is below the reserve.
+    /// Whether this incarnation of the node has reported that its free disk space is below the configured reserve.
     pub short_of_disk: bool,
 }
 
-/// The result of a NodeUp.
+/// The result of a `NodeUp`, the command with which a node announces that it has started or rejoined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeUpOutcome {
     /// The `NodeUp` was late or repeated, and changed nothing.
     Stale,
-    /// The node's new boot (run) is registered, and its commands are accepted from now on.
+    /// The node's new incarnation is registered, and its commands are accepted from now on.
     Alive {
-        /// The node's previous boot, if it was still alive and this command has ended it.
+        /// The node's previous incarnation, if it had not been declared down yet. Its client connections now count as lost.
         ended: Option<Origin>,
     },
 }
@@ -71,7 +72,7 @@ pub(crate) struct ProposalCursors {
 }
 
 impl ProposalCursors {
-    /// Checks a command's sequence number, and advances the node's cursor if it is the expected one.
+    /// Checks that a command is the next in its node's sequence, and if so records it as applied. This filters out resent proposals.
     pub(crate) fn admit(&mut self, origin: Origin, number: CommandNumber, mutants: Mutants) -> Admission {
         let Some(stream) =
             self.by_node.get_mut(&origin.node).filter(|stream| stream.alive && stream.boot == origin.boot)
@@ -94,7 +95,7 @@ impl ProposalCursors {
         Admission::Next
     }
 
-    /// Applies a `NodeUp`: registers the node's new boot (run), and resets its cursor to 0.
+    /// Applies a `NodeUp`: registers a new incarnation of the node, whose commands are numbered from 1 again.
     pub(crate) fn begin(&mut self, origin: Origin, mutants: Mutants) -> NodeUpOutcome {
         let before = self.by_node.get(&origin.node).copied();
         let reopened = |stream: CommandStream| {
@@ -113,7 +114,7 @@ impl ProposalCursors {
         NodeUpOutcome::Alive { ended }
     }
 
-    /// Applies a `NodeDown`. Returns true if the boot (run of a node) in `origin` was alive until now.
+    /// Applies a `NodeDown`: later commands from this incarnation of the node are ignored. Returns true if it was up until now.
     pub(crate) fn end(&mut self, origin: Origin, mutants: Mutants) -> bool {
         let ended = match self.by_node.get_mut(&origin.node) {
             Some(stream) if stream.alive && stream.boot == origin.boot => {
@@ -129,7 +130,7 @@ impl ProposalCursors {
         ended
     }
 
-    /// Records whether a node is short of disk space. A report from a boot (run) that has ended is ignored.
+    /// Records whether a node is short of disk space. A late report from an ended incarnation of the node is ignored.
     pub(crate) fn report_disk(&mut self, origin: Origin, short: bool) {
         if let Some(stream) = self.by_node.get_mut(&origin.node)
             && stream.alive
@@ -149,7 +150,7 @@ impl ProposalCursors {
         self.short_of_disk = self.by_node.values().any(|stream| stream.alive && stream.short_of_disk);
     }
 
-    /// Rejects all future commands of a removed node. Returns the boot (run) that this ends, if the node was alive.
+    /// Rejects all future commands of a node that was removed from the cluster. Returns its incarnation number if it was still up.
     pub(crate) fn remove(&mut self, node: NodeId) -> Option<Boot> {
         let removed = CommandStream {
             boot: Boot::REMOVED,
@@ -174,7 +175,7 @@ impl ProposalCursors {
         self.by_node.iter().map(|(node, stream)| (*node, *stream))
     }
 
-    /// Restores a node's cursor from the stored state. Returns false if the node already had one.
+    /// Loads a node's last applied command number from the stored state. Returns false if the node was loaded before.
     pub(crate) fn restore(&mut self, node: NodeId, stream: CommandStream) -> bool {
         let new = self.by_node.insert(node, stream).is_none();
         self.update_short_of_disk();
@@ -193,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn command_numbers_are_admitted_once_and_in_order() {
+    fn commands_of_a_node_are_accepted_only_once_and_in_sequence() {
         let mut cursors = ProposalCursors::default();
         assert_eq!(cursors.begin(origin(1), NONE()), NodeUpOutcome::Alive { ended: None });
         let mut admit = |number| cursors.admit(origin(1), CommandNumber(number), NONE());
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_of_unknown_ended_or_older_boots_are_rejected() {
+    fn commands_from_unknown_or_ended_node_incarnations_are_rejected() {
         let mut cursors = ProposalCursors::default();
         let number = CommandNumber(1);
         assert_eq!(cursors.admit(origin(1), number, NONE()), Admission::NotAlive);
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_boot_ends_the_previous_boot_and_restarts_numbering_at_1() {
+    fn node_restart_ends_the_previous_incarnation_and_numbers_commands_from_1() {
         let mut cursors = ProposalCursors::default();
         cursors.begin(origin(1), NONE());
         cursors.admit(origin(1), CommandNumber(1), NONE());

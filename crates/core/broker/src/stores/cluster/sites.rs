@@ -1,4 +1,4 @@
-//! The replicated state for disaster recovery: the rank of this cluster among its forks, and the lag of standby nodes.
+//! The replicated state for disaster recovery: whether this cluster prevails over other copies of itself, and how far standby nodes lag.
 //!
 //! A *fork* is a new cluster that starts from the state of another, by a restore, a recovery or the promotion of a standby site. If both
 //! clusters run, their *ranks* decide which one continues.
@@ -13,33 +13,37 @@ use crate::values::timestamp::{LogIndex, Timestamp};
 /// The state for disaster recovery. It is empty if the cluster was never restored, recovered or promoted, and no standby lags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SiteState {
-    /// The precedence of this cluster over others that descend from the same state.
+    /// Decides which cluster keeps running if a restore or a failover has left two copies of this cluster alive.
     pub standing: Standing,
-    /// Decides which retained and delayed messages may be replaced by messages rescued from the old cluster. `None` if this cluster was
-    /// never forked (restored, recovered or promoted).
+    /// Keeps messages that are rescued from the replaced cluster from overwriting newer retained or delayed messages. `None` if this
+    /// cluster never went through a restore, a recovery or a failover to a standby site.
     pub values: Option<ValueDates>,
     /// The standby nodes that lag behind the leader. Each member has at most one entry.
     pub gaps: BTreeMap<NodeId, StandbyGap>,
 }
 
-/// The precedence of a cluster among its forks (clusters that descend from the same state). Only `decision` changes, and only once.
+/// Decides which cluster keeps running if a restore or a failover has left several copies of one cluster alive. Only `decision` changes,
+/// and only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Standing {
-    /// The date of the fork in milliseconds, raised if needed to exceed the ranks of all ancestors. 0 if the cluster was never forked.
+    /// The cluster's priority over other copies of itself. It is the date of its restore or failover in milliseconds, raised if needed to
+    /// exceed the ranks of the clusters that it descends from. 0 for an original cluster.
     pub rank: u64,
-    /// The rank of the newest ancestor cluster that had decided to stay. This state descends from what clients did there.
+    /// The priority of the newest ancestor cluster whose takeover was final. This state descends from what clients did there, so this
+    /// cluster competes with that priority until its own takeover is final.
     pub inherited: u64,
-    /// Whether this cluster may still step down in favour of the cluster that it was forked from.
+    /// Whether this cluster's takeover is final, or it may still step down if the cluster that it replaced turns out to be alive.
     pub decision: ForkDecision,
 }
 
-/// Whether a promoted cluster continues, or yields (steps down) to a lower-ranked cluster that turns out to be still running.
+/// Whether a standby site that has taken over keeps running, or steps down because the cluster that it replaced is still alive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ForkDecision {
-    /// The cluster continues, and never yields to a lower rank.
+    /// The cluster keeps running, even if a cluster that it has replaced comes back.
     #[default]
     Stays,
-    /// The cluster was promoted, but no client or operator has used it yet. So it can still yield without losing anything.
+    /// A standby site has taken over, but no client or operator has used it yet. If the old cluster comes back, this one can still step
+    /// down without losing anything.
     Undecided,
     /// The cluster has stepped down, and accepts no clients and no changes.
     Yielded,
@@ -50,13 +54,13 @@ pub enum ForkDecision {
 pub struct StandbyGap {
     /// The last log entry that the standby has.
     pub reached: LogIndex,
-    /// The replicated time of the first entry that the standby lacks.
+    /// The timestamp of the first log entry that the standby lacks.
     pub since: Timestamp,
 }
 
 impl Standing {
-    /// The rank that this cluster asserts: it replaces every cluster of a lower rank. Unless it has decided to stay, it asserts only its
-    /// ancestor's rank.
+    /// The priority with which this cluster competes against other copies of itself: it replaces every copy with a lower rank. Unless its
+    /// own takeover is final, it uses the rank of its ancestor.
     #[must_use]
     pub fn claim(self) -> u64 {
         if self.decision == ForkDecision::Stays { self.rank } else { self.inherited }
@@ -82,7 +86,7 @@ impl ForkDecision {
 }
 
 impl SiteState {
-    /// The digest is 0 for the default state, so that older releases get the same digest.
+    /// This value's part of the hash by which replicas compare their states. It is 0 for the default state, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
         if *self == Self::default() {
             return 0;

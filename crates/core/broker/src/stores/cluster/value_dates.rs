@@ -1,10 +1,10 @@
 //! [`ValueDates`]: keeps a rescued message from overwriting a newer retained or delayed message.
 //!
-//! After a *fork* (a restore, recovery or promotion), an operator can publish *saved messages*: those that only the old cluster had. A
-//! *value* is the retained message of a topic, or a *timer* (the delayed message with a given key).
+//! After a restore, a recovery or a failover to a standby site (a *fork*), an operator can republish the messages that only the old cluster
+//! had. Such a message may overwrite a *value*: the retained message of a topic, or the delayed message with a given key (a *timer*).
 //!
-//! A value has a sequence number but no date. The number shows whether it was set after the fork. So dates are kept only for values that
-//! were removed since the fork, and for values that saved messages have set.
+//! The sequence number of a retained or delayed message already shows whether the new cluster has set it. So dates are kept only for those
+//! that were removed since the takeover, or that were set by a message rescued from the old cluster.
 
 use alloc::collections::BTreeMap;
 
@@ -14,23 +14,26 @@ use crate::stores::cluster::ClusterState;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::timestamp::Timestamp;
 
-/// The maximum number of dates. Each checkpoint writes them all, about 230 kB. Beyond this limit, a message rescued from the old cluster
-/// may bring back a value that was deleted.
+/// How many change dates of retained and delayed messages are remembered after a restore or a failover. Each checkpoint writes them all,
+/// about 230 kB. Beyond this limit, a message rescued from the old cluster may bring back one that was deleted.
 const MAX_DATES: usize = 16_384;
 
-/// How long dates are kept after the fork, in milliseconds. A lost site that is not back within a month is not expected to return.
+/// How long after a restore or a failover the change dates of retained and delayed messages are kept, in milliseconds. They matter only if
+/// the lost site returns with older messages, which is not expected after a month.
 const KEPT_FOR: u64 = 30 * 86_400_000;
 
-/// Records when retained and delayed messages were set or removed, relative to the last fork (restore, recovery or promotion).
+/// Tracks which retained and delayed messages have changed since a restore, a recovery or a failover to a standby site. Older messages that
+/// are rescued from the replaced cluster must not undo those changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValueDates {
-    /// The date of the last entry before the fork.
+    /// The date of the last log entry that this cluster has in common with the cluster that it replaced.
     pub forked_at: Timestamp,
-    /// The number of the first retained message after the fork.
+    /// Retained messages with this sequence number or a higher one were set after this cluster replaced the old one.
     pub first_retained: u64,
-    /// The number of the first message after the fork.
+    /// Delayed messages with this sequence number or a higher one were published after this cluster replaced the old one.
     pub first_message: u64,
-    /// When each value was removed, or the date of the rescued message that set it. The key is the hash of its `ValueName`.
+    /// When each retained or delayed message was removed, keyed by the hash of its topic or key. If a message rescued from the old cluster
+    /// has set it, this is that message's original date.
     pub dates: BTreeMap<u64, Timestamp>,
 }
 
@@ -38,7 +41,7 @@ pub struct ValueDates {
 #[derive(Clone, Copy)]
 pub(crate) enum ValueName<'a> {
     Retained(&'a Topic),
-    /// The hash of a delayed message's key.
+    /// A delayed message, identified by the hash of the key with which its publisher can replace or cancel it.
     Timer([u64; 2]),
 }
 
@@ -61,8 +64,8 @@ impl ValueDates {
 }
 
 impl ClusterState {
-    /// Records the date on which a retained or delayed message was set or removed. Pass `None` for a message that is set now: its
-    /// sequence number already shows that it is newer than the fork.
+    /// Records when a retained or delayed message was set or removed, so that an older message rescued from a replaced cluster cannot undo
+    /// the change. Pass `None` for a message that is set now: its sequence number already shows that it is newer.
     pub(crate) fn record_value_date(&mut self, name: ValueName<'_>, date: Option<Timestamp>) {
         let has_expired = self.date().0 > self.sites.standing.rank.saturating_add(KEPT_FOR);
         let Some(ValueDates { dates, .. }) = &mut self.sites.values else { return };
@@ -74,13 +77,13 @@ impl ClusterState {
         dates.extend(date.filter(|_| dates.len() < MAX_DATES).map(|date| (hash, date)));
     }
 
-    /// Records that a retained or delayed message was removed now.
+    /// Records that a retained or delayed message was removed now, so that a message rescued from a replaced cluster cannot bring it back.
     pub(crate) fn record_value_removal(&mut self, name: ValueName<'_>) {
         self.record_value_date(name, Some(self.date()));
     }
 
-    /// Called when a delayed message with a key becomes due. Its sequence number is about to be deleted with it. So if the message was
-    /// set after the fork, a date is recorded to preserve that fact.
+    /// Called when a delayed message with a key becomes due and is deleted. If it was scheduled after a restore or a failover, this records
+    /// the date, so that an older message with that key from the replaced cluster is still recognised as outdated.
     pub(crate) fn fire_timer(&mut self, key: [u64; 2], number: u64) {
         let name = ValueName::Timer(key);
         if self.sites.values.as_ref().is_some_and(|values| {
@@ -90,8 +93,8 @@ impl ClusterState {
         }
     }
 
-    /// Whether the retained or delayed message may have been set or removed after `date`. `number` is the sequence number of the current
-    /// message, if there is one.
+    /// Whether a message from `date`, rescued from a replaced cluster, may be older than the last change to the retained or delayed message
+    /// that it would overwrite. `number` is the sequence number of the current message, if there is one.
     pub(crate) fn has_newer_value(&self, name: ValueName<'_>, number: Option<u64>, date: Timestamp) -> bool {
         let Some(values) = &self.sites.values else { return number.is_some() };
         let first = match name {

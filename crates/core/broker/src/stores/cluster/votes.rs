@@ -1,7 +1,7 @@
 //! Detects diverged replicas: each node *votes* with the digest of its state at a given log index.
 //!
-//! The core only counts the votes, and the replica acts on the result. Nodes that differ from the majority stop and are rebuilt from
-//! their peers. Without a majority an alarm is raised, and no node stops.
+//! The state machine only compares the reported hashes, and the replication layer acts on the result. Nodes that differ from the majority
+//! stop and are rebuilt from their peers. Without a majority an alarm is raised, and no node stops.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,18 +9,19 @@ use alloc::vec::Vec;
 use crate::values::connection_id::NodeId;
 use crate::values::timestamp::LogIndex;
 
-/// Number of indexes whose votes are kept. Votes are seconds apart and decided within a round trip, so a few are enough.
+/// For how many log indexes the nodes' state hashes are kept. Comparisons are seconds apart and finish within a round trip, so a few are
+/// enough.
 pub(crate) const INDEXES_KEPT: usize = 16;
 
-/// The maximum number of votes for one log index. No cluster has more voters.
+/// The maximum number of nodes whose state hash is recorded for one log index. No cluster has more voters.
 pub(crate) const VOTES_KEPT: usize = 64;
 
 /// The result of comparing the nodes' state digests at one log index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum DigestVerdict {
-    /// Not enough votes yet.
+    /// Too few nodes have reported their state hash to decide.
     Waiting,
-    /// A majority of the voters has this digest, and no vote differs.
+    /// A majority of the Raft voters has reported this state hash, and no node has reported another.
     Agreed(u64),
     /// A majority agrees and some nodes differ: those must stop and be rebuilt.
     Minority {
@@ -29,7 +30,7 @@ pub enum DigestVerdict {
         /// The nodes that differ, ascending.
         differing: Vec<NodeId>,
     },
-    /// All have voted and no digest has a majority: raise an alarm, no node stops.
+    /// All Raft voters have reported, and no state hash has a majority. An alarm is raised, but no node stops.
     Split,
 }
 
@@ -40,7 +41,7 @@ pub(crate) struct Votes {
 }
 
 impl Votes {
-    /// Records a node's first vote on an index, unless the index is too old.
+    /// Records the state hash that a node has computed at a log index. Ignores a second report, and one for an index that is too old.
     pub(crate) fn record(&mut self, node: NodeId, index: LogIndex, digest: u64) {
         let oldest = self.by_index.first_key_value().map(|(index, _)| *index);
         let known = self.by_index.contains_key(&index);
@@ -86,7 +87,7 @@ impl Votes {
         }
     }
 
-    /// The indexes that have votes, ascending.
+    /// The log indexes for which nodes have reported state hashes, ascending.
     pub(crate) fn indexes(&self) -> impl Iterator<Item = LogIndex> {
         self.by_index.keys().copied()
     }
@@ -133,12 +134,12 @@ mod tests {
     }
 
     #[test]
-    fn second_vote_of_a_node_is_ignored() {
+    fn second_state_hash_from_a_node_for_the_same_index_is_ignored() {
         assert_eq!(verdict(&[(1, 5), (1, 6), (2, 5)]), DigestVerdict::Agreed(5));
     }
 
     #[test]
-    fn votes_are_bounded_and_kept_only_for_the_newest_indexes() {
+    fn reported_state_hashes_are_bounded_and_kept_only_for_the_newest_log_indexes() {
         let mut votes = Votes::default();
         for index in 1..=100 {
             votes.record(NodeId(1), LogIndex(index), 5);

@@ -1,7 +1,7 @@
 //! [`KeyBatch`]: the row in which idempotency keys are stored.
 //!
-//! Rows are ordered by time, so the database appends them and seldom rewrites one. With one row per key, ordered by hash, the keys would
-//! cost more processor time than their messages.
+//! Idempotency keys are stored in rows ordered by time, so the database appends rows and seldom rewrites one. With one row per key, ordered
+//! by hash, storing the keys would cost more processor time than their messages.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,7 +12,7 @@ use crate::stores::publish_keys::UsedKey;
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// Identifies a [`KeyBatch`].
+/// The database key of a [`KeyBatch`], the row with the idempotency keys that one client used in one millisecond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyBatchId {
     /// When the keys were used.
@@ -24,7 +24,7 @@ pub struct KeyBatchId {
 /// The idempotency keys that one client has used in one millisecond. They are stored in one row and expire together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyBatch {
-    /// The client and the millisecond.
+    /// Which client used these idempotency keys, and in which millisecond.
     pub id: KeyBatchId,
     /// The hash of the client's user, if it has one.
     pub user: Option<NonZeroU64>,
@@ -32,7 +32,7 @@ pub struct KeyBatch {
     pub keys: Vec<(PublishKey, u64)>,
 }
 
-/// The batches that changed since the last checkpoint. `None` deletes the batch's row.
+/// The rows of idempotency keys that changed since the last checkpoint. `None` deletes the row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BatchChanges(pub(crate) BTreeMap<KeyBatchId, Option<KeyBatch>>);
 
@@ -43,8 +43,8 @@ impl BatchChanges {
         self.0.entry(id).or_default().get_or_insert_with(empty).keys.push((key, used.content));
     }
 
-    /// Takes the changes for a checkpoint. Keeps a copy of the current millisecond's batches, because the next log entry may add keys to
-    /// them.
+    /// Takes the changed rows for a checkpoint. Keeps a copy of the rows for the current millisecond, because the next log entry may add
+    /// idempotency keys to them, and they must then be rewritten in full.
     pub(crate) fn take(&mut self, now: Timestamp) -> Self {
         let open = self.0.range(KeyBatchId { at: now, holder: NonZeroU64::MIN }..);
         let open = Self(open.map(|(id, batch)| (*id, batch.clone())).collect());

@@ -30,8 +30,8 @@ impl EarlierKeys {
         self.by_key.get(&key).copied()
     }
 
-    /// Returns whether this user may add a key, and evicts an old key if necessary. A user may hold only as many keys as there are free
-    /// slots, so that no user fills the table.
+    /// Returns whether this user may add an idempotency key, and evicts an old key if necessary. A user's keys must not outnumber the
+    /// table's free entries, so that no user fills the table.
     pub(crate) fn ensure_capacity(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
         self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAX_KEYS
             || self.forget_older(OF_USERS, MIN_KEY_LIFETIME, now)
@@ -56,7 +56,7 @@ impl EarlierKeys {
         }
     }
 
-    /// Removes expired keys. Each costs one unit of the work `budget`.
+    /// Removes expired idempotency keys. Each removal decrements `budget`, which limits the work of one log entry.
     pub(crate) fn expire(&mut self, now: Timestamp, budget: &mut u32) {
         while *budget > 0
             && [OF_OPERATORS, OF_USERS]
@@ -67,7 +67,8 @@ impl EarlierKeys {
         }
     }
 
-    /// Removes the oldest key in `by_age[owners]` if it is at least `seconds` old. Returns whether a key was removed.
+    /// Removes the oldest idempotency key of either the operators or the users, as `owners` selects, if it is at least `seconds` old.
+    /// Returns whether a key was removed.
     fn forget_older(&mut self, owners: usize, seconds: u32, now: Timestamp) -> bool {
         let oldest = self.by_age[owners].first().filter(|(at, _)| at.plus_seconds(seconds) <= now);
         let Some((key, used)) = oldest.and_then(|(_, key)| self.by_key.remove_entry(key)) else {
@@ -92,7 +93,7 @@ impl EarlierKeys {
         self.by_key.len()
     }
 
-    /// The digest is 0 without keys, so that older releases get the same digest.
+    /// The keys' part of the hash by which replicas compare their states. It is 0 without keys, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
     }

@@ -26,7 +26,7 @@ pub(super) struct Slot {
     next: u32,
 }
 
-/// A linked list of slots, oldest first.
+/// The idempotency keys of one client, as a linked list through the table's slots, oldest first.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct List {
     first: u32,
@@ -64,7 +64,7 @@ impl Slots {
         core::iter::successors(self.slot(list.first), |slot| self.slot(slot.next))
     }
 
-    /// When the first key of a list was used.
+    /// When the oldest idempotency key in this list was used. `None` if the list is empty.
     pub(super) fn oldest(&self, list: List) -> Option<Timestamp> {
         self.slot(list.first).map(|slot| slot.at)
     }

@@ -1,10 +1,10 @@
 //! [`KeyTable`]: decides which idempotency keys are kept, within a capacity in bytes.
 //!
-//! A key is kept for a day if the capacity allows, and never for less than ten minutes. After those ten minutes it is *evictable*. When
-//! the table is full, the *holder* (client) with the most keys loses its oldest ones. So busy publishers do not push out the keys of a
-//! publisher that was down for an hour.
+//! An idempotency key is kept for a day if memory allows, and never for less than ten minutes. After that it may be evicted. When the table
+//! is full, the client with the most keys loses its oldest ones. So busy publishers do not push out the keys of a publisher that was down
+//! for an hour.
 //!
-//! The keys that a client used in the same millisecond are removed together, because they share a row.
+//! The idempotency keys that a client used in the same millisecond are removed together, because they are stored in one database row.
 
 #[cfg(test)]
 mod tests;
@@ -24,31 +24,34 @@ use crate::values::timestamp::Timestamp;
 /// The bytes of memory that one key takes, including its share of the hash buckets.
 pub(crate) const KEY_BYTES: u64 = 46;
 
-/// The bytes of memory that all indexes take for each client with keys.
+/// The memory overhead in bytes for each client that has idempotency keys in the table.
 const HOLDER_BYTES: u64 = 128;
 
-/// A user must leave free 1/32 of the bytes that it holds, so that no user can fill the table alone.
+/// A user may add an idempotency key only if the table's free space stays at least 1/32 of what the user's keys take. So one user cannot
+/// fill the table and lock out the others.
 const HEADROOM_DIVISOR: u64 = 32;
 
-/// Protects quiet clients: while all clients with evictable keys together use at most 1/64 of the capacity, they lose no keys to a client
-/// that holds more.
+/// Keeps a busy publisher from evicting the few idempotency keys of quiet clients. They are protected while the clients with keys old
+/// enough to evict together use at most 1/64 of the table.
 const PROTECTED_DIVISOR: u64 = 64;
 
-/// The maximum number of evictions for one new key. The first key of a new client takes about as much memory as four keys.
+/// The maximum number of evictions to free memory for one new idempotency key. Four are enough, because even a client's first key, with its
+/// overhead, takes only about as much as four keys.
 const MAX_EVICTIONS: usize = 4;
 
-/// The pseudo-client that holds generated keys. A node generates a key for a request that has none, because it may propose that request
-/// several times.
+/// The pseudo-client that owns the idempotency keys which nodes generate. A node generates one for a publish request without a key, so that
+/// proposing the request again does not publish it twice.
 pub(crate) const UNKEYED: NonZeroU64 = NonZeroU64::MAX;
 
-/// How long a key that a node has generated is kept, in seconds. This is longer than a request waits for its answer.
+/// If a publish request has no idempotency key, its node generates one for its own retries. Such a key is kept for this many seconds, which
+/// is longer than a request waits for its answer.
 pub const UNKEYED_FOR: u32 = 60;
 
-/// The maximum number of generated keys: enough for 30,000 requests a second. Beyond it the oldest are removed early. Generated keys do
-/// not count towards the table's capacity.
+/// The maximum number of idempotency keys that nodes have generated for requests without one: enough for 30,000 requests a second. Beyond
+/// it the oldest are removed early. These keys do not count towards the table's capacity.
 const MAX_UNKEYED: u32 = 1_800_000;
 
-/// A client that holds keys.
+/// The idempotency keys that one client has used, and the user whose share of the table they count towards.
 #[derive(Clone, Copy, Debug)]
 struct Holder {
     user: Option<NonZeroU64>,
@@ -62,12 +65,12 @@ pub(crate) struct KeyTable {
     unkeyed: List,
     /// All clients with keys, ordered by the time of their oldest key.
     by_age: BTreeSet<(Timestamp, NonZeroU64)>,
-    /// The clients whose oldest key may be evicted, ordered by their number of keys.
+    /// The clients with an idempotency key that is old enough to evict, ordered by their number of keys. The largest loses keys first.
     evictable: BTreeSet<(u32, NonZeroU64)>,
-    /// The total number of keys of the clients in `evictable`.
+    /// The total number of keys of the clients that are candidates for eviction. While it is small, busier clients cannot evict them.
     evictable_keys: u64,
-    /// Keys used at or before this time may be evicted. It is updated before each decision, so that decisions do not depend on when the
-    /// state was loaded.
+    /// Keys used at or before this time are old enough to evict. It is refreshed before each eviction, so that a restarted replica evicts
+    /// the same keys as the others.
     evictable_until: Option<Timestamp>,
     bytes: u64,
     bytes_by_user: BTreeMap<Option<NonZeroU64>, u64>,
@@ -79,7 +82,7 @@ pub(crate) struct KeyTable {
 }
 
 impl KeyTable {
-    /// The hash of the message that has used this key.
+    /// The hash of the message that was published with this idempotency key. `None` if the key is unknown.
     pub(crate) fn content(&self, key: PublishKey) -> Option<u64> {
         self.slots.get(key).map(|slot| slot.content)
     }
@@ -150,8 +153,8 @@ impl KeyTable {
         });
     }
 
-    /// Removes expired keys, and evicts keys while the table exceeds `capacity`, which may have shrunk. Each batch (one client's keys of
-    /// one millisecond) costs one unit of the work `budget`.
+    /// Removes expired idempotency keys, and evicts keys while the table exceeds `capacity`, which may have shrunk. Each removed row (one
+    /// client's keys of one millisecond) decrements `budget`, which limits the work of one log entry.
     pub(crate) fn expire(&mut self, capacity: u64, now: Timestamp, budget: &mut u32) {
         self.update_evictable(now);
         while *budget > 0 {
@@ -170,7 +173,7 @@ impl KeyTable {
         }
     }
 
-    /// Adds to `evictable` the clients whose oldest key has reached the minimum lifetime.
+    /// Makes a client a candidate for eviction once its oldest idempotency key has been kept for the guaranteed ten minutes.
     fn update_evictable(&mut self, now: Timestamp) {
         let Some(until) = now.0.checked_sub(u64::from(MIN_KEY_LIFETIME) * 1000).map(Timestamp) else {
             return;
@@ -190,7 +193,8 @@ impl KeyTable {
         self.last_eviction = self.forget_oldest(holder).map(|at| (now, now.0 - at.0));
     }
 
-    /// Removes a client's oldest batch (its keys of one millisecond). Returns the batch's time, or `None` if the client has no keys.
+    /// Removes a client's oldest idempotency key, and its other keys of the same millisecond. Returns when they were used, or `None` if the
+    /// client has no keys.
     fn forget_oldest(&mut self, id: NonZeroU64) -> Option<Timestamp> {
         let mut digest = self.digest;
         let oldest = self.change(id, None, |slots, holder| {
@@ -265,7 +269,7 @@ impl KeyTable {
         )
     }
 
-    /// When the oldest key was used, ignoring keys that nodes have generated.
+    /// When the oldest idempotency key was used. Ignores the keys that nodes generate for requests without one.
     pub(crate) fn oldest(&self) -> Option<Timestamp> {
         self.by_age.first().map(|(at, _)| *at)
     }
@@ -275,7 +279,7 @@ impl KeyTable {
         self.bytes
     }
 
-    /// The number of keys, without those that nodes have generated.
+    /// The number of idempotency keys that publishers have supplied. Excludes the keys that nodes generate for requests without one.
     pub(crate) fn len(&self) -> u64 {
         (self.bytes - HOLDER_BYTES * length(self.holders.len())) / KEY_BYTES
     }
