@@ -1,10 +1,10 @@
 //! Reference counts of stored messages.
 //!
-//! The node keeps the messages' bytes outside the core, as effects instruct it: `Store` once before the first delivery, and `Release`
-//! after the last reference is gone. The counts are rebuilt when a state is loaded; only the next handle is stored.
+//! Payloads are kept outside the state machine, which tells the node when to store and free them: `Store` once before the first delivery,
+//! and `Release` after the last reference is gone. The counts are rebuilt when a state is loaded; only the next message number is stored.
 //!
-//! Queue items on disk are not counted. A message from a backlog (the on-disk part of a queue) is counted only while its item is in
-//! memory or in flight, and it never causes a `Release`.
+//! References from the on-disk part of a queue are not counted. A message that is read back from there is counted only while it is queued
+//! in memory or in flight, and dropping its last reference does not delete it.
 
 use crate::values::collections::paged_map::PagedMap;
 use crate::values::effect::Effect;
@@ -34,7 +34,7 @@ impl Messages {
         Self { next, stored: PagedMap::default(), bytes: 0, faults: Faults::default() }
     }
 
-    /// The handle that the next message will get.
+    /// The key under which the next message will be put into the message store.
     pub(crate) fn next(&self) -> MessageHandle {
         self.next
     }
@@ -56,7 +56,7 @@ impl Messages {
         }
     }
 
-    /// Removes one reference; the last one releases the message.
+    /// Removes one reference to a message. After the last one, tells the node to free the message, unless it is stored for on-disk queues.
     pub(crate) fn release(&mut self, handle: MessageHandle, effects: &mut Effects) {
         let Some(stored) = self.faults.expect(self.stored.get_mut(&handle), FaultKind::Message) else {
             return;

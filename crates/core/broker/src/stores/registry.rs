@@ -6,7 +6,7 @@
 //!                          ├─► admission.rs                      a CONNECT is checked again when it is applied
 //!                          └─► commands/registry/revocation.rs   connections that are no longer admitted are closed
 //! ```
-//! The core never sees a secret. Nodes hash and verify secrets, and the CONNECT command says which stored hash matched
+//! The state machine never sees a password. The client's node verifies it, and the CONNECT command only says which stored hash matched
 //! ([`Login`](crate::stores::registry::admission::Login)).
 
 pub(crate) mod admission;
@@ -47,16 +47,19 @@ pub struct Registry {
     pub(crate) users: UserTable,
     pub(crate) bans: Bans,
     pub(crate) tenants: Tenants,
-    /// The hashes of the names of removed users that had a tenant, by the date of their removal.
+    /// The hashed names of users that were removed from a tenant, with the date. A client that can still log in under such a name, for
+    /// example by certificate, is rejected: without a tenant it would see the topics of all tenants.
     former_members: Expiring<u64, ()>,
     pub(crate) tokens: BTreeMap<Box<str>, ApiToken>,
-    /// The console cookies that were signed out. Each is kept until it would have expired.
+    /// The cookies of web console sessions that have signed out. Each is remembered, and so rejected, until it would have expired.
     pub(crate) sign_outs: Expiring<CookieId, ()>,
-    /// The results of recent change requests, by request id. Each is kept as long as a duplicate of its request could still be applied.
+    /// The results of operators' recent changes, by request id. Each is kept as long as its request could arrive again, so that the change
+    /// is not applied twice.
     answers: Expiring<u64, Answer>,
     pub(crate) audit: AuditTrail,
     annotations: BTreeMap<AnnotationKey, Box<str>>,
-    /// The hashes of recently used user names and client ids, which a scoped API token must not assign (`registry/used_names.rs`).
+    /// The hashes of recently used user names and client ids. An API token that manages only some users must not assign these names,
+    /// because they belong to somebody else (`registry/used_names.rs`).
     used_names: Expiring<u64, ()>,
     journal: Journal,
 }
@@ -66,7 +69,8 @@ pub struct Registry {
 pub struct RegistryHead {
     /// Whether a user was ever added. From then on user names are checked, so that removing the last user does not admit everyone.
     pub has_had_users: bool,
-    /// The last entry that changed the groups of a user with sessions.
+    /// The log index at which a user with sessions last had its ACL groups changed. Nodes watch it to notice that clients' rights have
+    /// changed.
     pub regrouped_at: LogIndex,
     /// The running scan for connections whose access was revoked. `None` if no scan is running.
     pub sweep: Option<Sweep>,
@@ -74,14 +78,15 @@ pub struct RegistryHead {
     pub tenants_added: u32,
 }
 
-/// The progress of a scan over all connections, which closes those that the registry no longer admits.
+/// The progress of a scan over all connections after users or bans have changed. The scan closes connections that have lost their access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Sweep {
     /// The next connection to check.
     pub next: ConnectionId,
-    /// The log entry of the earliest registry change that this scan enforces.
+    /// The log index of the earliest change to users or bans for which this scan closes connections.
     pub since: LogIndex,
-    /// The log entry of the first registry change during this scan, if any. Such a change requires another scan.
+    /// The log index of the first change to users or bans since this scan began, if any. The connections that were already checked then
+    /// need another scan.
     pub again: Option<LogIndex>,
 }
 
@@ -109,7 +114,7 @@ impl Registry {
         self.tokens.values()
     }
 
-    /// Whether this cookie was signed out.
+    /// Whether the web console session with this cookie has signed out, so that the cookie must be rejected.
     #[must_use]
     pub fn is_signed_out(&self, cookie: CookieId) -> bool {
         self.sign_outs.get(cookie).is_some()
@@ -133,7 +138,8 @@ impl Registry {
         self.head
     }
 
-    /// When the next user, secret or ban expires. Other expiring rows need no deadline: any later log entry may delete them.
+    /// When the next user, secret or ban expires, so that the leader can append a log entry then. Other expiring data is not urgent: any
+    /// later log entry may delete it.
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         let user = self.users.first_deadline().map(|(at, _)| at);
         user.into_iter().chain(self.bans.first_deadline().map(|(at, _)| at)).min()

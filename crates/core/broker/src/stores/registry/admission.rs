@@ -1,5 +1,5 @@
-//! Decides whether the registry admits a client. The same check runs on the node that receives a CONNECT, again when the CONNECT is
-//! applied, and on open connections after the registry has changed.
+//! Checks a client against the users, bans and tenants. The same check runs on the node that receives a CONNECT, again when the CONNECT is
+//! applied, and on open connections after an operator has changed those tables.
 
 use alloc::sync::Arc;
 use core::net::IpAddr;
@@ -17,7 +17,8 @@ use crate::values::timestamp::Timestamp;
 pub struct Login {
     /// The client's address. Connections from before cluster version 4 have none.
     pub address: Option<IpAddr>,
-    /// Which of the user's secrets the client presented. `None` if it was authenticated outside the registry, such as by a certificate.
+    /// Which of the user's stored passwords the client presented. `None` if it was authenticated in another way, such as by a TLS
+    /// certificate.
     pub secret: Option<SecretId>,
     /// The client's tenant. Its client id then begins with the tenant's name.
     pub tenant: Option<TenantId>,
@@ -59,11 +60,11 @@ impl Registry {
         tenant.filter(|tenant| tenant.state == TenantState::Disabled).map(|_| Revocation::TenantDisabled)
     }
 
-    /// Finds a client's tenant from its user and from `named`, the tenant names given by its listener and its credentials. Returns `None`
-    /// if none of them has a tenant.
+    /// Determines a connecting client's tenant. Its user record may name one, and so may its listener and its credentials (`named`).
+    /// Returns `None` if none of them does.
     ///
     /// # Errors
-    /// The sources name different tenants, or a tenant that does not exist.
+    /// Fails if the user, the listener and the credentials name different tenants, or a tenant that does not exist.
     pub fn tenant_for<'a>(
         &self,
         user: &str,

@@ -1,5 +1,5 @@
-//! Annotations: texts that nodes attach to a *subject*, such as a user, a link or a limit, mostly to record who created it. The core
-//! stores an annotation, and deletes it together with its subject.
+//! Annotations: metadata on a resource such as a user, a bridge or a limit, mostly to record who created it. The state machine stores the
+//! text, and deletes it together with its resource.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -8,17 +8,17 @@ use crate::stores::registry::Registry;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
 use crate::values::receiver::RuleHolder;
 
-/// How many annotations are allowed in addition to two per user and one per tenant. This exceeds the number of all links, streams,
-/// queues, limits and settings.
+/// Bounds the table of annotations, which may hold two per user, one per tenant, and this many more. That is enough for all bridges,
+/// streams, queues, limits and settings.
 const MAX_OTHER_ANNOTATIONS: usize = 65_536;
 
-/// The kind of an annotation. The `Made…` kinds mark resources that `quartet apply` has created; their text lists the owners of the files
-/// that declare the resource.
+/// What a piece of metadata says about its resource. The `Made…` kinds mark resources that `quartet apply` has created from declarative
+/// files. Their text lists the `owner` names of those files, so that a file prunes only its own resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AnnotationKind {
     /// Marks a user that `quartet apply` has created.
     MadeUser,
-    /// Marks a link, a stream or a work queue that `quartet apply` has created.
+    /// Marks a bridge, a stream or a work queue that `quartet apply` has created from a declarative file.
     MadeLink,
     /// Marks a user's queue limits that `quartet apply` has set.
     MadeUserRule,
@@ -26,11 +26,13 @@ pub enum AnnotationKind {
     MadeSessionRule,
     /// Marks a setting that `quartet apply` has set.
     MadeSetting,
-    /// Holds the hash of the last file that `quartet apply` has applied for the named owner.
+    /// Holds the hash of the last file that `quartet apply` has applied under an `owner` name, so that `--if-changed` can skip the same
+    /// file.
     AppliedFile,
-    /// Marks a user that was disabled by a scoped API token (one limited to some users), and not by an operator since.
+    /// Marks a user that was disabled by an API token which manages only some users. Such a token may enable the user again, unless an
+    /// operator has disabled it since.
     DisabledInScope,
-    /// Lists the fields of a link that its `quartet apply` file treats as secrets.
+    /// Lists the fields of a bridge's definition that were given as secrets in the file for `quartet apply`.
     SecretFields,
     /// Marks a tenant that `quartet apply` has created.
     MadeTenant,

@@ -1,20 +1,21 @@
-//! The result of a change to the registry. It is stored, so that the node that proposed the change can read it.
+//! The result of an operator's change to users, tenants, bans or tokens. It is stored, so that the proposing node can read it.
 
 use alloc::string::String;
 
 use crate::values::digest::{DigestHasher, length};
 use crate::values::timestamp::LogIndex;
 
-/// The answer to a [`ChangeRegistry`](crate::commands::registry::ChangeRegistry).
+/// The stored result of an operator's change to users, tenants, bans or tokens
+/// ([`ChangeRegistry`](crate::commands::registry::ChangeRegistry)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// The entry that applied the change.
+    /// The index of the log entry that applied the change.
     pub index: LogIndex,
     /// Whether the change was made or rejected.
     pub outcome: Result<Changed, Unchanged>,
 }
 
-/// A change that was made.
+/// The result of an operator's change that succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Changed {
     /// The change's number in the audit trail; 0 if it has none.
@@ -23,7 +24,7 @@ pub struct Changed {
     pub added: u32,
 }
 
-/// A change that was refused.
+/// The result of an operator's change that was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Unchanged {
     /// The reason for the rejection.
@@ -32,20 +33,20 @@ pub struct Unchanged {
     pub edit: u32,
 }
 
-/// Why a change is refused.
+/// Why an operator's change to users, tenants, bans or tokens is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RejectReason {
     /// The name is taken.
     Exists,
     /// There is no such user, ban or token.
     Missing,
-    /// Another user has one of the client ids.
+    /// A client id that the change would reserve is already reserved for another user.
     ClientIdTaken,
     /// The limit of users, bans, tokens, sign-outs or annotations is reached.
     Full,
     /// A node is short of disk, so no user is added.
     ShortOfDisk,
-    /// A client id or topic with a new tenant's prefix is already in use, or a tenant that is to be removed is not empty.
+    /// A tenant cannot be added because a client id or topic already has its prefix, or cannot be removed because it is not empty.
     InUse,
     /// The tenant is removed, or is being removed.
     NoTenant,
@@ -56,11 +57,11 @@ pub enum RejectReason {
 /// An existing name that prevents adding a tenant, because it would fall into that tenant's namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NameUse {
-    /// A session has this client id.
+    /// This client id has the new tenant's prefix, and already has a session.
     Session(String),
-    /// A user owns this client id.
+    /// This client id has the new tenant's prefix, and is reserved for an existing user.
     OwnedClientId(String),
-    /// A client, a link, a stream or a work queue has a filter with this prefix.
+    /// A client, a bridge, a stream or a work queue already subscribes to topics with this prefix.
     Subscription(String),
     /// This topic has a retained message.
     Retained(String),
@@ -79,7 +80,7 @@ impl Answer {
 }
 
 impl RejectReason {
-    /// All obstacles, in the order of their numbers on disk.
+    /// All reasons for a rejection, in the order of their numbers on disk.
     pub const ALL: [Self; 8] = [
         Self::Exists,
         Self::Missing,
@@ -91,7 +92,7 @@ impl RejectReason {
         Self::OutOfScope,
     ];
 
-    /// Returns this obstacle as an error, unless `is_allowed` is true.
+    /// Checks a precondition of a change: fails with this reason unless `is_allowed` is true.
     pub(crate) fn unless(self, is_allowed: bool) -> Result<(), Unchanged> {
         is_allowed.then_some(()).ok_or(Unchanged { why: self, edit: 0 })
     }

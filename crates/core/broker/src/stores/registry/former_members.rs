@@ -1,14 +1,15 @@
 //! The names of removed users that had a tenant.
 //!
-//! A certificate, a JWT or a password file may still authenticate such a name. Without its user record the client would have no tenant,
-//! and so would see the topics of all tenants. The client is rejected instead, until a user with that name is added again.
+//! A TLS certificate, a JWT or a password file may still authenticate a user that was removed from its tenant. Without the user record the
+//! client would have no tenant, and so would see the topics of all tenants. It is rejected instead, until a user with that name is added
+//! again.
 
 use crate::stores::registry::Registry;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
 use crate::stores::user_usage::user;
 use crate::values::timestamp::Timestamp;
 
-/// The maximum number of names, at about 70 bytes each. Beyond this limit the oldest name is forgotten.
+/// How many names of users that were removed from a tenant are remembered, at about 70 bytes each. Beyond that the oldest is forgotten.
 const MAX_NAMES: usize = 1_000_000;
 
 impl Registry {
@@ -16,7 +17,7 @@ impl Registry {
         self.former_members.len() > 0 && self.former_members.get(hash(name)).is_some()
     }
 
-    /// Remembers that a tenant's user was removed on this date.
+    /// Remembers that a tenant's user was removed on this date, so that its clients cannot log in without a tenant and see all topics.
     pub(crate) fn add_former_member(&mut self, name: &str, date: Timestamp) {
         if let Some(oldest) = self.former_members.first().filter(|_| self.former_members.len() >= MAX_NAMES) {
             self.delete(RegistryKey::FormerMember(oldest));

@@ -51,13 +51,13 @@ fn first(address: IpAddr, prefix: u8) -> Option<IpAddr> {
 /// Why a text is not a [`Network`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkError {
-    /// It is neither an address nor an address with a prefix length.
+    /// The text is neither an IP address nor an address with a prefix length.
     #[error("write one as 10.1.2.3, or a range as 10.1.0.0/16")]
     Malformed,
     /// The prefix is longer than the address, which has this many bits.
     #[error("such an address has {0} bits")]
     PrefixTooLong(u8),
-    /// Bits are set behind the prefix. This is the network without them.
+    /// The address has bits set after the prefix, as in `10.1.2.3/8`. Holds the network that was probably meant.
     #[error("did you mean {0}/{1}?")]
     HostBits(IpAddr, u8),
 }

@@ -1,4 +1,5 @@
-//! The registry as stored rows. Every change puts or deletes a row, so the indexes, the digest and checkpoints cannot miss a change.
+//! Stores users, tenants, bans, tokens and the audit trail as rows. Every change puts or deletes a row, so the indexes, the state hash and
+//! checkpoints cannot miss a change.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -26,21 +27,21 @@ pub enum RegistryKey {
     User(Box<str>),
     /// A ban.
     Ban(BanTarget),
-    /// A token.
+    /// An API token, by its name.
     Token(Box<str>),
-    /// A cookie that was signed out.
+    /// The cookie of a web console session that has signed out.
     SignOut(CookieId),
-    /// The result of a change request, by request id.
+    /// The stored result of an operator's change, by request id.
     Answer(u64),
     /// A record of the audit trail.
     Audit(u64),
-    /// An annotation.
+    /// Metadata on a user or another resource, such as who created it.
     Annotation(AnnotationKey),
-    /// The hash of a recently used user name or client id.
+    /// The hash of a recently used user name or client id, which API tokens with limited rights must not assign.
     UsedName(u64),
     /// A tenant.
     Tenant(Box<str>),
-    /// The hash of the name of a removed user that had a tenant.
+    /// The hashed name of a user that was removed from a tenant, and must not log in without one.
     FormerMember(u64),
 }
 
@@ -53,28 +54,28 @@ pub enum RegistryRow {
     User(Arc<User>),
     /// A ban.
     Ban(Box<Ban>),
-    /// A token.
+    /// An API token, without its secret.
     Token(Box<ApiToken>),
-    /// A cookie that was signed out, and when this row expires.
+    /// The cookie of a web console session that has signed out, and until when it must be remembered.
     SignOut(CookieId, Timestamp),
-    /// The id of a change request, when this row expires, and the request's result.
+    /// The stored result of an operator's change: the request id, until when the result is kept, and the result.
     Answer(u64, Timestamp, Answer),
     /// A record of the audit trail.
     Audit(Arc<AuditRecord>),
-    /// An annotation with its text.
+    /// Metadata on a user or another resource, such as who created it.
     Annotation(AnnotationKey, Box<str>),
-    /// The hash of a recently used user name or client id, and when this row expires.
+    /// The hash of a recently used user name or client id, and until when API tokens with limited rights must not assign it.
     UsedName(u64, Timestamp),
     /// A tenant.
     Tenant(Arc<Tenant>),
-    /// The hash of the name of a removed user that had a tenant, and the date of its removal.
+    /// The hashed name of a user that was removed from a tenant, and the date. The name must not log in without a tenant.
     FormerMember(u64, Timestamp),
 }
 
 /// Rows to write (`Ok`) and keys to delete (`Err`). They must be applied in order.
 pub(crate) type RegistryChanges = Vec<Result<RegistryRow, RegistryKey>>;
 
-/// The bookkeeping that every change of a row updates.
+/// The running hash of all rows, and the changes that the next checkpoint must write.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journal {
     /// The digest of all rows. It is 0 without rows, so that older releases get the same digest.
@@ -158,7 +159,8 @@ impl Registry {
         }
     }
 
-    /// Inserts a row without marking it for the next checkpoint. Its key must be unused. Returns a row that shares the stored data.
+    /// Inserts a row without marking it for the next checkpoint, as when loading from disk. Its key must be unused. Returns the row as it
+    /// was inserted, so that the caller need not keep a second copy of a user.
     pub(crate) fn restore(&mut self, row: RegistryRow) -> RegistryRow {
         self.journal.digest ^= row.element();
         match row {
@@ -237,8 +239,8 @@ impl Registry {
             )
     }
 
-    /// Deletes expired rows, each for one unit of the work `budget`. Bans expire by the wall-clock `date`; sign-outs, answers and used
-    /// names by the replicated time `now`.
+    /// Deletes expired rows. Each deletion decrements `budget`, which limits the work of one log entry. Bans expire by the wall-clock
+    /// `date`, and the other rows by the log's timestamp `now`.
     pub(crate) fn delete_expired(&mut self, now: Timestamp, date: Timestamp, budget: &mut u32) {
         while *budget > 0 {
             let ban = self.bans.first_deadline().filter(|(at, _)| *at <= date);

@@ -96,8 +96,8 @@ impl Tenants {
         SparkplugTopic::parse_with(topic.as_str(), |name| self.named(name).is_some())
     }
 
-    /// Whether the topic has the form `NAME` or `NAME/$…` and so must be hidden from tenants. A tenant's `#` is stored as `NAME/#`, which
-    /// matches these topics although they are outside its namespace. Only clients without a tenant can publish to them.
+    /// Whether a message on this topic must be hidden from tenants' subscriptions. A tenant's `#` is stored as `TENANT/#`, which also
+    /// matches `TENANT` and `TENANT/$…`. Those topics are outside its namespace: only clients without a tenant can publish to them.
     #[inline]
     pub(crate) fn is_hidden(&self, topic: &Topic) -> bool {
         let mut after_first_level = topic.as_bytes().iter().skip_while(|byte| **byte != b'/');

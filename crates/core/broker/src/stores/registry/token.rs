@@ -1,4 +1,4 @@
-//! Tokens of the API and the console.
+//! The tokens with which operators authenticate to the admin API and the web console.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -12,7 +12,7 @@ use crate::values::timestamp::Timestamp;
 /// The maximum number of API tokens. Each request's token is compared with all of them.
 pub const MAX_TOKENS: usize = 1000;
 
-/// The maximum number of signed-out cookies that are remembered. This is far more than people use within a cookie's lifetime.
+/// How many cookies of signed-out web console sessions are remembered. Far fewer people sign out within a cookie's lifetime.
 pub(crate) const MAX_SIGN_OUTS: usize = 65_536;
 
 /// What a token may do.
@@ -35,16 +35,16 @@ pub struct ApiToken {
     pub role: TokenRole,
     /// The hash that verifies the token's secret.
     pub digest: TokenDigest,
-    /// The hash that verifies a console cookie. A part of the cookie is derived from the secret, so a copy of the state is not enough to
-    /// forge a cookie.
+    /// The hash that verifies the cookie of a web console session that signed in with this token. A part of the cookie is derived from the
+    /// token's secret, so a copy of the state is not enough to forge one.
     pub cookie_digest: TokenDigest,
     /// When the token was made.
     pub since: Timestamp,
     /// When the token expires. `None` if it never does.
     pub until: Option<Timestamp>,
-    /// Limits a token with the role `users` to users whose groups are all in this list. Empty means no such limit.
+    /// Restricts a token for user management to those users whose ACL groups are all in this list. Empty means no such restriction.
     pub groups: Vec<Box<str>>,
-    /// For a token limited to groups or a tenant: the required prefix of the user names and client ids that it assigns.
+    /// If the token manages only some groups or one tenant, the user names and client ids that it assigns must begin with this prefix.
     pub prefix: Box<str>,
     /// Limits a token with the role `users` to the users of this tenant.
     pub tenant: Option<TenantId>,
@@ -54,7 +54,7 @@ pub struct ApiToken {
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct TokenDigest(pub [u8; 32]);
 
-/// The hash of a cookie.
+/// The hash of a web console cookie, by which a session that has signed out is recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CookieId(pub [u8; 16]);
 
@@ -87,7 +87,8 @@ impl ApiToken {
             && (self.groups.is_empty() || Self::covers(&self.groups, user.groups.names()))
     }
 
-    /// Whether a token for the groups `scope` manages a user with these groups.
+    /// Whether a token that is limited to the groups `scope` may manage a user. The user needs at least one group, and none outside
+    /// `scope`.
     #[must_use]
     pub fn covers(scope: &[Box<str>], groups: &[Box<str>]) -> bool {
         !groups.is_empty() && groups.iter().all(|group| scope.contains(group))

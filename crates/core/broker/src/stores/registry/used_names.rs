@@ -1,8 +1,9 @@
 //! Recently used user names and client ids. A *scoped* API token (limited to one tenant or to some groups) must not assign them to its
 //! devices, because they belong to somebody else.
 //!
-//! While a session exists, it shows that its client id and user name are taken. This table remembers them afterwards, and also remembers
-//! users that only publish over HTTP. It grows only while a scoped token without a name prefix exists.
+//! An existing session already shows that its client id and user name are taken. This table remembers them after the session ends, and also
+//! remembers users that only publish over HTTP. Names are recorded only while some limited API token could claim them, because it is not
+//! bound to a name prefix.
 
 use crate::stores::cluster::ClusterState;
 use crate::stores::registry::Registry;
@@ -14,16 +15,17 @@ use crate::values::digest::{DigestHasher, DigestKind};
 /// The maximum number of names, which take a few megabytes. Beyond this limit the least recently used name is forgotten.
 const MAX_NAMES: usize = 65_536;
 
-/// A name's row is written again only after this many seconds.
+/// The expiry of a remembered name is renewed at most once in this many seconds, so that frequent use does not cause frequent writes.
 const DAY: u32 = 86_400;
 
-/// Seconds for which a name is remembered: enough for a monthly job.
+/// For how many seconds a user name or client id counts as taken after its last use: enough for a client that connects once a month.
 const REMEMBERED: u32 = 35 * DAY;
 
 /// A user name or client id that a client has used.
 #[derive(Clone, Copy, Debug)]
 pub enum UsedName<'a> {
-    /// A user name that was authenticated outside the registry: by a password file, a certificate, a JWT or a login service.
+    /// A user name that is not in the cluster's user table, but was authenticated by a password file, a certificate, a JWT or a login
+    /// service.
     User(&'a str),
     /// A client id.
     ClientId(&'a str),
@@ -40,13 +42,15 @@ impl UsedName<'_> {
 }
 
 impl Registry {
-    /// Whether this name was used recently by a user that no scoped API token manages.
+    /// Whether this name is off limits for API tokens that manage only some users, because a user outside their control has used it
+    /// recently.
     #[must_use]
     pub fn was_used(&self, name: UsedName<'_>) -> bool {
         self.used_names.get(name.hash()).is_some()
     }
 
-    /// Records a user name and client id as used, so that scoped API tokens cannot assign them. Skips users that such a token manages.
+    /// Records a user name and client id as taken, so that an API token that manages only some users cannot give them to its own devices.
+    /// Does nothing for a user that such a token manages.
     pub(crate) fn note_use(
         &mut self,
         cluster: &ClusterState,
@@ -62,7 +66,8 @@ impl Registry {
             return;
         }
         let user = self.users.get(name);
-        // A missing user that logged in with a registry secret has been removed. Its name stays free, so that it can be added again.
+        // If the client logged in with a stored password but its user is missing, the user has been removed since. Do not mark the name as
+        // taken, so that the user can be added again.
         let is_managed =
             user.map_or(login.secret.is_some(), |user| scoped().any(|token| token.manages(user)));
         if is_managed {

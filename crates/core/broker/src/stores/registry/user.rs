@@ -22,13 +22,15 @@ pub struct User {
     pub groups: UserGroups,
     /// A disabled user is rejected, however it authenticates.
     pub is_disabled: bool,
-    /// Whether the user's name is its only reserved client id. This is common in fleets, and the flag saves allocating `UserDetails`.
+    /// Whether exactly one client id is reserved for the user, and it equals the user name. This is common for devices, and the flag saves
+    /// allocating a list of ids.
     pub owns_its_name: bool,
     /// Whether the user may connect only with its reserved client ids.
     pub only_own_client_ids: bool,
     /// When the user was added, in seconds since the Unix epoch.
     pub added: u32,
-    /// The millisecond part of `added`; 0 before cluster version 6. Needed because a script may remove and re-add a user within a second.
+    /// The millisecond within the second in which the user was added; 0 before cluster version 6. It distinguishes two users of one name
+    /// when a script removes and re-adds the user within a second.
     pub added_milliseconds: u16,
     /// The user's tenant, if any. The user's client ids are stored without the tenant's prefix.
     pub tenant: Option<TenantId>,
@@ -41,17 +43,18 @@ pub struct User {
 pub struct UserDetails {
     /// When the user expires. `None` if it never does.
     pub until: Option<Timestamp>,
-    /// Whether the user's expiry has been processed, which closes its connections.
+    /// Whether the user has expired and the broker has acted on that, so that closing its connections is triggered only once.
     pub has_ended: bool,
     /// The previous secret, which stays valid during a rotation, and its expiry date if it has one.
     pub old_secret: Option<Box<(SecretHash, Option<Timestamp>)>>,
-    /// The client ids reserved for this user, ascending. Empty if [`User::owns_its_name`] is set.
+    /// The client ids that only this user may use, ascending. If the only such id is the user name, the list is empty and
+    /// [`User::owns_its_name`] is set instead.
     pub client_ids: Box<[Box<str>]>,
     /// A free-text note from the operator.
     pub note: Box<str>,
 }
 
-/// The hash of a user's secret. Nodes verify passwords against it; the core only compares hashes.
+/// The hash of a user's password or generated secret. Nodes verify logins against it; the state machine only compares hashes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum SecretHash {
     /// The SHA-256 of a random secret, which cannot be guessed and so needs no slow hash.
@@ -84,7 +87,7 @@ impl User {
         self.details.as_ref().map_or(&[], |details| &details.client_ids)
     }
 
-    /// The note of the operator.
+    /// The operator's free-text remark about this user. Empty if there is none.
     #[must_use]
     pub fn note(&self) -> &str {
         self.details.as_ref().map_or("", |details| &details.note)
@@ -119,7 +122,7 @@ impl User {
         !self.only_own_client_ids || self.client_ids().iter().any(|own| **own == *client_id)
     }
 
-    /// When the user or its old secret expires next.
+    /// The next time at which the user expires, or the previous secret of a password rotation does. `None` if neither will.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         let own =
             self.details.as_ref().filter(|details| !details.has_ended).and_then(|details| details.until);
@@ -164,7 +167,8 @@ impl User {
 }
 
 impl SecretHash {
-    /// The fingerprint by which a [`Login`](crate::stores::registry::admission::Login) refers to this secret.
+    /// A short fingerprint of this secret. A connection's [`Login`](crate::stores::registry::admission::Login) records it, so that the
+    /// connection can be closed when the secret is revoked.
     #[must_use]
     pub fn id(&self) -> SecretId {
         let bytes = match self {

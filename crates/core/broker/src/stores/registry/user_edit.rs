@@ -24,9 +24,9 @@ pub struct UserEdit {
     pub until: Option<Option<Timestamp>>,
     /// Replaces the client ids that are reserved for the user.
     pub client_ids: Option<Vec<Box<str>>>,
-    /// Whether the user may use only its own client ids.
+    /// Whether the user may connect only with the client ids that are reserved for it.
     pub only_own_client_ids: Option<bool>,
-    /// The user's note.
+    /// Replaces the operator's free-text remark about the user.
     pub note: Option<Box<str>>,
     /// The user's new tenant. `Some(None)` takes the user out of its tenant.
     pub tenant: Option<Option<TenantId>>,

@@ -19,8 +19,8 @@ use crate::values::timestamp::Timestamp;
 #[derive(Clone, Debug, Default)]
 pub struct UserTable {
     by_name: BTreeSet<ByName>,
-    /// The owner of each reserved client id. An id that equals its owner's name is left out: that case is common, and `by_name` covers
-    /// it.
+    /// The user for whom each client id is reserved. An id that equals its user's name is left out to save memory: that case is common, and
+    /// a look-up by name finds it.
     by_client_id: BTreeMap<Box<str>, Arc<User>>,
     deadlines: BTreeSet<(Timestamp, ByName)>,
     /// How many users have each set of groups, by tenant.
@@ -65,7 +65,8 @@ impl UserTable {
         self.by_client_id.get(&*id_key(tenant, client_id)).or_else(named)
     }
 
-    /// Finds a client id that starts with `prefix` and is reserved for a user without a tenant.
+    /// Finds a client id that starts with `prefix` and is reserved for a user without a tenant. Such an id prevents adding a tenant with
+    /// that prefix.
     pub(crate) fn owned_id_with_prefix(&self, prefix: &str) -> Option<&str> {
         let mut named = self.after(prefix).take_while(|user| user.name.starts_with(prefix));
         let named = named.find(|user| self.owner_of(None, &user.name).is_some()).map(|user| &*user.name);
@@ -101,7 +102,8 @@ impl UserTable {
         self.groups.keys().cloned().collect()
     }
 
-    /// Counts the users of `tenant` whose groups satisfy `test`. If `test` accepts the empty list, it must accept every list.
+    /// Counts the users of `tenant` whose ACL groups satisfy `test`. Users without groups are not indexed, so a `test` that accepts the
+    /// empty list must accept every list.
     pub fn count_where(&self, tenant: Option<TenantId>, test: impl Fn(&[Box<str>]) -> bool) -> u64 {
         if let Some(tenant) = tenant.filter(|_| test(&[])) {
             return self.count_in(tenant);
@@ -110,7 +112,7 @@ impl UserTable {
         passing.filter_map(|(_, by_tenant)| by_tenant.get(&tenant)).sum()
     }
 
-    /// The earliest expiry of a user or of a previous secret, with that user.
+    /// The user that expires next, or whose previous secret from a password rotation does, with the time.
     pub(crate) fn first_deadline(&self) -> Option<(Timestamp, &Arc<User>)> {
         self.deadlines.first().map(|(at, user)| (*at, &user.0))
     }

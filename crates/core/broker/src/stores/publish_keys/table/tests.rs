@@ -3,7 +3,7 @@
 use super::*;
 use crate::values::digest::{DigestHasher, DigestKind};
 
-/// The capacity in bytes. It models 300 MB for 10,000 keys a second, scaled down by 1,000.
+/// The memory for idempotency keys in these tests, in bytes. It models 300 MB for 10,000 keys a second, scaled down by 1,000.
 const CAPACITY: u64 = 300_000;
 
 /// The hash of a user, and the hash of one of its clients.
@@ -35,7 +35,7 @@ fn knows(table: &KeyTable, client: Client, number: u64) -> bool {
 }
 
 #[test]
-fn steady_publisher_is_never_rejected_and_its_keys_last_ten_minutes() {
+fn steady_publisher_is_never_rejected_and_its_idempotency_keys_last_ten_minutes() {
     let mut table = KeyTable::default();
     for number in 0..40_000 {
         assert!(publish(&mut table, BUSY, number, number * 100), "key {number}");
@@ -50,7 +50,7 @@ fn assert_matches_ten_minutes(eviction: Option<(Timestamp, u64)>) {
 }
 
 #[test]
-fn publisher_that_fills_the_table_is_rejected_but_others_are_not() {
+fn publisher_that_fills_the_idempotency_key_table_is_rejected_but_others_are_not() {
     let mut table = KeyTable::default();
     let taken = (0..10_000).take_while(|number| publish(&mut table, BUSY, *number, *number)).count();
     assert!((6000..6500).contains(&taken), "{taken}");
@@ -59,8 +59,8 @@ fn publisher_that_fills_the_table_is_rejected_but_others_are_not() {
 }
 
 #[test]
-fn busy_publishers_do_not_evict_the_keys_of_a_quiet_publisher() {
-    // With a pause of 20 ms, the busy clients need more than the table's capacity.
+fn busy_publishers_do_not_evict_the_idempotency_keys_of_a_quiet_publisher() {
+    // At one publish every 20 ms, the busy clients use more idempotency keys than the table can hold.
     for (clients, pause) in [(1, 100), (5, 100), (1, 20), (5, 20)] {
         let mut table = KeyTable::default();
         (0..20).for_each(|number| assert!(publish(&mut table, QUIET, number, number)));
@@ -72,14 +72,14 @@ fn busy_publishers_do_not_evict_the_keys_of_a_quiet_publisher() {
 }
 
 #[test]
-fn old_keys_of_many_small_clients_are_evicted_for_a_busy_client() {
+fn old_idempotency_keys_of_many_small_clients_are_evicted_for_a_busy_client() {
     let mut table = KeyTable::default();
     (0..1500).for_each(|device| assert!(publish(&mut table, (2, 100 + device), 0, device)));
     (0..5000).for_each(|number| assert!(publish(&mut table, BUSY, number, 700_000 + number), "key {number}"));
 }
 
 #[test]
-fn keys_expire_after_a_day_and_generated_keys_after_a_minute() {
+fn client_idempotency_keys_expire_after_a_day_and_node_generated_ones_after_a_minute() {
     let (mut table, unkeyed) = (KeyTable::default(), (0, UNKEYED.get()));
     assert!(publish(&mut table, QUIET, 1, 0));
     (0..50_000).for_each(|number| assert!(publish(&mut table, unkeyed, number, 0)));
@@ -95,7 +95,7 @@ fn keys_expire_after_a_day_and_generated_keys_after_a_minute() {
 }
 
 #[test]
-fn restored_table_makes_the_same_decisions_as_the_original() {
+fn table_reloaded_from_a_checkpoint_accepts_and_evicts_the_same_keys_as_the_original() {
     let step = |table: &mut KeyTable, number: u64| {
         let random = key(BUSY, number).0;
         let client = u64::from(random[0]).pow(3) >> 19;
@@ -107,7 +107,7 @@ fn restored_table_makes_the_same_decisions_as_the_original() {
             (step(&mut table, number), table.digest()),
             (step(&mut restored, number), restored.digest())
         );
-        // Most checkpoints and restarts fall between two keys of one millisecond.
+        // Seven keys share each timestamp, so most checkpoints and restarts happen while the stored rows for that time are incomplete.
         let now = Timestamp(number / 7 * 500);
         if number % 100 == 0 {
             rows.extend(restored.changed.take(now).0);
