@@ -1,4 +1,4 @@
-//! Floor 1, the lowest layer: plain values such as ids, messages, settings and effects. They do not depend on the state that holds them.
+//! The crate's lowest layer: plain values such as ids, messages, settings and effects. They do not depend on the state that holds them.
 
 pub(crate) mod ack;
 pub(crate) mod amount;

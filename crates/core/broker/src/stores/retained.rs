@@ -1,18 +1,18 @@
 //! Retained messages: the newest message of each topic that was published with RETAIN (MQTT 5.0 section 3.3.1.3).
 //!
-//! They are in one ordered map whose keys sort level by level, so that everything below a level is one range. `lookup.rs` matches filters
-//! against it. A value is a [handle](MessageHandle), which counts as one reference, and the properties that are needed without the payload.
+//! Retained messages are in one ordered map whose topics sort level by level, so that all subtopics of a topic form one range. `lookup.rs`
+//! matches filters against it. The map holds no payloads, only metadata and a counted [handle](MessageHandle) to the stored message.
 //!
 //! ```text
 //!   PUBLISH, RETAIN, payload        PUBLISH, RETAIN, payload           expiry, or PUBLISH, RETAIN, no payload
 //!   (none) ──────────────► set, no. n ──────────────► set, no. m > n ──────────────────────────────────────► (none)
 //! ```
 //!
-//! An operator can remove one too ([`RemoveRetained`](crate::commands::cluster::RemoveRetained)).
+//! An operator can also remove a retained message, with [`RemoveRetained`](crate::commands::cluster::RemoveRetained).
 //!
-//! Every retained message gets a sequence number. A SUBSCRIBE records the next number, and only messages with lower numbers are replayed
-//! to it. Later messages arrive through the subscription itself, so each arrives once. The log index cannot serve as this number, because
-//! one entry holds many commands. Nor can the handle, because a will gets its handle long before it is published.
+//! A new subscriber must get each message once: either as retained or live. So retained messages are numbered, and a SUBSCRIBE replays only
+//! those numbered before it. The log index cannot serve as this number, because one entry holds many commands. Nor can the key in the
+//! message store, because a will is stored long before it is published.
 //!
 //! A QoS 1 or 2 message that exceeds the limits is rejected with 0x97 and not published. MQTT 3 can only reject by closing the
 //! connection. So for MQTT 3, for QoS 0 and for wills, the message is published but not retained, and the topic loses its old value. A
@@ -52,7 +52,7 @@ type Key = Arc<[u8]>;
 /// One retained message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RetainedMessage {
-    /// The stored message; it counts as one reference.
+    /// The key of the content in the message store. This reference keeps the content from being freed.
     pub handle: MessageHandle,
     /// The QoS as published.
     pub qos: QoS,
@@ -60,7 +60,8 @@ pub struct RetainedMessage {
     pub expires_at: Option<Timestamp>,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// The message's sequence number among all retained messages of the cluster.
+    /// The order in which the message was retained. A subscription replays only messages from before its SUBSCRIBE, and gets later ones
+    /// live.
     pub number: u64,
     /// The seeded hash of the publisher's client id, for No Local ([MQTT-3.8.3-3]).
     pub publisher: u64,
@@ -142,7 +143,7 @@ impl RetainedMessages {
         Self { next_number, ..Self::default() }
     }
 
-    /// The number that the next retained message gets.
+    /// The sequence number for the next retained message. A SUBSCRIBE records it, and replays only messages with lower numbers.
     pub(crate) fn next_number(&self) -> u64 {
         self.next_number
     }
@@ -154,8 +155,8 @@ impl RetainedMessages {
         number
     }
 
-    /// Returns the limit that retaining this message would exceed, or `None` if it fits. A message no larger than the one that it
-    /// replaces always fits, unless it moves the topic to a user who is at a limit.
+    /// Returns the limit that retaining this message would exceed, or `None` if it fits. Replacing a message with one that is no larger is
+    /// always allowed, unless the old one was another user's and the new publisher is at its per-user limit.
     pub(crate) fn exceeded_limit(
         &self,
         topic: &Topic,
@@ -259,7 +260,8 @@ impl RetainedMessages {
         self.remove_key(&key(topic))
     }
 
-    /// Removes and returns a topic's message if it still has this sequence number. Never removes a `$SYS` message.
+    /// Removes and returns a topic's message, unless a newer one has replaced the message `number` that the caller saw. Never removes a
+    /// `$SYS` message.
     pub(crate) fn remove_numbered(&mut self, topic: &Topic, number: u64) -> Option<MessageHandle> {
         let same = self.get(topic).is_some_and(|retained| retained.number == number);
         (same && !is_system(topic.as_bytes(), b'/')).then(|| self.remove(topic)).flatten()
@@ -283,7 +285,8 @@ impl RetainedMessages {
         Some(handle)
     }
 
-    /// Removes a message from the map, the totals and all indexes except `by_last_level`. That index stays valid if the message is replaced.
+    /// Removes a message from the map, the totals and the expiry index. Its topic stays in the search index `by_last_level`, because the
+    /// caller may be about to replace the message.
     fn take(&mut self, key: &[u8]) -> Option<(Key, MessageHandle)> {
         let (key, old) = self.by_topic.remove_entry(key)?;
         self.digest ^= old.element(&key);
@@ -327,7 +330,7 @@ impl RetainedMessages {
         self.bytes
     }
 
-    /// The usage of each user.
+    /// How many retained messages and bytes each user has published, for per-user limits.
     pub(crate) fn users(&self) -> &Users {
         &self.users
     }
@@ -337,12 +340,12 @@ impl RetainedMessages {
         self.system_bytes
     }
 
-    /// All messages in the order of the map.
+    /// All retained messages, ordered by topic, level by level.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Topic, &RetainedMessage)> {
         self.by_topic.iter().map(|(key, retained)| (topic(key), retained))
     }
 
-    /// The topics in the order of the map, from the topic `from` on.
+    /// The topics that have a retained message, ordered level by level and starting at `from`.
     pub(crate) fn topics_from(&self, from: &str) -> impl Iterator<Item = String> {
         self.by_topic.range(Key::from(position(from))..).map(|(key, _)| position_text(key))
     }
@@ -380,7 +383,7 @@ impl ChangedTopics {
     }
 }
 
-/// Hashes a client id for [`RetainedMessage::publisher`].
+/// Hashes a client id for [`RetainedMessage::publisher`], so that No Local subscriptions can skip the client's own messages.
 pub(crate) fn publisher(seed: u64, client_id: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new_with_keys(seed, length(client_id.len()));
     hasher.write(client_id);
@@ -408,18 +411,18 @@ fn topic(key: &[u8]) -> Topic {
     Topic::from_bytes(Bytes::from(bytes)).expect("keys are made of topics")
 }
 
-/// Converts a search position to text, for paging. [`position`] is the inverse.
+/// Converts the point at which a search for retained topics continues to text, for paged listings. [`position`] is the inverse.
 pub(crate) fn position_text(position: &[u8]) -> String {
-    // Nothing is lost: a position consists of whole topic levels, so it is valid UTF-8.
+    // The lossy conversion is exact here: the bytes consist of whole topic levels, so they are valid UTF-8.
     String::from_utf8_lossy(position).replace(char::from(SEPARATOR), "/")
 }
 
-/// Converts the text of a paging cursor to a search position. Any text is valid.
+/// Converts the continuation text of a paged listing to the map key at which the search for retained topics resumes. Any text is valid.
 pub(crate) fn position(text: &str) -> Vec<u8> {
     text.bytes().map(|byte| if byte == b'/' { SEPARATOR } else { byte }).collect()
 }
 
-/// Recovers the matched topic from the `next` position of a `LookupStep::Match`.
+/// Returns the topic that a search has just matched, given the key `next` at which that search continues.
 pub(crate) fn topic_before(next: &[u8]) -> Topic {
     topic(next.strip_suffix(&[SEPARATOR]).unwrap_or(next))
 }

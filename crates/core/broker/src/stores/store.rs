@@ -10,7 +10,7 @@ use crate::stores::retained::RetainedMessages;
 use crate::stores::samples::Samples;
 use crate::values::tenant::TenantId;
 
-/// Tracks which messages are stored, and how much space they take. The node keeps the payloads outside the core.
+/// Tracks which messages are stored, and how much space they take. The payloads themselves are kept outside the state machine.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     pub(crate) messages: Messages,

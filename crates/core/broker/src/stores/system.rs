@@ -7,11 +7,12 @@
 //!   the end of each entry          a bounded number of due values is retained and published (commands/system.rs)
 //! ```
 //!
-//! The log carries reports, not values. Values are derived from the state, so they are the same on every node, survive a change of leader,
-//! and follow all rules of subscriptions. Only changed values are published: about twenty an interval for an idle cluster of three.
+//! The Raft log carries the nodes' statistics, not the `$SYS` messages. Those are derived from the state, so they are the same on every
+//! node, survive a change of leader, and follow all rules of subscriptions. Only changed values are published: about twenty per interval in
+//! an idle cluster of three.
 //!
-//! Totals over all nodes grow by the difference between two reports of one process, so they neither fall when a node restarts nor count
-//! anything twice. What a process counted after its last report is lost with it.
+//! Each node reports cumulative counters, and the cluster's totals grow by the increase since that process last reported. So the totals
+//! neither fall when a node restarts nor count anything twice. Traffic after the last report of a process is not counted.
 //!
 //! `$SYS` values are not queued for an offline session, because a forgotten dashboard would fill its queue with old values. A resumed
 //! session gets the current values, as after a SUBSCRIBE. They count towards no limit of retained messages. The client's node decides who
@@ -107,7 +108,7 @@ impl NodeCounts {
         }
     }
 
-    /// Adds the difference between two reports of one process. Counters that went backwards add nothing.
+    /// Returns these cluster totals plus the traffic between two reports of one node's process. Counters that went backwards add nothing.
     pub(crate) fn plus(&self, before: &Self, after: &Self) -> Self {
         let mut sums = self.values();
         for ((sum, before), after) in sums.iter_mut().zip(before.values()).zip(after.values()) {
@@ -130,12 +131,13 @@ pub struct NodeGauges {
     pub heap_maximum: u64,
 }
 
-/// The newest report of a node.
+/// The newest statistics that a node has reported for the `$SYS` topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReport {
-    /// The boot (run of the node) that sent the report.
+    /// The node's incarnation number when it sent the report.
     pub boot: Boot,
-    /// The first boot number of the node's process. It identifies the process, which may use several boot numbers.
+    /// Identifies the node's process by its first incarnation number, to show when the counters restart. A process gets a new number
+    /// without restarting if the cluster declares it down.
     pub since: Boot,
     /// The report's sequence number within the process.
     pub number: u64,
@@ -154,7 +156,7 @@ pub struct NodeReport {
 pub struct SysState {
     /// The highest Raft term in which a leader has updated the `$SYS` topics.
     pub term: u64,
-    /// The leader of `term`.
+    /// The Raft leader that last updated the `$SYS` topics.
     pub leader: NodeId,
     /// The interval between updates of `$SYS`, in milliseconds; 0 if `$SYS` is turned off.
     pub interval: u32,
@@ -170,12 +172,12 @@ pub struct SysState {
     pub loads: LoadAverages,
     /// The last published payload of each `$SYS` topic.
     pub published: BTreeMap<Topic, Bytes>,
-    /// The values that still have to be published. An empty payload deletes its topic.
+    /// The changed `$SYS` values that still have to be published. An empty payload deletes its topic.
     pub due: BTreeMap<Topic, Bytes>,
 }
 
 impl SysState {
-    /// The hash of this value in the state digest.
+    /// The `$SYS` state's contribution to the hash by which replicas compare their states.
     pub(crate) fn element(&self) -> u64 {
         let mut mixer = DigestHasher::new(DigestKind::System)
             .word(self.term)
@@ -201,7 +203,8 @@ impl SysState {
         mixer.finish()
     }
 
-    /// Schedules the values in `tree` that differ from the published ones, and the deletion of topics that `tree` no longer has.
+    /// Takes the current values of all `$SYS` topics, and schedules the changed ones for publishing. Topics missing from `tree` will be
+    /// deleted.
     pub(crate) fn schedule_changes(&mut self, tree: BTreeMap<Topic, Bytes>) {
         self.due = self
             .published

@@ -13,10 +13,10 @@ use crate::values::amount::Amount;
 use crate::values::digest::length;
 use crate::values::tenant::TenantId;
 
-/// The hash of clients without a user name.
+/// The value that stands in for the hash of the user name if a client has none. Per-user limits do not apply to it.
 pub(crate) const ANONYMOUS: u64 = 0;
 
-/// The usage of one user.
+/// The sessions, connections and messages of one user, which are checked against the per-user limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UserUsage {
     /// The number of sessions that have not ended.
@@ -32,7 +32,7 @@ pub(crate) struct UserUsage {
 }
 
 impl UserUsage {
-    /// The usage of one live session.
+    /// What one session that has not ended counts towards its user's limits.
     pub(crate) fn of_session(queued: Amount, is_connected: bool) -> Self {
         let queued_connected = if is_connected { queued } else { Amount::default() };
         Self { sessions: 1, connections: is_connected.into(), queued, queued_connected, ..Self::default() }

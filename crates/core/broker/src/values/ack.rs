@@ -11,26 +11,28 @@ pub enum AckKind {
     PubAck,
     /// The client has received a QoS 2 message.
     PubRec,
-    /// The client releases its own QoS 2 message.
+    /// The client has sent PUBREL for a QoS 2 message that it published.
     PubRel,
     /// The client completes the handshake of a QoS 2 message that the broker sent.
     PubComp,
-    /// The client's node ends a handshake of any QoS, which frees a slot in the in-flight window. If the node could not deliver the
-    /// message, the reason [code](Undelivered::code) says why.
+    /// Not an MQTT packet: the subscriber's node ends an in-flight delivery of any QoS itself, so that the next message can be sent. If the
+    /// node could not deliver the message, the reason [code](Undelivered::code) says why.
     Discard,
-    /// The node did not send the message, because the ACL or the client's token now denies it. The handshake ends. A message from a shared
-    /// subscription is returned to the other members.
+    /// Not an MQTT packet: the subscriber's node reports that it did not send the message, because the ACL or the client's token now denies
+    /// it. The delivery ends. A message from a shared subscription goes to the other members.
     Withheld,
-    /// Replaces `Discard` and `Withheld` for a QoS 2 message that may have been sent before, with the reason codes of `Discard`.
+    /// Not an MQTT packet: the subscriber's node reports that it will not resend a QoS 2 message that an earlier connection may have
+    /// received. The reason code says why, as for `Discard`.
     ///
-    /// The client may still hold the packet identifier, and would drop the next message that uses it as a duplicate. So this kind acts as
-    /// PUBREC, and a PUBREL ends the handshake. Since cluster version 6, a denied message from a shared subscription is also returned to
-    /// the other members, because a duplicate is better than a loss.
+    /// A client that got the skipped QoS 2 message earlier still holds its packet identifier, and would drop the next message with it as a
+    /// duplicate. So the broker continues as after a PUBREC, and sends PUBREL. Since cluster version 6, a denied message from a shared
+    /// subscription also goes to the other members, because a duplicate is better than a loss.
     LeftOut,
-    /// The node has written a batch of QoS 0 messages to the client, and is ready for the next batch (see `ServerPacket::Replaying`). The
-    /// packet identifier is unused.
+    /// Not an MQTT packet: the node has written a batch of retained or queued QoS 0 messages, and asks for the next. This provides
+    /// back-pressure (see `ServerPacket::Replaying`). The packet identifier is unused.
     Replayed,
-    /// The client has not answered the PUBREL of a `ServerPacket::FreeId` in time. The packet identifier is unused.
+    /// Not an MQTT packet: the node reports a timeout. After a restore, the broker sends PUBRELs to clear packet identifiers that the
+    /// client may still hold, and the client has not answered in time. The packet identifier of this report is unused.
     Overdue,
 }
 

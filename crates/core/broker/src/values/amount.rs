@@ -1,6 +1,6 @@
 //! [`Amount`]: a number of messages and their bytes, and how much of a limit they use.
 
-/// The overhead in bytes that each queue item is charged in addition to the size of its message.
+/// The bytes that each queued message counts towards the disk limit in addition to its own size.
 pub const ITEM_BYTES: u64 = 8;
 
 /// A number of messages, and their bytes.
@@ -26,12 +26,13 @@ impl Amount {
     }
 }
 
-/// Returns the bytes that a queue is charged against the disk budget: its message bytes plus a fixed overhead per item.
+/// Returns how many bytes queued messages count towards the disk limit of all queues: their size plus a fixed overhead each.
 pub(crate) fn weight(messages: u64, bytes: u64) -> u64 {
     bytes + messages * ITEM_BYTES
 }
 
-/// Maps a size to a logarithmic bucket, with eight buckets per doubling. An index that is ordered by bucket rarely needs an update.
+/// Maps a size in bytes to a logarithmic bucket, with eight buckets per doubling. Queues are ranked by bucket instead of by exact size, so
+/// that the ranking need not be updated for every message.
 pub(crate) fn weight_class(weight: u64) -> u32 {
     let Some(doublings) = weight.checked_ilog2() else { return 0 };
     doublings * 8 + u32::try_from((weight >> doublings.saturating_sub(3)) & 7).unwrap_or(0)

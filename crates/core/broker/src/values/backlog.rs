@@ -8,12 +8,12 @@
 //!   window ◄──────── head ◄────────────── Refill ◄────────────────────────┘
 //! ```
 //!
-//! The replicated state holds only a summary of each backlog, [`Backlog`]. The summary is a list of *runs*, each with the totals for a
-//! range of consecutive items.
+//! For the on-disk part of a queue, the replicated state holds only a summary, [`Backlog`]. The summary is a list of *runs*: ranges of
+//! consecutive items, each with its count, size and expiry.
 //!
-//! `apply` decides which items are in memory, so all nodes agree on that. It never reads an item from disk: expiry, limits and the removal
-//! of a queue use only the summary. Messages in backlogs have no reference counts. Instead, each node scans for the messages that are still
-//! needed.
+//! The state machine decides which queued messages are in memory, so all nodes agree on that. It never reads from disk: expiry, limits and
+//! the removal of a queue use only the in-memory summary. Messages on disk have no reference counts. Instead, each node scans for those
+//! that are still needed.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -28,15 +28,16 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::timestamp::Timestamp;
 
-/// A run takes no more items once it holds `1 / PARTS` of its backlog. So a billion items need about a thousand runs, and dropping or
-/// expiring whole runs is inexact by at most this fraction.
+/// An on-disk queue is summarised in ranges of consecutive items, and a range is closed once it holds `1 / PARTS` of the queue. So a
+/// billion items need about a thousand ranges, and dropping or expiring whole ranges is inexact by at most this fraction.
 const PARTS: u64 = 64;
 
-/// Replaces `PARTS` for a run that never expires and shares most of its bytes with other backlogs. A `Sample` usually ends such a run
-/// before it reaches this fraction.
+/// A range in the summary of an on-disk queue may grow to `1 / SHARED_PARTS` of the queue if it never expires and most of its bytes are in
+/// other queues too. Such a range usually ends earlier, at a message that is chosen for reference counting (`Sample`).
 const SHARED_PARTS: u64 = 16;
 
-/// With this many runs, `Backlog::remove` no longer splits a run in two. The number is bounded because each checkpoint writes all runs.
+/// Removing an item from the middle of an on-disk queue splits one range of its summary in two. With this many ranges that is refused,
+/// because each checkpoint writes them all.
 const MAX_RUNS: usize = 4096;
 
 /// Identifies a backlog (the on-disk part of a queue) from its first item until it is empty. Ids are never reused, and neither are the
@@ -44,22 +45,24 @@ const MAX_RUNS: usize = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BacklogId(pub u64);
 
-/// The totals for a range of consecutive items in a backlog (the on-disk part of a queue).
+/// A *run*: a range of consecutive items in the on-disk part of a queue. Its totals let limits and expiry work without reading the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BacklogRun {
-    /// The position of the run's first item.
+    /// The queue position of the first item in this range.
     pub first: u64,
-    /// The number of items in the run, at least 1.
+    /// The number of queue items in this range, at least 1.
     pub count: u64,
-    /// The total size of the run's messages. It becomes an estimate once items are dropped without being read from disk.
+    /// The total size of the messages in this range. It becomes an estimate once items are dropped without being read from disk.
     pub bytes: u64,
-    /// A lower bound for the time at which the run's first item was queued.
+    /// A lower bound for the time at which the first message of this range was queued.
     pub since: Timestamp,
-    /// The time by which all items of the run have expired. `None` if at least one item never expires.
+    /// When all messages in this range have expired, so that it can be dropped unread. `None` if at least one never expires.
     pub expires_by: Option<Timestamp>,
-    /// The part of `bytes` whose messages were also added to other backlogs. Always 0 before cluster version 6.
+    /// The bytes of this range's messages that were also added to other on-disk queues. They are stored once, so dropping them here may
+    /// free no space. Always 0 before cluster version 6.
     pub shared: u64,
-    /// Set if the run's last message was chosen as a `Sample`, which tracks when bytes shared with other backlogs become free.
+    /// Set if this range ends with one of the few messages on disk that are reference-counted. Those counts serve to estimate when the disk
+    /// space that several queues share becomes free.
     pub sample: Option<Sample>,
 }
 
@@ -70,42 +73,44 @@ pub struct Backlog {
     pub id: BacklogId,
     /// The position that the next item will get.
     pub end: u64,
-    /// All QoS 0 items have a position below this value.
+    /// The position after the newest QoS 0 item. It shows, without reading the disk, whether the queue may still hold QoS 0 messages.
     pub qos0_below: u64,
-    /// A running hash of all items that were ever added, for the state digest.
+    /// A running hash of all items that were ever added, so that replicas can compare their queues without reading the disk.
     pub chain: u64,
-    /// Whether a consumer has asked for messages since items were last read from disk. Only shared subscriptions and work queues use it.
+    /// Whether a consumer has asked for messages since the last read from disk. Shared subscriptions and work queues load more only then,
+    /// so that messages for offline consumers stay on disk.
     pub is_pulled: bool,
-    /// Bytes of shared messages that no `Sample` represents yet. Each message is counted only in the largest backlog that received it.
+    /// Of the messages that several on-disk queues share, only a few are reference-counted, each on behalf of the bytes before it. These
+    /// are the bytes that the next such message will stand for. A message is added only in the largest queue that received it.
     pub unsampled: u64,
     runs: Vec<BacklogRun>,
-    /// This field and the following ones are derived from the runs.
+    /// The number and size of all items. Like the following fields, it is a cached total over `runs`.
     size: Amount,
     expires_at: Option<Timestamp>,
     digest: u64,
 }
 
-/// A reference-counted message that several backlogs hold. Counting references to every message on disk would take too much memory, so each
-/// sample represents the shared bytes that were queued before it (see `stores/samples.rs`).
+/// One of the few reference-counted messages among those that several on-disk queues share. Counting them all would take too much memory.
+/// So this message stands for the shared bytes queued before it, which count as free once no queue holds it (see `stores/samples.rs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Sample {
-    /// The number of the message's handle.
+    /// The sequence number that identifies the message in the message store.
     pub number: u64,
-    /// The shared bytes that the sample represents, including its own message.
+    /// The disk bytes that count as free once no queue holds this message: its own size, plus the untracked shared messages before it.
     pub bytes: NonZeroU64,
 }
 
-/// The totals of the items that were removed from a backlog.
+/// The totals of the items that were removed from an on-disk queue, for updating the estimated disk usage.
 #[derive(Debug, Default)]
 pub(crate) struct Removed {
     pub(crate) size: Amount,
-    /// The bytes of `size` whose messages were also added to other backlogs.
+    /// How many of the removed bytes were also added to other on-disk queues, and so may still occupy the disk.
     pub(crate) shared: u64,
     pub(crate) samples: SmallVec<[Sample; 1]>,
 }
 
 impl BacklogRun {
-    /// The positions of the run's items.
+    /// The queue positions that this range of items covers.
     #[must_use]
     pub fn positions(&self) -> Range<u64> {
         self.first..self.first + self.count
@@ -115,7 +120,7 @@ impl BacklogRun {
         Amount { messages: self.count, bytes: self.bytes }
     }
 
-    /// The run's hash in the state digest.
+    /// This range's contribution to the hash by which replicas compare their states.
     fn element(&self) -> u64 {
         let hasher =
             DigestHasher::new(DigestKind::Backlog).word(self.first).word(self.count).word(self.bytes);
@@ -129,7 +134,7 @@ impl BacklogRun {
 }
 
 impl Backlog {
-    /// Creates a backlog from its runs. The next item will directly follow the last run.
+    /// Builds the summary of an on-disk queue from its ranges of items. The next item will directly follow the last range.
     #[must_use]
     pub fn of_runs(id: BacklogId, runs: Vec<BacklogRun>) -> Self {
         let (messages, bytes) =
@@ -153,7 +158,7 @@ impl Backlog {
         Self { end: position, ..Self::of_runs(id, vec![]) }
     }
 
-    /// The runs, ordered by position. There may be gaps between them.
+    /// The ranges of consecutive items in this on-disk queue, ordered by position. Dropped items leave gaps between them.
     #[must_use]
     pub fn runs(&self) -> &[BacklogRun] {
         &self.runs
@@ -174,7 +179,7 @@ impl Backlog {
         self.runs.first().map_or(self.end, |run| run.first)
     }
 
-    /// Counts the items before the first gap in the positions, up to `max`.
+    /// Counts how many items at the front of the queue have consecutive positions, up to `max`. They can be read from disk as one range.
     pub(crate) fn consecutive(&self, max: u64) -> u64 {
         let (first, mut count) = (self.first(), 0);
         for run in &self.runs {
@@ -191,17 +196,20 @@ impl Backlog {
         self.first() < self.qos0_below
     }
 
-    /// The earliest time at which a whole run has expired. `None` if no run expires.
+    /// The earliest time at which a whole range of items has expired, and can be dropped without reading the disk. `None` if no range
+    /// expires.
     pub(crate) fn expires_at(&self) -> Option<Timestamp> {
         self.expires_at
     }
 
-    /// Appends an item and returns its position. The last run is not closed for its size until it reaches `shortest_run`.
+    /// Appends an item to the summary of the on-disk queue, and returns its position. The summary groups items into ranges, and does not
+    /// consider a range full before it reaches the count or the bytes of `shortest_run`.
     pub(crate) fn push(&mut self, delivery: &Delivery, now: Timestamp, shortest_run: Amount) -> u64 {
         self.push_to(delivery, now, Some(shortest_run))
     }
 
-    /// Appends an item and returns its position. If `shortest_run` is `None`, the item always begins a new run.
+    /// Appends an item like `push`, and returns its position. If `shortest_run` is `None`, the item begins a new range in the queue's
+    /// summary instead of extending the last one.
     pub(crate) fn push_to(
         &mut self,
         delivery: &Delivery,
@@ -235,7 +243,7 @@ impl Backlog {
                     shared: 0,
                     sample: None,
                 };
-                // Most backlogs have one run, and `push` alone would allocate space for four.
+                // Most queues need only one element here, and `Vec::push` alone would allocate space for four.
                 self.runs.reserve_exact(1);
                 self.runs.push(run);
                 self.add_to_totals(&run);
@@ -249,12 +257,14 @@ impl Backlog {
         position
     }
 
-    /// Records that another backlog also holds the newest item's message. Does nothing unless the newest item is at `position`.
+    /// Records that another on-disk queue also holds the message just appended, so dropping it here may free no space. Does nothing unless
+    /// the newest item is at `position`.
     pub(crate) fn mark_shared(&mut self, position: u64, size: u32) {
         self.change_newest(position, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
     }
 
-    /// Marks the newest item as a `Sample`. Returns false if that item is not at `position`, or is already a sample.
+    /// Marks the message just appended as reference-counted, for estimating when the disk space that queues share becomes free. Returns
+    /// false if the newest item is not at `position`, or is already marked.
     pub(crate) fn mark_sample(&mut self, position: u64, sample: Sample) -> bool {
         self.change_newest(position, |run| run.sample = Some(sample))
     }
@@ -281,8 +291,8 @@ impl Backlog {
         self.shorten_first(Amount { messages: 1, bytes: delivery.size.into() })
     }
 
-    /// Drops enough of the oldest items to free `wanted`, but at most the first run. The items are not read from disk, so their size is
-    /// estimated from the run's average.
+    /// Drops enough of the oldest items to free `wanted`, but at most the first range of the queue's summary. The items are not read from
+    /// disk, so their size is estimated from that range's average.
     pub(crate) fn drop_oldest(&mut self, wanted: Amount) -> Removed {
         let Some(run) = self.runs.first() else { return Removed::default() };
         let average = run.bytes.div_ceil(run.count);
@@ -301,8 +311,9 @@ impl Backlog {
         self.runs.get(at).filter(|run| run.first <= position).map(|_| at)
     }
 
-    /// Removes the item at `position` and returns the freed amount. Returns `None` if there is no such item, or if splitting its run would
-    /// exceed [`MAX_RUNS`]. Shared bytes need no update, because only job lists call this and they mark nothing as shared.
+    /// Removes one item from anywhere in the queue, and returns the freed amount. Returns `None` if there is no such item, or if the gap
+    /// would split the summary into more than [`MAX_RUNS`] ranges. Only lists of jobs call this, and they do not track bytes shared with
+    /// other queues, so those need no update.
     pub(crate) fn remove(&mut self, position: u64, size: u32) -> Option<Amount> {
         let (at, before) = (self.run_with(position)?, self.size);
         let run = self.runs[at];
@@ -331,19 +342,20 @@ impl Backlog {
         core::mem::replace(self, Self::new(self.id, self.end)).size
     }
 
-    /// Drops the whole last run. Dropping only a part would accumulate short runs, because the next item begins a new run after the gap.
+    /// Drops the newest items: the whole last range of the queue's summary. Dropping fewer would fragment the summary, because positions
+    /// are not reused and each gap begins a new range.
     pub(crate) fn drop_newest(&mut self) -> Removed {
         self.runs.len().checked_sub(1).map_or_else(Removed::default, |last| self.replace(last, None))
     }
 
-    /// Drops the last run that begins within `positions`.
+    /// Drops one whole range of consecutive items: the newest range that begins within `positions`.
     pub(crate) fn drop_within(&mut self, positions: &Range<u64>) -> Removed {
         let at = self.runs.partition_point(|run| run.first < positions.end).checked_sub(1);
         at.filter(|at| self.runs[*at].first >= positions.start)
             .map_or_else(Removed::default, |at| self.replace(at, None))
     }
 
-    /// Drops the run that expires first.
+    /// Drops the range of consecutive items that expires first. The caller checks that its time has come.
     pub(crate) fn expire(&mut self) -> Removed {
         let at =
             self.runs.iter().position(|run| run.expires_by.is_some() && run.expires_by == self.expires_at);
@@ -359,7 +371,8 @@ impl Backlog {
         self.replace(0, (count > 0).then_some(BacklogRun { first, count, bytes, shared, ..run }))
     }
 
-    /// Replaces the run at index `at`, or removes it if `new` is `None`. Returns the amount by which the backlog has shrunk.
+    /// Replaces the range of items at index `at` of the summary, or removes it if `new` is `None`, and updates the totals. Returns the
+    /// amount by which the queue has shrunk.
     fn replace(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
         let (before, old) = (self.size, self.runs[at]);
         self.digest ^= old.element();
@@ -447,13 +460,13 @@ mod tests {
     }
 
     #[test]
-    fn run_count_grows_logarithmically_with_backlog_length() {
+    fn in_memory_summary_grows_logarithmically_with_the_on_disk_queue() {
         let runs = [1_000, 1_000_000].map(|count| backlog((0..count).map(|_| item(200, None))).runs().len());
         assert!(runs[0] < 160 && runs[1] < 600, "{runs:?}");
     }
 
     #[test]
-    fn size_is_exact_again_once_a_partly_dropped_run_is_consumed() {
+    fn estimated_queue_size_is_exact_again_once_a_partly_dropped_range_is_consumed() {
         let mut backlog = backlog([1, 1, 1, 97, 50, 50].map(|size| item(size, None)));
         assert_eq!(
             backlog.drop_oldest(Amount { messages: 2, bytes: 0 }).size,
@@ -474,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn run_expires_only_when_all_its_items_have_expired() {
+    fn range_of_queued_messages_expires_only_when_all_its_messages_have_expired() {
         let times = [Some(9), None, Some(1), Some(1), Some(5), Some(7), Some(6), Some(6), Some(8)];
         let mut backlog = backlog(times.map(|at| item(1, at)));
         assert_eq!((backlog.expires_at(), backlog.expire().size.messages), (Some(Timestamp(7)), 4));

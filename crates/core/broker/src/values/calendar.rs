@@ -1,10 +1,10 @@
-//! Converts between the cluster's two clocks: replicated time and the date (invariant 32).
+//! Converts between the cluster's two clocks: the monotonic timestamps of log entries, and the wall-clock date (invariant 32).
 //!
-//! *Replicated time* measures elapsed time. It never goes back, and a downtime advances it by at most a day. Sessions, message expiry,
-//! pauses and relative delays use it.
+//! *Replicated time* is the timestamp that the leader puts on each log entry, and measures elapsed time. It never goes back, and a downtime
+//! advances it by at most a day. Sessions, message expiry, pauses and relative delays use it.
 //!
 //! The *date* is the wall-clock time on which a majority of the nodes agree. Absolute delays and the expiry of users, bans and tokens use
-//! it. A message is stored with its replicated time, and delivered with the date that applied at that time.
+//! it. A message is stored with its log timestamp, which is converted on delivery to the date that applied at that time.
 
 use alloc::vec::Vec;
 
@@ -15,8 +15,8 @@ use crate::values::timestamp::Timestamp;
 /// dropped, which shifts the dates of some old messages by its amount.
 const MAX_CORRECTIONS: usize = 256;
 
-/// The history of clock corrections, oldest first. Each entry holds a replicated time, and the milliseconds by which the wall-clock date is
-/// ahead of replicated time from then on.
+/// Maps the monotonic timestamps of log entries to wall-clock dates. Each element is a clock correction, oldest first: the log timestamp
+/// from which it applies, and the milliseconds to add from then on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Calendar(pub Vec<(Timestamp, i64)>);
 
@@ -24,33 +24,33 @@ pub struct Calendar(pub Vec<(Timestamp, i64)>);
 /// late and duplicate commands are harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SetDate {
-    /// The replicated time at which the date was measured.
+    /// The time on the log's monotonic clock at which the date was measured.
     pub at: Timestamp,
-    /// The wall-clock date at the replicated time `at`.
+    /// The wall-clock date that was measured.
     pub date: Timestamp,
 }
 
 impl Calendar {
-    /// Converts a replicated time to the wall-clock date that applied at that time.
+    /// Converts the timestamp of a log entry to the wall-clock date that applied at that time.
     #[must_use]
     pub fn date_of(&self, time: Timestamp) -> Timestamp {
         let ahead = self.0.iter().rfind(|(since, _)| *since <= time).map_or(0, |(_, ahead)| *ahead);
         Timestamp(time.0.saturating_add_signed(ahead))
     }
 
-    /// Returns the earliest replicated time at which the wall-clock date was `date` or later.
+    /// Returns the earliest log timestamp at which the wall-clock date was `date` or later.
     pub(crate) fn first_time_of(&self, date: Timestamp) -> Timestamp {
         self.0.iter().fold(date, |time, (since, ahead)| {
             if time < *since { time } else { Timestamp(date.0.saturating_sub_signed(*ahead)).max(*since) }
         })
     }
 
-    /// Converts a future wall-clock date to replicated time, assuming no further clock correction.
+    /// Converts a future wall-clock date to the log timestamp at which it will be reached, assuming no further clock correction.
     pub(crate) fn due_time(&self, date: Timestamp) -> Timestamp {
         Timestamp(date.0.saturating_sub_signed(self.ahead()))
     }
 
-    /// Converts a future replicated time to a wall-clock date, assuming no further clock correction.
+    /// Converts a future log timestamp to a wall-clock date, assuming no further clock correction.
     #[must_use]
     pub fn due_date(&self, time: Timestamp) -> Timestamp {
         Timestamp(time.0.saturating_add_signed(self.ahead()))
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn full_calendar_drops_its_smallest_correction() {
+    fn full_history_of_clock_corrections_drops_the_smallest_correction() {
         let calendar = corrected((1..1000).map(|at| (at, 2 * at + if at < 10 { 0 } else { 1_000_000 })));
         assert_eq!((calendar.0.len(), calendar.date_of(Timestamp(10)).0), (MAX_CORRECTIONS, 1_000_020));
     }

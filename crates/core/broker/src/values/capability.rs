@@ -43,38 +43,41 @@ capabilities! {
     4 NumberedSettings,
     /// Adds streams, work queues and delayed messages.
     4 Collectors,
-    /// Links can move messages within the cluster, and a message records its publisher.
+    /// A link (a bridge) can also republish messages within the cluster, and a message records its publisher.
     4 Relay,
-    /// The cluster counts what happens to each copy of a message. The counters start with the messages that are queued at the upgrade.
+    /// The cluster counts how many messages were routed, delivered and dropped, once per receiver. The counters start with the messages
+    /// that are queued at the upgrade.
     4 Accounts,
     /// The cluster has users, bans, tokens and an audit trail.
     4 Registry,
     /// `%u` and `%c` are substituted anywhere in a pattern of a Mosquitto ACL. Older versions substitute only whole topic levels.
     4 NamesAsText,
-    /// QoS 2 duplicates are detected by `receivers/session/deduplication.rs`. Older versions use
-    /// `receivers/session/inbound/compat/repetitions.rs`.
+    /// A newer algorithm recognises QoS 2 messages that a client resends after its PUBREL (`receivers/session/deduplication.rs`). Older
+    /// versions use `receivers/session/inbound/compat/repetitions.rs`.
     4 Deduplication,
     /// A message that one member of a shared subscription cannot receive is passed on to another member.
     4 PassingOn,
     /// Large log entries may be stored in separate files, because no node can be downgraded to a release that cannot read them.
     4 PayloadFiles,
-    /// The disk space from which the queues' budget is computed is stored. Older versions use the smallest of the nodes' last reports.
+    /// The disk limit of all queues is computed from a stored disk size, so it does not shrink when a disk fills up. Older versions use the
+    /// smallest size that the nodes last reported.
     5 BudgetBasis,
     /// The same access checks and storage accounting apply to every kind of receiver, including streams and work queues.
     5 CommonGates,
-    /// When the disk budget is used up, messages are evicted from the largest receiver. Older versions evict from streams first.
+    /// When the disk space for queues is used up, messages are evicted from the largest queue or stream. Older versions evict from streams
+    /// first.
     5 EvictionBySize,
-    /// Jobs in the per-key queues of a work queue count towards its limits.
+    /// Jobs that wait for an earlier job with the same ordering key count towards the limits of their work queue.
     5 KeyQueuesCharged,
-    /// Messages that consumers return to a shared subscription count towards its limits.
+    /// Unacknowledged messages that a shared subscription takes back from its members count towards its queue limits.
     5 ReturnedCharged,
-    /// The queue of an ended session stops using the disk budget at once. Older versions charge it until its messages are released.
+    /// The queue of an ended session stops counting towards the disk limit at once. Older versions count it until it has been cleaned up.
     5 EndedQueuesFree,
     /// Delayed messages count towards the limits of their user.
     5 DelayedCharged,
     /// When a delayed message is due, its publisher's permissions are checked again.
     5 DelayedRechecked,
-    /// A work queue serves the members of the shared subscription with the same name and filter.
+    /// Clients that subscribe to `$share/NAME/FILTER` become workers of the work queue with that name and filter, if there is one.
     5 QueueReplacesShare,
     /// A job does not use up an attempt when the ACL denies it to the chosen worker.
     5 DeniedJobsKept,
@@ -82,11 +85,11 @@ capabilities! {
     5 TimeoutFollowsAnswers,
     /// An acknowledgement that comes after the timeout still completes its job.
     5 LateAnswers,
-    /// A work queue keeps a failed job if no receiver takes its dead letter.
+    /// A work queue keeps a failed job if no subscriber takes it on the dead-letter topic.
     5 FailedJobsKept,
-    /// A worker of several work queues has a separate window in each.
+    /// A client that takes jobs from several work queues has a separate limit of unacknowledged jobs for each.
     5 WindowPerQueue,
-    /// A worker whose window is full of timed-out jobs is disconnected.
+    /// A worker is disconnected if it has reached its limit of unacknowledged jobs and all of them have timed out.
     5 StuckWorkersClosed,
     /// An expired job is dead-lettered and not retried.
     5 JobExpiry,
@@ -94,10 +97,10 @@ capabilities! {
     5 ReaderCatchesUp,
     /// A restored stream skips the positions that the original cluster may have assigned after the backup.
     5 PositionGaps,
-    /// The kinds of background work have separate budgets in each log entry, so that none starves the others. Large fan-outs are spread
-    /// over several entries, and one step of a search for retained messages covers many topics.
+    /// Each kind of deferred work, such as expiry or clean-up, gets its own share of every log entry, so that none starves the others.
+    /// Large fan-outs are spread over several entries, and one step of a search for retained messages covers many topics.
     5 Turns,
-    /// The cluster keeps a wall-clock date that can be corrected. Older versions use replicated time as the date.
+    /// The cluster keeps a wall-clock date that can be corrected. Older versions use the timestamps of log entries, which never go back.
     5 Calendar,
     /// Users can publish over HTTP. Older versions allow only operators to do so.
     5 UsersPublish,
@@ -108,57 +111,63 @@ capabilities! {
     5 WorkerRights,
     /// The state keeps previous versions of the ACL.
     5 AccessHistory,
-    /// A link can store notes in the replicated state, and may widen its in-flight window to find a message that its target accepts.
+    /// A bridge can keep key-value data across a failover. While its target rejects messages, it may also take more messages in flight, to
+    /// find one that the target accepts.
     5 LinkNotes,
-    /// Adds standby sites, their promotion, and the fencing of the site that a promotion replaces.
+    /// Adds standby sites that can take over after a disaster. The site that they replace is then stopped from serving.
     5 Sites,
-    /// `apply` checks the topics that a connection's token allows. It also checks that a member of a shared subscription may read the birth
-    /// topic of each Sparkplug certificate. In older versions only the member's node checks both, and a denied QoS 2 message that may have
-    /// been sent is dropped.
+    /// The state machine enforces the topic rules of a client's token. It also checks that a member of a shared subscription may read the
+    /// original topic of a republished Sparkplug birth message. In older versions only the client's node checks both, and a denied QoS 2
+    /// message that may have been sent is dropped.
     6 Grants,
-    /// A QoS 2 handshake whose PUBREC arrived on an earlier connection is counted as resumed, and uses no slot in the broker's in-flight
-    /// windows. If it carries a job, the job is listed as in doubt.
+    /// If a subscriber reconnects between PUBREC and PUBCOMP, that is counted, and the delivery no longer counts towards the broker's
+    /// in-flight limits. If the message is a job of a work queue, it is listed as possibly not done.
     6 ResumedHandshakes,
     /// Each stored message has a stable id. A stream that is removed and added again continues after its earlier positions.
     6 LastingIds,
     /// MQTT and HTTP share one table of idempotency keys. In older versions only HTTP has keys (`stores/publish_keys/compat.rs`).
     6 KeyTable,
-    /// QoS 0 messages that many offline subscribers of one filter miss are counted once for the filter. The count is added to each session
-    /// when the session resumes or ends.
+    /// When a filter has many offline subscribers, a QoS 0 message that they miss updates one counter for the filter instead of every
+    /// session. Each session's drop count catches up when it resumes or ends.
     6 Crowds,
     /// A search for retained messages uses an index of the topics' last levels, and so finishes in fewer log entries.
     6 RetainedEndings,
     /// On-disk queues track the bytes that they share with other queues, so that eviction drops messages only where that frees space.
     6 SharedBytes,
-    /// The copies made for receivers count towards a limit per log entry. A command with many messages stops at that limit.
-    6 ChargedCopies,
-    /// If a limit prevents retaining a new message, the topic's old retained message is removed. A delayed message is checked against the
-    /// limits according to its eventual effect.
-    6 NoStaleRetained,
-    /// An idle leader appends few log entries, and all nodes expect that. A `$SYS` update is published before the other commands of its
+    /// The fan-out of one log entry is limited. A command that publishes many messages stops at that limit, and leaves the rest to a later
     /// entry.
+    6 ChargedCopies,
+    /// If a limit prevents retaining a new message, the topic's old retained message is removed, because it is stale. Limits treat a
+    /// `$delayed/` publish by what it will do: a cancellation, for example, needs no space.
+    6 NoStaleRetained,
+    /// An idle leader appends few log entries, and all nodes expect that. It may postpone `$SYS` updates until a client subscribes, so an
+    /// update is published before the other commands of its entry.
     6 QuietLog,
-    /// A failed job is kept until a receiver has acknowledged or stored its dead letter. Dead letters cannot loop between queues.
+    /// A work queue keeps a failed job until a subscriber of the dead-letter topic has acknowledged or stored it. Dead letters cannot loop
+    /// between queues.
     6 AwaitedLetters,
-    /// A job uses up an attempt only if its worker may have started it. Only jobs count towards the window of a work queue.
+    /// A job uses up an attempt only if its worker may have started it. A worker's ordinary messages do not count towards its limit of
+    /// unacknowledged jobs.
     6 FairAttempts,
     /// A new work queue takes over the in-flight messages of the shared subscription that it replaces. Jobs keep their order when the
     /// queue's ordering key is changed.
     6 QueueChanges,
-    /// A link records its earlier definitions, and the positions at which its queue dropped messages.
+    /// A bridge to another system records its earlier configurations, and where in its queue messages were dropped.
     6 LinkHistory,
-    /// A client that ignores the PUBRELs that free its packet identifiers after a restore or a promotion is served without them.
+    /// After a restore or a failover, the broker sends PUBRELs to clear packet identifiers that a client may still hold. If the client
+    /// never answers, the broker gives up and delivers with identifiers that are probably free.
     6 GuessedIds,
     /// The delayed will of a client whose access is revoked is dropped at once. Older versions check the will when it is due.
     6 WillsEndWithUser,
     /// A subscriber of a stream gets its messages even if they have waited longer than `maximum_queued_age`.
     6 AgelessReading,
-    /// Clusters that diverged through a restore or a promotion are ranked, and one may yield to another. Messages recovered from a lost
-    /// site keep their id and date. The layout of the sites and the lag of standbys are stored.
+    /// If a restore or a failover leaves two copies of a cluster running, a priority decides which steps down. Messages recovered from a
+    /// lost site keep their id and date. The sites' earlier voting roles and the lag of standby nodes are stored.
     6 RankedForks,
     /// One command can carry many messages of an HTTP request.
     6 PublishBatches,
-    /// The registry stores annotations and previously used names, can remove many users at once, and can limit a token to a name prefix.
+    /// Extends user management: the cluster records who created a resource and which names were used recently, can remove many users at
+    /// once, and can limit an API token to a name prefix.
     6 Annotations,
     /// The role of a person who signed in through an identity provider acts as a group in the ACL.
     6 RoleGroups,

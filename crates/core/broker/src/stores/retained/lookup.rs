@@ -5,16 +5,16 @@
 //!                              └────►▲match └──── one skip ─────────►▲match └► done
 //! ```
 //!
-//! One *step* examines the first topic at or after a position. The topic either matches, or shows where the next possible match begins.
-//! So a search costs a few steps per match, and one or two per distinct level under a `+`. Other topics cost nothing. A position is a
-//! short byte string, and stays valid when messages are set or deleted.
+//! A search proceeds in *steps*, and resumes from a *position*: a short byte string that stays valid when messages are set or deleted. Each
+//! step examines the first topic at or after the position. That topic either matches, or shows where the next possible match begins. So a
+//! search costs a few steps per match, and one or two per distinct level under a `+`. Other topics cost nothing.
 
 use alloc::vec::Vec;
 use core::ops::Bound::{Included, Unbounded};
 
 use crate::stores::retained::{RetainedMessage, RetainedMessages, SEPARATOR, last_level_hash};
 
-/// The byte after [`SEPARATOR`]. Appending it to a key gives the first position after that key and all its subtopics.
+/// Appending this byte to a topic's key skips the topic and all its subtopics, because it sorts just after the level [`SEPARATOR`].
 const AFTER: u8 = SEPARATOR + 1;
 
 /// The position after all topics that begin with `$`. A filter that begins with a wildcard must skip them ([MQTT-4.7.2-1]).
@@ -30,18 +30,18 @@ pub(crate) enum LookupStep<'a> {
     Match {
         /// The message.
         retained: &'a RetainedMessage,
-        /// The position after the match.
+        /// The key in the ordered topic map from which to search for the next match.
         next: Vec<u8>,
     },
-    /// No match yet. The search continues at this position.
+    /// No match yet. The search continues at this key of the ordered topic map, because no topic before it can match.
     SkipTo(Vec<u8>),
     /// There are no more matches.
     Done,
 }
 
 impl RetainedMessages {
-    /// Compares `filter` with the first topic at or after the position `from`. An empty `from` starts the search. `filter` must have no
-    /// `$share` prefix.
+    /// Does one step of a search for retained messages: compares `filter` with the first topic that sorts at or after `from`. An empty
+    /// `from` starts the search. `filter` must have no `$share` prefix.
     pub(crate) fn step(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
         if from.is_empty() {
             // Skip straight to the filter's levels before its first wildcard. This needs no look-up in the map.
@@ -56,7 +56,7 @@ impl RetainedMessages {
         };
         match compare(filter, key) {
             Compared::Matches => {
-                // The position right after a key is the key with one more, empty, level.
+                // Continue at the smallest key that sorts after this topic, which is the topic with an empty level appended.
                 let mut next = Vec::with_capacity(key.len() + 1);
                 next.extend_from_slice(key);
                 next.push(SEPARATOR);
@@ -67,8 +67,8 @@ impl RetainedMessages {
         }
     }
 
-    /// Like [`step`](Self::step), but scans past up to [`MAX_SCAN`] topics that do not match. When a `+` covers many devices with few
-    /// topics each, scanning is cheaper than one look-up per device.
+    /// Advances a search for retained messages like [`step`](Self::step), but scans past up to [`MAX_SCAN`] topics that do not match. When
+    /// a `+` covers many devices with few topics each, scanning is cheaper than one look-up per device.
     pub(crate) fn stride(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
         let from = match self.step(filter, from) {
             LookupStep::SkipTo(to) if !from.is_empty() => to,
@@ -84,7 +84,8 @@ impl RetainedMessages {
         self.step(filter, last)
     }
 
-    /// Like [`stride`](Self::stride), but if the filter's last level is not a wildcard, scans only the topics that end with that level.
+    /// Advances a search for retained messages. For a filter such as `devices/+/command`, an index limits the scan to topics with the same
+    /// last level. A filter that ends in a wildcard falls back to [`stride`](Self::stride).
     pub(crate) fn seek(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
         if matches!(filter.last(), Some(b'+' | b'#')) {
             return self.stride(filter, from);
@@ -100,7 +101,7 @@ impl RetainedMessages {
     }
 }
 
-/// The levels before the first wildcard, as a key.
+/// Returns the filter's levels before its first wildcard, as a key of the topic map. No match can sort before that key.
 fn literal_prefix(filter: &[u8]) -> Vec<u8> {
     let mut start = Vec::new();
     for (depth, level) in filter.split(|byte| *byte == b'/').enumerate() {
@@ -138,7 +139,8 @@ enum Compared {
     Done,
 }
 
-/// Compares a filter with a key, level by level. A returned position is always after the key, so the search makes progress.
+/// Matches a filter against a topic's key, level by level. On a mismatch, returns where the next match could be in the ordered map. That is
+/// always after this key, so the search makes progress.
 fn compare(filter: &[u8], key: &[u8]) -> Compared {
     let dollar = key.first() == Some(&b'$');
     let mut levels = filter.split(|byte| *byte == b'/').enumerate();
@@ -151,11 +153,11 @@ fn compare(filter: &[u8], key: &[u8]) -> Compared {
             return Compared::SkipTo(Vec::from([AFTER_DOLLAR]));
         }
         if wanted == b"#" {
-            // The parent level itself matches too.
+            // `#` matches all remaining levels, or none: `a/#` also matches `a`.
             return Compared::Matches;
         }
         if ended {
-            // The key is a parent of possible matches.
+            // The topic has fewer levels than the filter, so continue with its subtopics.
             let mut to = Vec::from(key);
             to.push(SEPARATOR);
             if wanted != b"+" {
@@ -250,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn search_across_many_devices_takes_few_steps() {
+    fn wildcard_search_over_1000_devices_needs_few_lookups() {
         let mut messages = RetainedMessages::default();
         let topics =
             (0..1000).map(|device| alloc::format!("dev/{device}/state")).chain(["dev/500/to/me".into()]);
@@ -284,7 +286,7 @@ mod tests {
     proptest! {
         /// After any sequence of sets and deletes, a search finds the same messages as a plain matcher (MQTT section 4.7), each once.
         #[test]
-        fn search_finds_the_same_topics_as_the_plain_matcher(
+        fn retained_search_finds_the_same_topics_as_matching_each_topic(
             changes in prop::collection::vec((topic(), 0_u8..4), 1..80),
             filters in prop::collection::vec(filter(), 1..20),
         ) {

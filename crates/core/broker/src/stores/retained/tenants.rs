@@ -1,4 +1,5 @@
-//! Finds each tenant's retained messages, and keeps their totals. A message counts for the tenant of its topic, whoever published it.
+//! Finds each tenant's retained messages, and totals them for its quotas. A message is charged to the tenant that owns its topic, whoever
+//! published it.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -16,8 +17,8 @@ use crate::values::tenant::{Quota, Tenant};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TenantRetained {
     by_name: BTreeMap<Box<[u8]>, Account>,
-    /// The number of topics under each `$FIRST/SECOND`, keyed by the second level and then the first. In a `$` topic the tenant's name is
-    /// the second level, so this index finds a tenant's `$` topics.
+    /// A tenant's topic `$aws/x` is stored as `$aws/TENANT/x`, so its `$` topics are scattered over the map. To find them, this index
+    /// counts the retained `$` topics by their second level and then their first.
     dollar_topics: BTreeMap<Vec<u8>, u64>,
 }
 

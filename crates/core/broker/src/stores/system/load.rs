@@ -4,7 +4,7 @@
 //!   load ← rate + e^(−t/T) · (load − rate)      t: time since the last update;  T: 1, 5, 15 minutes
 //! ```
 //!
-//! Only integers are used, so that every node computes the same bits: rates in millionths, factors in 2⁻⁶⁰.
+//! The averages use fixed-point integers, so that every replica computes the same bits. Rates are in millionths, and decay factors in 2⁻⁶⁰.
 
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::Timestamp;
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn short_intervals_are_deferred_and_extreme_counts_do_not_overflow() {
+    fn update_too_soon_after_the_last_is_skipped_and_extreme_counts_do_not_overflow() {
         let mut loads = LoadAverages::default();
         after(&mut loads, 0, 0);
         loads.advance(Timestamp(100), [50; LOADS]);
