@@ -1,11 +1,12 @@
-//! The cluster version: which rules `apply` follows. Commands, JSON and metrics show it as `behaviour`.
+//! The cluster version: the feature level that decides by which rules log entries are applied. The CLI, JSON and metrics call it
+//! `behaviour`.
 //!
-//! Nodes of two releases apply the same log, so new rules start only when all nodes know them. [`Upgrade`](crate::Upgrade) raises the
-//! version on every node at the same entry.
+//! During a rolling upgrade, nodes of two releases apply the same log, so new rules may start only when all nodes know them.
+//! [`Upgrade`](crate::Upgrade) raises the version on every node at the same entry.
 //!
 //! `values/capability.rs` lists what each cluster version adds.
 
-/// The cluster version of a new state.
+/// The feature level at which an empty state starts, until an `Upgrade` command raises it.
 pub(crate) const FIRST_CLUSTER_VERSION: u16 = 1;
 
 /// The newest cluster version that this release supports. A node stops if it finds a newer version in an `Upgrade` command or in a stored

@@ -9,7 +9,7 @@ use crate::values::timestamp::Timestamp;
 
 pub(crate) const PREFIX: &str = "$delayed/";
 
-/// A `WHEN` of at least this value is a Unix time instead of a delay in seconds, as in EMQX.
+/// In `$delayed/WHEN/TOPIC`, a `WHEN` of at least this value is a Unix time instead of a delay in seconds, as in EMQX.
 const MIN_UNIX_TIME: u64 = 42_949_670;
 
 /// The exclusive upper bound for a Unix time in seconds (the year 2106). Larger values are rejected: they are milliseconds by mistake.
@@ -60,8 +60,8 @@ impl Delay {
         self.when >= Some(MIN_UNIX_TIME)
     }
 
-    /// Hashes the key together with the topic, so that a client can replace messages only on topics that the ACL lets it publish to.
-    /// Returns `None` if there is no key.
+    /// Returns the hash by which a later publish replaces or cancels this delayed message, or `None` if it has no key. The topic is hashed
+    /// with the key, so that a client can affect only topics that the ACL lets it publish to.
     pub(crate) fn key_hash(&self, seed: u64) -> Option<[u64; 2]> {
         let key = self.key.as_ref()?;
         let half = |half| {

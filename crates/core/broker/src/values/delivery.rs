@@ -9,7 +9,7 @@ use crate::values::mark::{Label, Mark};
 use crate::values::message::MessageHandle;
 use crate::values::timestamp::{NEVER, Timestamp};
 
-/// One receiver's copy of a message, queued or in flight. It refers to the content by handle.
+/// A message on its way to one subscriber, queued or in flight. The content is stored once for all subscribers, in the message store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Delivery {
     /// The handle of the message in the message store.
@@ -24,27 +24,28 @@ pub struct Delivery {
     pub size: u32,
     /// Identifiers of the subscriptions that this copy is for, ascending ([MQTT-3.3.4-3]).
     pub subscription_identifiers: Vec<u32>,
-    /// When the link, stream or work queue received the message. It is 0 for other deliveries, because an `Option` would make every queue
-    /// larger.
+    /// When the message was queued for a bridge, a stream or a work queue. It is 0 for other deliveries, because an `Option` would make
+    /// every queue larger.
     pub link_time: Timestamp,
     /// Whether the message was passed on because it was too large for another member of a shared subscription. Such a message may be
     /// delivered out of order.
     pub passed_on: bool,
-    /// How much longer than `expires_at` the message's own Message Expiry Interval lasts.
+    /// If the queue's age limit has brought `expires_at` forward: by how much. It restores the Message Expiry Interval that the subscriber
+    /// is sent.
     pub extra_lifetime: ExtraLifetime,
     /// Metadata from a stream or a work queue, such as the position or the attempt number.
     pub mark: Mark,
 }
 
-/// The seconds by which a message's own expiry is later than the age limit of its queue. The subscriber is told the message's own expiry.
-/// It is a number and not an enum, because an enum would make every queue item larger.
+/// The seconds by which a queue's age limit has shortened a message's life. They are added back to the Message Expiry Interval that the
+/// subscriber is sent. It is a number and not an enum, because an enum would make every queue item larger.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ExtraLifetime(pub u32);
 
 impl ExtraLifetime {
     /// No age limit has shortened the message's life.
     pub const NONE: Self = Self(0);
-    /// The message has no Message Expiry Interval, and expires only by the age limit.
+    /// The message has no Message Expiry Interval, and expires only because its queue limits how long messages may wait.
     pub const UNLIMITED: Self = Self(NEVER);
 }
 
@@ -114,11 +115,11 @@ impl Delivery {
         } else {
             mixer
         };
-        // An unset `link_time` is not hashed, so that older releases compute the same digest.
+        // Hash the arrival time only if it is set, so that older releases without this field compute the same state digest.
         if self.link_time == Timestamp(0) { mixer } else { mixer.word(self.link_time.0) }
     }
 
-    /// The stream position or attempt number that the receiver gets with the message.
+    /// The metadata that the subscriber gets with the message: its position in a stream, or its attempt number in a work queue.
     pub(crate) fn label(&self) -> Label {
         match self.mark {
             Mark::Position(position) | Mark::Live(position, _) => Label::Position(position, self.link_time),
@@ -132,24 +133,24 @@ impl Delivery {
         }
     }
 
-    /// Whether this delivery is a job that was handed to a worker. The work queue still owns the job and accounts for it.
+    /// Whether a work queue has handed this message to a worker. The message then still counts as the work queue's, not as the session's.
     pub(crate) fn is_job(&self) -> bool {
         matches!(self.mark, Mark::Attempt(_))
     }
 }
 
-/// A message for a link's runner, the task that forwards messages to the external system.
+/// A message for the task that runs a link (a bridge), which forwards it to the external system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LinkDelivery {
     /// The handle of the message in the message store.
     pub handle: MessageHandle,
-    /// The packet identifier with which the runner acknowledges the message.
+    /// The packet identifier with which the forwarding task acknowledges the message, as an MQTT subscriber would.
     pub packet_id: PacketId,
-    /// The message's position in the sequence of the link's messages.
+    /// The message's sequence number among all messages that this bridge forwards.
     pub position: u64,
-    /// When the message was published, or when the link got it as a retained message.
+    /// When the message was published or, for a replayed retained message, when it was queued for the bridge.
     pub time: Timestamp,
-    /// Whether the message was handed to a runner of this link before.
+    /// Whether the message was handed out for forwarding before, so that the external system may already have it.
     pub dup: bool,
     /// The remaining Message Expiry Interval in seconds. `None` if the message never expires.
     pub message_expiry: Option<u32>,

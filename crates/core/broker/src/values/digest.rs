@@ -1,8 +1,8 @@
 //! The 64-bit digest of the state, updated with every change, so that nodes can compare their states.
 //!
-//! The digest is the XOR of one hash per element of the state (a held identifier, a message in flight, a subscription, …). A change
-//! removes the old element's hash and adds the new one, so it costs the same however large the state is. The order of the elements does
-//! not matter. Words are mixed in a fixed order; derived `Hash` is not used, since compilers may change its input.
+//! The digest is the XOR of one hash per element of the state, such as an in-flight message or a subscription. A change removes the old
+//! element's hash and adds the new one, so it costs the same however large the state is. The order of the elements does not matter. Fields
+//! are hashed by hand in a fixed order, because a derived `Hash` may differ between compilers.
 //!
 //! The hash detects accidental divergence, not attacks. Payloads are not hashed: checksums in the log and in checkpoints protect them.
 

@@ -55,7 +55,7 @@ pub enum Effect {
         /// The message's handle.
         handle: MessageHandle,
     },
-    /// Every node copies a stored message to the store for backlogs (the on-disk parts of queues).
+    /// Every node copies a message to the separate store for on-disk queues, so that such a queue can refer to it.
     Copy {
         /// The handle of the existing message.
         from: MessageHandle,
@@ -64,23 +64,24 @@ pub enum Effect {
     },
     /// Every node appends an item to a backlog (the on-disk part of a queue). The item's message is already stored.
     Spill {
-        /// The backlog to append to.
+        /// The on-disk queue to append to.
         backlog: BacklogId,
-        /// The item's position in the backlog, which is higher than all earlier positions.
+        /// The item's position in the on-disk queue, which is higher than all earlier positions.
         position: u64,
         /// The queue item to store.
         delivery: Delivery,
     },
     /// Every node updates its routing table, the copy of the subscriptions that serves QoS 0 matching and inspection.
     Route(RouteChange),
-    /// The cluster has ended a boot (one run of a node). The node closes all connections of that boot and begins a new boot.
+    /// The cluster has declared this incarnation of a node down. If the node is still running, it closes that incarnation's client
+    /// connections and rejoins with a new incarnation number.
     BootEnded(Origin),
-    /// An operator's `EndSession` command has ended a session. The proposing node waits for this effect, because the state no longer shows
-    /// the outcome once the client has started a new session.
+    /// Confirms that an operator's `EndSession` command has ended a session. The proposing node cannot read that from the state, because
+    /// the client may already have started a new session.
     EndedByOperator {
         /// The client id of the ended session.
         client_id: Utf8String,
-        /// The entry that applied the session's last CONNECT.
+        /// The log index of the session's last CONNECT, which distinguishes it from other sessions with the same client id.
         last_connect: LogIndex,
     },
     /// Every node logs that a due delayed message was dropped, because its publisher is no longer allowed to publish it.
@@ -111,20 +112,20 @@ pub(crate) fn send(to: ConnectionId, packet: ServerPacket) -> Effect {
 pub enum ServerPacket {
     /// Answer to a CONNECT that was accepted.
     ConnAck {
-        /// The session's slot, which the connection must include in its later commands.
+        /// The session's index in the session table, which the connection must include in its later commands.
         session: SessionSlot,
         /// Session Present ([MQTT-3.2.2-2], [MQTT-3.2.2-3]).
         session_present: bool,
         /// The Session Expiry Interval in force, in seconds; may be less than the client asked for.
         session_expiry: u32,
-        /// The QoS 2 identifiers that the client has not released yet, ascending: they count towards our Receive Maximum.
+        /// The identifiers of the client's QoS 2 publishes that still await PUBREL, ascending. They count towards our Receive Maximum.
         unreleased: Vec<PacketId>,
-        /// How many PUBRELs follow at once, for messages that the client received on earlier connections.
+        /// How many PUBRELs are resent right after this CONNACK, for QoS 2 messages that the client received on earlier connections.
         releases: u32,
-        /// Whether the connection must measure and report how many open QoS 2 handshakes its client can handle (the setting
-        /// `window_follows_reader`).
+        /// Whether the number of QoS 2 messages in flight adapts to the client's speed (the setting `window_follows_reader`). The
+        /// connection must then measure and report how many the client can handle.
         follows_reader: bool,
-        /// The cluster's current era, from which message ids are built. `None` if the cluster version has no message ids.
+        /// The cluster's current prefix for message ids, which changes with each restore. `None` if the cluster version has no message ids.
         era: Option<Era>,
     },
     /// A PUBLISH. The node reads the topic, properties and payload from its message store.
@@ -143,7 +144,7 @@ pub enum ServerPacket {
         message_expiry: Option<u32>,
         /// Identifiers of the subscriptions that this copy is for ([MQTT-3.3.4-3]).
         subscription_identifiers: Vec<u32>,
-        /// The message's position if it comes from a stream, or its attempt number if it is a job.
+        /// The message's position if it comes from a stream, or its attempt number if it comes from a work queue.
         label: Label,
         /// The size of topic, properties and payload, in bytes. The node reserves this much memory before it loads the message.
         size: u32,
@@ -151,11 +152,13 @@ pub enum ServerPacket {
     /// Answer to a QoS 1 PUBLISH. For an MQTT 3.x client, [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted
     /// although a queue is full: the client gets a plain PUBACK, and the node stops reading its socket for a while.
     PubAck(PacketId, ReasonCode),
-    /// Answer to a QoS 2 PUBLISH. The reason code has the same meaning as in `PubAck`.
+    /// Answer to a QoS 2 PUBLISH. As in `PubAck`, `QuotaExceeded` for an MQTT 3.x client means that the message was accepted but the client
+    /// must be slowed down.
     PubRec(PacketId, ReasonCode),
     /// Answer to the client's PUBREC, sent once the PUBREC is committed.
     PubRel(PacketId, ReasonCode),
-    /// An unsolicited PUBREL. It frees a packet identifier that the client may still hold from before a restore or a promotion.
+    /// An unsolicited PUBREL, sent after a restore or a failover to a standby site. The client may still hold this packet identifier from
+    /// the old cluster, and would drop a new QoS 2 message with it as a duplicate.
     FreeId(PacketId),
     /// Answer to the client's PUBREL.
     PubComp(PacketId, ReasonCode),
@@ -163,29 +166,34 @@ pub enum ServerPacket {
     SubAck(PacketId, Vec<ReasonCode>),
     /// Answer to UNSUBSCRIBE: one reason code per filter, in order.
     UnsubAck(PacketId, Vec<ReasonCode>),
-    /// Internal: a QoS 0 PUBLISH that went through the log has been routed, so later QoS 0 messages may bypass the log again.
+    /// Internal: tells the publisher's connection that its QoS 0 PUBLISH has passed through the Raft log. Its later QoS 0 messages may
+    /// bypass the log again, because they can no longer overtake that one.
     Routed,
     /// Internal: marks the end of a batch of retained or queued QoS 0 messages. After writing the batch, the connection requests the next
     /// batch with [`AckKind::Replayed`](crate::values::ack::AckKind::Replayed).
     Replaying,
-    /// Internal: a PUBLISH from an MQTT 3.x client cannot be accepted yet. The connection sends no answer, and proposes it again later.
+    /// Internal: a subscriber's queue is full, and MQTT 3.x has no way to reject a PUBLISH. So the publisher's connection sends no answer,
+    /// and proposes the PUBLISH again later.
     Deferred {
         /// The command to propose again.
         publish: Box<Publish>,
-        /// True if this message itself hit a full queue. False if it only waits for an earlier deferred message.
+        /// True if this message itself hit a full queue. False if it only waits so that it does not overtake the client's earlier message.
         is_first: bool,
     },
     /// Internal: reports a problem with a message's idempotency key, to explain the PUBACK or PUBREC that follows.
     KeyNote(KeyRefusal),
-    /// Internal: a message for a link's runner, the task that forwards messages to the external system.
+    /// Internal: a message for the task that runs a link (a bridge), which forwards it to the external system.
     Linked(LinkDelivery),
-    /// Internal: the answer to a [`PublishOnce`](crate::PublishOnce).
+    /// Internal: tells the requester the result of a publish request with an idempotency key ([`PublishOnce`](crate::PublishOnce)), such as
+    /// one over HTTP.
     Published(PublishOutcome),
-    /// Internal: the answer to a [`PublishBatch`](crate::PublishBatch), with the command's `round` and the outcomes of its messages.
+    /// Internal: tells the requester the result of each handled message of a [`PublishBatch`](crate::PublishBatch). The number echoes the
+    /// command's, so that a late answer to an earlier batch can be ignored.
     BatchPublished(u32, Vec<PublishOutcome>),
-    /// Internal: the outcome of each message that [`PublishSaved`](crate::PublishSaved) has recovered from a lost site.
+    /// Internal: tells the requester the result of republishing each message that was recovered from a lost site
+    /// ([`PublishSaved`](crate::PublishSaved)).
     SavedPublished(Vec<SavedOutcome>),
-    /// Internal: the answer to a [`Relay`](crate::Relay).
+    /// Internal: tells a bridge how much of its request to publish or dead-letter messages ([`Relay`](crate::Relay)) was applied.
     Relayed(Relayed),
 }
 
@@ -219,7 +227,7 @@ pub enum CloseReason {
     Revoked(Revocation),
     /// A cluster-wide limit has been reached: 0x97.
     QuotaExceeded(Limit),
-    /// The window of this worker is full of jobs that have timed out: 0x83.
+    /// The client takes jobs from a work queue, has reached its limit of unacknowledged jobs, and has let them all time out: 0x83.
     JobsUnanswered,
     /// A command of this connection made `apply` panic and was skipped: 0x83.
     Poisoned,
@@ -227,7 +235,7 @@ pub enum CloseReason {
     ProtocolError,
 }
 
-/// A change to each node's routing table, the copy of the subscriptions that is used outside `apply`.
+/// A change to each node's routing table: a copy of the subscriptions with which QoS 0 messages are routed without the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RouteChange {
     /// A session subscribed, or replaced its options for this filter.
@@ -246,7 +254,7 @@ pub enum RouteChange {
         /// The topic filter of the removed subscription.
         filter: TopicFilter,
     },
-    /// A connection has become the owner of a session.
+    /// A client has connected to this session, so messages for it now go to that connection.
     Attached {
         /// The session that is now online.
         session: SessionSlot,
@@ -257,7 +265,8 @@ pub enum RouteChange {
         /// The client's Maximum Packet Size in bytes. `None` if it has no limit.
         maximum_packet_size: Option<u32>,
     },
-    /// The connected client's token does not allow some of the session's shared subscriptions. This applies until `Detached`.
+    /// The client's token denies some of the session's shared subscriptions, so routing must not choose it as their member until it
+    /// disconnects.
     NotGranted {
         /// The client's session.
         session: SessionSlot,
@@ -269,31 +278,33 @@ pub enum RouteChange {
         /// The session that is now offline.
         session: SessionSlot,
     },
-    /// A session's queue has no QoS 0 messages left, so new QoS 0 messages may bypass the log. Apply this change only after handing the
-    /// entry's packets to their connections, so that no new message overtakes those packets.
+    /// A session's queue has no QoS 0 messages left, so new ones may bypass the Raft log without overtaking any. Apply this change only
+    /// after handing this log entry's packets to their connections, or a new message could still overtake those.
     Drained {
         /// The session whose queue was drained.
         session: SessionSlot,
     },
-    /// A link was added or removed. QoS 0 messages for a link go through the log.
+    /// A link (a bridge to another system) was added or removed. QoS 0 messages that match its filters must go through the Raft log.
     Link {
-        /// The link's session.
+        /// The internal session that holds the bridge's subscriptions.
         session: SessionSlot,
-        /// Whether the link exists now.
+        /// True if the bridge was added, false if it was removed.
         exists: bool,
     },
     /// The new value of the setting `queue_qos0_messages`: whether QoS 0 messages are queued for offline sessions.
     QueuesQos0(bool),
-    /// The setting `sparkplug_aware` has changed.
+    /// The new value of the setting `sparkplug_aware`: whether the broker retains copies of Sparkplug birth messages.
     SparkplugAware(bool),
-    /// Whether a session gets one copy of a message for each matching subscription identifier.
+    /// The new value of the setting `copy_for_each_identifier`: whether overlapping subscriptions get one PUBLISH per Subscription
+    /// Identifier.
     CopyForEachIdentifier(bool),
-    /// Whether messages may have control characters in the strings of their properties.
+    /// The new value of the setting `control_characters_in_properties`: whether the strings in a message's properties may contain them.
     ControlCharactersInProperties(bool),
 }
 
 impl Calendar {
-    /// Converts the timestamp of an outgoing stream or link message from replicated time to the wall-clock date.
+    /// Converts the time of an outgoing stream or bridge message from the log's monotonic clock to the wall-clock date that its receiver
+    /// expects.
     pub fn date_message(&self, packet: &mut ServerPacket) {
         if let ServerPacket::Publish { label: Label::Position(_, time), .. }
         | ServerPacket::Linked(LinkDelivery { time, .. }) = packet

@@ -1,7 +1,7 @@
 //! Internal inconsistencies, such as a counter that would go below zero or a reference to a missing message.
 //!
-//! Only a bug can cause such a *fault*. `apply` counts the fault and continues, in the same way on every node. The node reports the counts
-//! to its operator and asks for a bug report. Tests fail on any fault ([`invariants`](crate::invariants)).
+//! Only a bug can cause an internal inconsistency, or *fault*. The state machine counts it and continues, in the same way on every node.
+//! The node reports the counts to its operator and asks for a bug report. Tests fail on any fault ([`invariants`](crate::invariants)).
 //!
 //! Faults are not part of the replicated state: they are neither hashed nor stored, and `apply` never depends on them.
 
@@ -17,19 +17,19 @@ use crate::values::collections::lazy_box::LazyBox;
 pub enum FaultKind {
     /// A message was released more often than it was referenced.
     Message,
-    /// A session is missing.
+    /// The state refers to a session that does not exist.
     Session,
     /// The packet identifier of an outgoing message is missing, or used twice.
     Identifier,
-    /// A queue lacks an item.
+    /// A queue lacks an item that it should contain.
     Queue,
-    /// A shared subscription lacks its group or the consumer that was chosen.
+    /// The state of a shared subscription is missing, or the member that was chosen for a message is.
     Group,
     /// A session and the tree of subscriptions do not have the same filters.
     Subscription,
     /// An index does not match the data that it indexes.
     Index,
-    /// A connection got more answers than it waited for.
+    /// A connection got more responses from the state machine than it had commands pending.
     Answer,
     /// A connection was given a packet that is invalid in its current state, or that cannot be encoded.
     Packet,
@@ -81,7 +81,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Faults and their counts: at most one entry for each check in the source.
+/// Counts the internal inconsistencies that were detected instead of panicking. There is at most one entry for each check in the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Faults {
     found: LazyBox<BTreeMap<Fault, u64>>,

@@ -1,4 +1,4 @@
-//! A minimal JSON writer for events. The output becomes replicated state, so it must not vary with the version of a library.
+//! A minimal JSON writer for `$events/` messages. The output becomes replicated state, so it must not vary with the version of a library.
 
 use alloc::format;
 use alloc::string::{String, ToString};

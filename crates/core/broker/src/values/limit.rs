@@ -1,9 +1,9 @@
 //! The limits that `apply` enforces, by name, and how often each was reached.
 
-/// The number of limits.
+/// The number of variants of `Limit`.
 const COUNT: usize = 16;
 
-/// The number of limits in cluster version 3. The counts of newer limits are stored separately.
+/// How many variants `Limit` had in cluster version 3. That stored format is fixed, so the counters of newer limits are stored separately.
 const OLD_COUNT: usize = 11;
 
 /// A limit that `apply` enforces. Most of the values are configured in [`Settings`](crate::values::settings::Settings).
@@ -31,7 +31,7 @@ pub enum Limit {
     UserRetained,
     /// A node is short of disk space, so commands that would grow the state are rejected.
     DiskReserve,
-    /// The disk budget that all queues share.
+    /// The disk space that all queues together may use.
     BacklogBudget,
     /// Sessions of one tenant.
     TenantSessions,
@@ -64,7 +64,8 @@ impl Limit {
         Self::TenantRetained,
     ];
 
-    /// Whether all kinds of receivers share this limit. At such a limit, messages are evicted from the largest receiver.
+    /// Whether this limit covers the total storage of sessions, streams and all other queues. At such a limit, messages are evicted from
+    /// the largest of them.
     pub(crate) fn is_shared_budget(self) -> bool {
         matches!(self, Self::BacklogBudget | Self::TenantStorage)
     }
@@ -103,26 +104,28 @@ impl LimitCounts {
         Limit::ALL.into_iter().zip(self.0)
     }
 
-    /// The counts of the limits that already existed in cluster version 3, in the order of [`Limit::ALL`].
+    /// How often each limit of cluster version 3 was reached, in the order of [`Limit::ALL`]. The stored format keeps these apart from
+    /// newer limits.
     #[must_use]
     pub fn values(self) -> [u64; OLD_COUNT] {
         core::array::from_fn(|at| self.0[at])
     }
 
-    /// How often [`Limit::BacklogBudget`] was reached. This count is stored separately from `values`.
+    /// How often the disk limit of all queues ([`Limit::BacklogBudget`]) was reached. It is stored apart from the counters of older limits.
     #[must_use]
     pub fn of_budget(self) -> u64 {
         self.0[OLD_COUNT]
     }
 
-    /// Rebuilds the counts from the stored results of [`values`](Self::values) and [`of_budget`](Self::of_budget).
+    /// Rebuilds the counters when a state is loaded: those of the older limits ([`values`](Self::values)), and that of the queues' disk
+    /// limit ([`of_budget`](Self::of_budget)).
     #[must_use]
     pub fn from_values(values: [u64; OLD_COUNT], of_budget: u64) -> Self {
         let mut all = values.into_iter().chain([of_budget]);
         Self(core::array::from_fn(|_| all.next().unwrap_or(0)))
     }
 
-    /// How often each tenant limit was reached. These counts are stored separately from `values`.
+    /// How often each tenant limit was reached. These counters are stored apart from those of older limits.
     #[must_use]
     pub fn of_tenants(&self) -> &[u64] {
         &self.0[OLD_COUNT + 1..]

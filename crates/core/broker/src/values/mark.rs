@@ -11,23 +11,24 @@ pub enum Mark {
     /// An ordinary delivery, which belongs to no stream or work queue.
     #[default]
     None,
-    /// A message stored in a stream, with a hash of its topic for filtering.
+    /// Marks a message that is stored in a stream. The hash of its topic lets readers filter without loading the message.
     Topic(TopicSignature),
-    /// A message for a stream reader, with its position in the stream.
+    /// Marks a message that is sent to a stream's subscriber, and holds its position in the stream.
     Position(u64),
-    /// A newly published message in a stream reader's queue, with its position and the `Cursor::tag` that identifies the stream.
+    /// Marks a stream message that was queued for a subscriber as it was published, not read from history. Holds its position and a short
+    /// id of the stream, so that the subscriber can reread from there if its queue drops the message.
     Live(u64, u32),
-    /// A job in a work queue, with the hash of its ordering key.
+    /// Marks a job that waits in a work queue, and holds the hash of its ordering key. Jobs with the same key run one after another.
     Key(u64),
-    /// A job that must be dead-lettered when it expires, with the hash of its key and the seconds from its arrival to its expiry. It cannot
-    /// use `Delivery::expires_at`, because the queue would then drop it without a dead letter.
+    /// Marks a waiting job that goes to the dead-letter topic when it expires. Holds the hash of its ordering key, and its lifetime in
+    /// seconds from its arrival. With the ordinary `Delivery::expires_at`, the queue would just drop the job.
     Expiring(u64, u32),
-    /// A failed job, with the hash of its key, the number of attempts, and the reason why the last attempt failed.
+    /// Marks a failed job of a work queue. Holds the hash of its ordering key, the number of attempts, and why the last one failed.
     Failed(u64, u32, JobFailure),
-    /// A job that may not have been done, because its worker reconnected between PUBREC and PUBCOMP. Holds the hash of the job's key, the
-    /// worker's session slot, and a short hash of the worker's client id to detect that the slot was reused.
+    /// Marks a job that may not have been done, because its worker reconnected between PUBREC and PUBCOMP. Holds the hash of the job's
+    /// ordering key, the worker's session index, and a short hash of its client id to detect that another session has reused the index.
     InDoubt(u64, SessionSlot, u16),
-    /// A job that was handed to a worker, with the attempt number, starting at 1.
+    /// Marks a job that a work queue has handed to a worker, and holds the attempt number, starting at 1.
     Attempt(u32),
 }
 

@@ -1,4 +1,4 @@
-//! An Application Message, and the handle by which the core refers to it.
+//! An MQTT Application Message, and the key by which the state machine refers to its stored content.
 //!
 //! The replicated state holds only handles. Each node's *message store* holds the bytes, in memory or on disk. So the state is cheap to
 //! copy, and a message for a thousand sessions is stored once.
@@ -17,14 +17,15 @@ use crate::values::collections::paged_map::NumberKey;
 use crate::values::message::id::MessageId;
 use crate::values::timestamp::Timestamp;
 
-/// The publisher's client id and user name count towards a message's size only beyond this many bytes. Few publishers exceed it.
+/// A message may be stored with its publisher's client id and user name. They count towards storage limits only beyond this many bytes,
+/// which few publishers exceed.
 const UNCHARGED_NAME_BYTES: usize = 256;
 
-/// The topic of [`Message::lost`]. No client can publish there.
+/// The topic of the placeholder for a message that could not be read from disk ([`Message::lost`]). No client can publish there.
 const LOST: &str = "$lost";
 
-/// The handle bit that marks a message's copy for backlogs (the on-disk parts of queues). Such copies are stored separately, and references
-/// from items on disk are not counted.
+/// This bit of a `MessageHandle` is set if the message is in the separate store for on-disk queues. References from queue items on disk are
+/// not counted.
 const IN_BACKLOG: u64 = 1 << 63;
 
 /// The content of a PUBLISH, the same for every subscriber.
@@ -42,7 +43,7 @@ pub struct Message {
     pub properties: PublishProperties,
     /// The payload.
     pub payload: Bytes,
-    /// The publisher. It is stored only if the message is retained or delayed, or if a link receives it. Clients never see it.
+    /// The publisher's identity. It is stored only if the message is retained or delayed, or goes to a bridge. Clients never see it.
     pub published_by: Option<Arc<PublishedBy>>,
     /// The message's stable id, assigned when the message is first stored. Always `None` before cluster version 6.
     pub id: Option<MessageId>,
@@ -55,9 +56,10 @@ pub struct PublishedBy {
     pub client_id: Utf8String,
     /// The publisher's user name. Empty for an anonymous client.
     pub user: Utf8String,
-    /// Whether a link created this message from another message of the cluster. To prevent loops, no link republishes it again.
+    /// Whether a link (a bridge) created this message by republishing another within the cluster. To prevent loops, it is not republished
+    /// again.
     pub is_republished: bool,
-    /// The original publication date, if the message was recovered from a lost site.
+    /// The original publication date, if the message was recovered from a failed site and republished after the failover.
     pub saved_at: Option<Timestamp>,
 }
 
@@ -102,8 +104,8 @@ impl Message {
         u32::try_from(bytes + names.saturating_sub(UNCHARGED_NAME_BYTES)).unwrap_or(u32::MAX)
     }
 
-    /// Records the publisher, unless there is one. Names that would add to the [size](Self::size) are left out, because the limits may
-    /// have been checked already.
+    /// Attaches the publisher's identity, unless the message already has one. Skips names so long that they would increase the message's
+    /// [size](Self::size), because that may already have been checked against the limits.
     pub(crate) fn record_publisher(&mut self, by: Arc<PublishedBy>) {
         if by.client_id.as_bytes().len() + by.user.as_bytes().len() <= UNCHARGED_NAME_BYTES {
             self.published_by.get_or_insert(by);
@@ -136,20 +138,21 @@ impl MessageHandle {
         self.0 & IN_BACKLOG != 0
     }
 
-    /// The message's sequence number in publishing order, without the `IN_BACKLOG` bit.
+    /// The message's sequence number in publishing order, without the bit that says which store holds the message.
     #[must_use]
     pub fn number(self) -> u64 {
         self.0 & !IN_BACKLOG
     }
 
-    /// Returns the handle with the same number in the store for backlogs (the on-disk parts of queues).
+    /// Returns the key that this message has in the separate store for on-disk queues.
     #[must_use]
     pub fn in_backlog(self) -> Self {
         Self(self.0 | IN_BACKLOG)
     }
 }
 
-/// Orders handles by their number first. The rotation makes the `IN_BACKLOG` bit the least significant.
+/// Orders messages by publishing order, whichever store holds them. The rotation makes the bit that selects the store the least
+/// significant.
 impl Ord for MessageHandle {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.rotate_left(1).cmp(&other.0.rotate_left(1))

@@ -41,7 +41,8 @@ impl NumberKey for PacketId {
 /// An ordered map for mostly consecutive keys. Its methods work like those of a `BTreeMap`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PagedMap<K, V> {
-    /// The page with the highest keys, and its number. In an empty map it is the empty page 0.
+    /// The page (a block of 64 keys) with the highest keys, and its number. It is kept outside the tree, so that small maps need no tree.
+    /// In an empty map it is the empty page 0.
     last: (u64, MapPage<K, V>),
     /// All pages except `last`, by page number. Empty pages are removed.
     earlier: BTreeMap<u64, MapPage<K, V>>,
@@ -62,7 +63,7 @@ fn locate(key: impl NumberKey) -> (u64, u64) {
 impl<K, V> MapPage<K, V> {
     const EMPTY: Self = Self { present: 0, items: VecDeque::new() };
 
-    /// Counts the page's keys below the key with the mask `bit`. The result is that key's index in `items`.
+    /// Returns a key's index in `items`, which has no holes, by counting the lower keys in the page's bitmap. `bit` is the key's bit there.
     fn rank(&self, bit: u64) -> usize {
         usize::try_from((self.present & (bit - 1)).count_ones()).unwrap_or(usize::MAX)
     }

@@ -7,7 +7,7 @@ use core::slice::Iter;
 use crate::values::connection_id::{ConnectionId, Origin};
 use crate::values::effect::{Effect, ServerPacket};
 
-/// The effects of commands, in order.
+/// The actions that a node must perform after applying commands, such as sending packets, in order.
 ///
 /// A node collects only the effects that it must perform, so it builds no packets for the subscribers of other nodes. The replicated state
 /// never depends on this filter, because `apply` cannot read it.
@@ -17,7 +17,7 @@ pub struct Effects {
     list: Vec<Effect>,
 }
 
-/// The connections whose effects are collected. Effects for every node are always collected.
+/// Selects the connections for which packets and closes are collected. Actions that every node performs are always collected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wanted {
     Everybody,
@@ -32,7 +32,8 @@ impl Effects {
         Self { wanted: Wanted::Everybody, list: Vec::new() }
     }
 
-    /// Creates an empty list that collects the effects for the node and boot `local`. With `None`, it skips all effects on connections.
+    /// Creates an empty list that collects packets and closes only for the connections of the node incarnation `local`, or for no
+    /// connections with `None`. Actions that every node performs are always collected.
     #[must_use]
     pub const fn of(local: Option<Origin>) -> Self {
         let wanted = match local {

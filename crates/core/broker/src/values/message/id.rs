@@ -2,8 +2,8 @@
 //!
 //! A `MessageHandle` cannot serve as this id: the handle changes when the message moves to disk, and handles repeat after a restore.
 //!
-//! The id of a published message is derived from its command alone. So `quartet site rejoin` can compute it from an old log, without the
-//! state.
+//! A published message's id is derived from its log command alone. So when a failed site returns, `quartet site rejoin` can compute the ids
+//! of the messages in its Raft log without the state.
 
 use core::fmt;
 use core::num::NonZeroU64;
@@ -16,32 +16,34 @@ use crate::values::message::{Message, MessageHandle};
 /// The name of the user property with which a client requests message ids, and in which it receives them.
 pub const MESSAGE_ID: &str = "message-id";
 
-/// Identifies one unbroken period of a cluster's history. Each restore, recovery and promotion begins a new era, so that message ids stay
-/// unique when counters are rolled back.
+/// The first part of a message id. A cluster chooses a new value at each restore, recovery and failover to a standby site, so that ids stay
+/// unique although its counters were rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Era(pub NonZeroU64);
 
 /// The unique id of a message, which receivers see as `ERA-NUMBER`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MessageId {
-    /// The era in which the message was published, or a hash of that era and the message's source.
+    /// The id's prefix, which differs after each restore or failover. For a client's message, the node incarnation that proposed it is
+    /// hashed in.
     pub era: Era,
-    /// The number of the command or HTTP request that published the message. A message that the cluster itself created uses the number of
-    /// its first handle.
+    /// The sequence number of the command or HTTP request that published the message. A message that the cluster itself created uses the
+    /// number under which it was first stored.
     pub number: u64,
 }
 
 impl Era {
-    /// The stored size of an era. It is short because every stored message has an era. Two eras collide with a probability of 2^-48.
+    /// The stored size of a message id's prefix. It is short because every stored message has one. Two prefixes collide with a probability
+    /// of 2^-48.
     pub const BYTES: usize = 6;
 
-    /// Returns the id of the message that `origin` published in its command `number`.
+    /// Derives the id of a client's message from the node incarnation that proposed it and the sequence number of that command.
     #[must_use]
     pub fn of_command(self, origin: Origin, number: CommandNumber) -> MessageId {
         MessageId { era: Self::of_hash(self.with(origin)), number: number.0 }
     }
 
-    /// Returns the id of a message published over HTTP. `key` distinguishes the messages of one requester.
+    /// Derives the id of a message published over HTTP. Its idempotency `key` distinguishes the messages of one requester.
     #[must_use]
     pub fn of_request(self, requester: ConnectionId, key: PublishKey) -> MessageId {
         MessageId {
@@ -84,8 +86,9 @@ impl fmt::Display for MessageId {
 }
 
 impl Message {
-    /// Returns the message's id. A message that was stored before cluster version 6 has no id, so it gets a substitute built from `handle`
-    /// and `era`. The substitute is unique, but changes whenever the handle or the era does.
+    /// Returns the id by which subscribers can detect a duplicate. A message from before cluster version 6 has none, so it gets a
+    /// substitute built from its key in the store. The substitute is unique, but changes when the message moves to disk or the cluster is
+    /// restored.
     #[must_use]
     pub fn id_at(&self, handle: MessageHandle, era: Era) -> MessageId {
         self.id.unwrap_or(MessageId { era, number: handle.number() })

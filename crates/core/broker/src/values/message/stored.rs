@@ -5,7 +5,7 @@ use quartet_packet::{QoS, Topic};
 
 use crate::values::message::{Message, MessageHandle};
 
-/// The metadata of a message that is kept for publishing later. It holds one counted reference to the message in the store.
+/// The metadata of a message that will be published later, such as a will. It holds one counted reference to the content in the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StoredMessage {
     /// The handle of the message in the message store.
