@@ -7,7 +7,8 @@
 //! In the list below, a *boot* is one run of a node. A *fork* is a cluster that continues from an older copy of the state, after a restore
 //! or the promotion of a standby site. A *backlog* is the on-disk part of a queue.
 
-/// Marks a planted bug. In the product `mutant!(set, Name)` is false, and `mutant!(set, Name, right = A, wrong = B)` is `A`.
+/// Marks a deliberate bug that tests can enable, to prove that they detect it. In production `mutant!(set, Name)` is false, and
+/// `mutant!(set, Name, right = A, wrong = B)` is `A`.
 #[macro_export]
 macro_rules! mutant {
     ($set:expr, $name:ident $(,)?) => {
@@ -34,17 +35,21 @@ macro_rules! mutants {
 
 mutants! {
     broker {
-        /// Bug: after a fork (a restore or a promotion), a new PUBLISH is dropped as a duplicate if the old state held its identifier.
+        /// Bug: after a recovery or a failover to a standby site, a new QoS 2 PUBLISH is dropped as a duplicate because its packet
+        /// identifier still awaits PUBREL in the outdated state.
         35 ForkKeepsHeldIds,
-        /// Bug: after a fork (a restore or a promotion), the broker reuses packet identifiers that a subscriber may still hold.
+        /// Bug: after a restore or a failover to a standby site, the broker reuses QoS 2 packet identifiers that a subscriber may still
+        /// hold, so the subscriber drops new messages as duplicates.
         35 ForkReusesIds,
-        /// Bug: after a restore, the broker reuses packet identifiers without first freeing them at the subscriber with PUBREL.
+        /// Bug: after a restore from a backup, the broker sends no PUBRELs to clear the packet identifiers that a subscriber may still
+        /// hold, and reuses them for new messages.
         35 RestoreReusesIds,
-        /// Bug: delivery stalls for ever if a client ignores the PUBRELs that free its packet identifiers after a restore or a promotion.
+        /// Bug: after a restore or a failover, the broker sends PUBRELs to clear packet identifiers that a client may still hold, and waits
+        /// for ever if the client ignores them.
         35 FreeingNeverEnds,
-        /// Bug: a promoted standby site that no client has used fences the main site, although the main site has kept working.
+        /// Bug: a standby site that has taken over but served no client shuts out the main site, although the main site has kept working.
         34 UnusedPromotionStays,
-        /// Bug: a promoted cluster still accepts clients after it has yielded (stepped down in favour of another site).
+        /// Bug: a standby site that took over and then stepped down in favour of another site still accepts clients.
         34 UsedAfterYielding,
         /// Bug: a message that was recovered from a lost site is republished without its original id and date.
         34 SavedPassesForNew,
@@ -56,13 +61,14 @@ mutants! {
         6 RepeatsAccepted,
         /// Bug: a node's command is applied although commands with lower numbers are missing, so the missing commands are skipped.
         6 GapsAccepted,
-        /// Bug: commands from an unknown or ended boot (run of a node) are accepted as if the boot were new.
+        /// Bug: commands from a node incarnation that is unknown or was declared down are accepted, as if the node had just started.
         7 BootsIgnored,
-        /// Bug: an ended boot (run of a node) is forgotten, so its late commands are accepted as if the boot were new.
+        /// Bug: the cluster forgets a node incarnation that it has declared down, and so accepts its late commands as if it had just
+        /// started.
         7 BootsForgotten,
-        /// Bug: a late `NodeUp` revives a boot (run of a node) that has ended.
+        /// Bug: a delayed start announcement (`NodeUp`) revives a node incarnation that was declared down.
         7 BootsReopened,
-        /// Bug: the `NodeUp` of a restarted node does not end the node's previous boot.
+        /// Bug: when a restarted node announces itself, the client connections from before its restart are not treated as lost.
         7 EarlierBootsKept,
         /// Bug: commands from a connection that no longer owns a session are still applied.
         8 NoFencing,
@@ -72,37 +78,41 @@ mutants! {
         8 WillKeptAfterDisconnect,
         /// Bug: a checkpoint does not delete the rows of sessions that have ended.
         17 EndedSessionsStayStored,
-        /// Bug: a message is accepted while an earlier message from the same publisher is deferred, which reorders the two.
+        /// Bug: a message is accepted while an earlier one from the same publisher still waits for space in a full queue, which reorders
+        /// the two.
         18 DeferredOvertaken,
         /// Bug: a `Refill` (queue items read back from disk) is applied without checking its position, so items can be queued twice.
         21 RefillRepeated,
         /// Bug: messages that are evicted to free space for other messages are not counted as dropped.
         20 EvictionUncounted,
-        /// Bug: a link does not record that an in-flight message has already been dead-lettered.
+        /// Bug: a bridge does not record that it has already moved an in-flight message to its dead-letter queue.
         22 DeadLetterUnmarked,
         /// Bug: a retransmitted QoS 2 PUBLISH is routed again while its packet identifier still awaits PUBREL.
         20 HeldIdentifierRouted,
-        /// Bug: QoS 2 deduplication treats a PUBLISH as a duplicate without checking that the client assigns its identifiers in sequence.
+        /// Bug: a QoS 2 PUBLISH that equals an already released message is dropped as a resend, without checking that the client assigns
+        /// its packet identifiers in sequence. It may be a new message.
         20 RepeatsByDoubt,
-        /// Bug: QoS 2 deduplication assumes that a client has read a PUBCOMP, without proof from the order of the client's later packets.
+        /// Bug: the broker assumes that a publisher has read a PUBCOMP, although its later packets do not prove that. If the client resends
+        /// that QoS 2 message, it is taken for a new one.
         20 FreeWithoutOrder,
-        /// Bug: QoS 2 deduplication treats all messages as having the same content. Clients must not be able to notice this mutant.
+        /// Bug: all messages get the same content hash in the detection of resent QoS 2 messages. Clients must not be able to notice this,
+        /// because different messages may really have equal content.
         20 AlikeContents,
         /// Bug: a CONNECT is not checked against users and bans again when its log entry is applied.
         23 ConnectNotRechecked,
         /// Bug: a connection stays open after a change to users or bans has revoked its access.
         23 RevokedConnectionKept,
-        /// Bug: a connection whose access was revoked keeps working until the background sweep closes it.
+        /// Bug: a connection whose access was revoked keeps working until the gradual scan of all connections reaches and closes it.
         23 SweepAwaited,
         /// Bug: a stale or duplicate change to the registry (users, bans and tokens) is applied.
         23 ChangeRepeated,
-        /// Bug: a late `History` command gives a stream reader messages that the reader has already received.
+        /// Bug: a delayed batch of stream history from disk is applied, so a reader gets messages that it has already received.
         24 HistoryRepeated,
         /// Bug: a stream reader is not notified that messages were deleted before it read them.
         24 MissedUnreported,
         /// Bug: a stream reader that subscribes again is reset to its start position.
         24 ReadingRestarted,
-        /// Bug: jobs with the same key run concurrently instead of one after another.
+        /// Bug: a work queue runs jobs with the same ordering key concurrently instead of one after another.
         25 KeyIgnored,
         /// Bug: an in-flight QoS 2 job is reassigned to another worker when its worker disconnects.
         25 OpenJobMoved,
@@ -110,15 +120,15 @@ mutants! {
         25 LostJobSentAgain,
         /// Bug: a delayed message is published immediately.
         26 DelayIgnored,
-        /// Bug: a late `PublishDue` publishes a delayed message again.
+        /// Bug: a late duplicate of the command that publishes a due `$delayed/` message publishes it again.
         26 DelayedRepeated,
         /// Bug: the disk budget of the queues shrinks when a node reports less disk space.
         27 DiskLowersBudget,
-        /// Bug: jobs that wait in the per-key queues of a work queue do not count towards any limit.
+        /// Bug: jobs that wait for an earlier job with the same ordering key do not count towards any limit of their work queue.
         27 KeyQueuesUncounted,
-        /// Bug: the queue of an ended session keeps using the disk budget until background work has released its messages.
+        /// Bug: the queue of an ended session counts towards the disk limit until its gradual clean-up has finished.
         27 EndedQueuesCounted,
-        /// Bug: messages that members return to their shared subscription do not count towards its limits.
+        /// Bug: unacknowledged messages that a shared subscription takes back from its members do not count towards its queue limits.
         27 ReturnedUnowned,
         /// Bug: delayed messages do not count towards the limits of their user.
         27 DelayedUnowned,
@@ -134,15 +144,15 @@ mutants! {
         29 LateAnswerIgnored,
         /// Bug: a job stays on the list of failed jobs although its worker acknowledges it after the last attempt.
         29 DoneJobStaysFailed,
-        /// Bug: a timed-out job also occupies a slot in the worker's windows for other work queues.
+        /// Bug: a timed-out job of one work queue also counts towards the worker's limits of unacknowledged jobs in other work queues.
         29 TimeoutsOfOtherQueues,
-        /// Bug: a worker whose window is full of timed-out jobs stays connected.
+        /// Bug: a worker stays connected although it has reached its limit of unacknowledged jobs and all of them have timed out.
         29 StuckWorkerKept,
         /// Bug: an attempt counts as failed when the ACL denies the job to the chosen worker.
         29 DeniedJobFails,
-        /// Bug: the jobs of one work queue can fill a worker's whole window, which starves the worker's other queues.
+        /// Bug: the jobs of one work queue can use up a worker's whole in-flight limit, so that it gets no jobs from its other queues.
         29 SecondQueueStarves,
-        /// Bug: a failed job is dropped if no receiver takes its dead letter.
+        /// Bug: a failed job is dropped instead of kept if no subscriber takes it on the dead-letter topic.
         29 FailedJobDropped,
         /// Bug: an expired job is retried instead of being dead-lettered.
         29 JobExpiryUnseen,
@@ -166,33 +176,36 @@ mutants! {
         1 PubRecBeforeCommit,
         /// Bug: PUBREL is sent as soon as the subscriber's PUBREC is proposed, before it is committed.
         2 PubRelBeforeCommit,
-        /// Bug: if a client reconnects and may no longer receive an in-flight QoS 2 message, the handshake ends without PUBREL, although
-        /// the client may still hold the packet identifier.
+        /// Bug: when an in-flight QoS 2 message is denied after a reconnect, the broker drops it without a PUBREL. The client may then
+        /// still hold the packet identifier, and take the next message with it for a duplicate.
         3 WithheldAtOnce,
-        /// Bug: the CONNECT of a client that has already closed its socket carries the current log index instead of the index at its
-        /// arrival, so the CONNECT does not look stale.
+        /// Bug: a waiting CONNECT whose client has already closed the socket is stamped with the current log index instead of the index at
+        /// its arrival. It then looks fresh, and can displace the client's newer connection.
         8 PeerCloseIgnored,
-        /// Bug: a CONNECT that a newer CONNECT overtook is always retried, even if more packets followed it or it would end a session.
+        /// Bug: a CONNECT that lost against a newer one with the same client id is retried even if that is unsafe: when more packets
+        /// followed it, or when its Clean Start would discard a session.
         8 AlwaysTriedAgain,
     }
     member {
-        /// Bug: after reconnecting to the leader, a node does not resend the commands that it had sent on the previous stream.
+        /// Bug: after reconnecting to the leader, a node does not resend the unapplied commands that it had sent on the previous
+        /// connection.
         6 SentCommandsForgotten,
         /// Bug: commands that stay unapplied for a long time are not resent.
         6 StallIgnored,
-        /// Bug: a node keeps the pending commands and command numbers of its previous boot.
+        /// Bug: a node that rejoins as a new incarnation keeps the pending commands and sequence numbers of the old one.
         7 OldCommandsKept,
-        /// Bug: a node uses its next boot number before that number is stored on disk.
+        /// Bug: a node uses a new incarnation number before storing it on disk, so it could use the same number again after a crash.
         7 BootNotDurable,
-        /// Bug: a node does not begin a new boot after the cluster has declared it down.
+        /// Bug: a running node that the cluster has declared down does not rejoin with a new incarnation number.
         7 BootNotRenewed,
-        /// Bug: a lost `NodeUp` is not proposed again.
+        /// Bug: if the proposal with which a node announces its start (`NodeUp`) is lost, it is not sent again.
         7 NodeUpSentOnce,
         /// Bug: a node keeps its client connections after the cluster has declared it down.
         7 ConnectionsOutliveBoot,
         /// Bug: a session takeover does not wait for the pending commands of the client's previous connection on another node.
         8 TakeoverDrainSkipped,
-        /// Bug: in a session takeover, the previous node reports the old connection as drained before its commands are applied.
+        /// Bug: when a client reconnects to another node, its previous node lets the takeover proceed before the old connection's last
+        /// commands are applied.
         8 LastCommandsNotAwaited,
         /// Bug: a connection stays open after one of its commands made `apply` panic.
         14 PoisonedClientKept,
@@ -200,7 +213,7 @@ mutants! {
         16 SnapshotKeepsConnections,
         /// Bug: the log is purged up to a checkpoint that is not yet synced to disk.
         17 PurgeBeforeCheckpoint,
-        /// Bug: a checkpoint omits messages that are released while the checkpoint is being written.
+        /// Bug: a checkpoint omits messages that it refers to, if the live state frees them while the checkpoint is being written.
         17 ReleasedMessagesNotKept,
         /// Bug: a message is evicted from memory before a checkpoint has written it.
         17 EvictedBeforeWritten,
@@ -208,11 +221,11 @@ mutants! {
         21 RefillSentOnce,
         /// Bug: queue items and messages that move to disk are freed from memory when their checkpoint begins, before it has written them.
         21 BacklogFreedBeforeWritten,
-        /// Bug: the disk sweep treats a message as garbage although an in-memory queue or an in-flight delivery still refers to it.
+        /// Bug: the disk's garbage collection deletes a message although an in-memory queue or an in-flight delivery still refers to it.
         21 SweepIgnoresMemory,
-        /// Bug: the disk sweep treats a stored chunk of queue items as garbage as soon as the chunk's first item has been consumed.
+        /// Bug: the disk's garbage collection deletes a whole chunk of queue items as soon as the chunk's first item has been consumed.
         21 SweepTakesBegunPieces,
-        /// Bug: the number of a message's receivers does not count towards the work limit of a log entry.
+        /// Bug: the limit on the work in one log entry ignores how many subscribers a message fans out to.
         12 StepsUncounted,
         /// Bug: a connection's next command overtakes an earlier command that is held back because of its large fan-out.
         18 TurnOvertaken,
@@ -224,36 +237,39 @@ mutants! {
         31 SickLeaderStays,
         /// Bug: the cluster's date follows the leader's clock alone, instead of a majority of the clocks.
         32 LocalClockTrusted,
-        /// Bug: two clusters that were forked from the same cluster treat each other as unrelated.
+        /// Bug: two clusters that were restored or failed over from the same original treat each other as unrelated, so both keep running.
         34 SiblingsUnrelated,
-        /// Bug: a promoted cluster yields to another site without first committing that decision to its log.
+        /// Bug: a standby site that has taken over steps down again without first committing that decision to its Raft log.
         34 YieldNotCommitted,
-        /// Bug: a rejoining node moves its old data aside before it has received the new state.
+        /// Bug: a node that rejoins after a site failover moves its old data aside before it has received the new cluster's state.
         34 RetiredBeforeCopied,
-        /// Bug: a promotion compares only the logs within the promoted site, and so misses a newer log elsewhere.
+        /// Bug: a failover to a standby site compares only the Raft logs within that site, and so misses a newer log elsewhere.
         34 NewerLogPassedOver,
-        /// Bug: switching back to a main cluster that spanned several sites restores the votes of only the named site.
+        /// Bug: if the Raft voters were spread over several sites before a failover, failing back makes voters of only the site that the
+        /// operator names.
         34 LayoutForgotten,
-        /// Bug: a rejoining node recovers messages only from the last cluster that it belonged to, and not from earlier clusters.
+        /// Bug: a node that rejoins after several failovers rescues lost messages only from the last cluster that it belonged to, and not
+        /// from earlier ones.
         34 EarlierLogsNotSaved,
     }
     link {
-        /// Bug: a link writes records again that its target has already stored.
+        /// Bug: a bridge ignores the progress stored in its target system, and writes records again that the target already has.
         19 PositionIgnored,
-        /// Bug: a failing message is dead-lettered although no later message has succeeded, so the target itself may be at fault.
+        /// Bug: a bridge dead-letters a failing message before any later message has succeeded, although the target system may be at fault.
         22 BlamedAtFirstFailure,
-        /// Bug: the position stored at a link's target moves past a rejected message before its dead letter is committed.
+        /// Bug: a bridge advances the progress stored in its target system past a rejected message before the message is committed to the
+        /// dead-letter queue. A crash in between loses the message.
         22 PassedBeforeDeadLetter,
     }
 }
 
 impl Mutant {
-    /// The numbers of the invariants whose mutants the reference model (`tests/broker/reference.rs`) must detect. The simulation detects
-    /// the other mutants.
+    /// Deliberate bugs that break these invariants of docs/invariants.md must be caught by the model-based tests
+    /// (`tests/broker/reference.rs`). The cluster simulation catches the others.
     pub const OF_REFERENCE_MODEL: core::ops::RangeInclusive<u8> = 27..=30;
 }
 
-/// The set of enabled mutants. It is empty by default.
+/// The deliberate bugs that a test has enabled, to check that they are detected. The set is empty by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Mutants(#[cfg(feature = "mutants")] u128);
 

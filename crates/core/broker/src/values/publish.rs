@@ -12,7 +12,7 @@ use crate::values::receiver::SessionSlot;
 /// The result of the checks (token claims, quotas) that the publisher's node runs before proposing a PUBLISH. `apply` checks the ACL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PublishVerdict {
-    /// Route the message.
+    /// The node's checks have passed, so the message may be routed to subscribers.
     Admit,
     /// Reject the message with this code. Ignored if the packet identifier already has an open QoS 2 handshake, which must complete.
     Refuse(ReasonCode),
@@ -23,13 +23,13 @@ pub enum PublishVerdict {
 pub struct Publish {
     /// The publisher's connection.
     pub connection: ConnectionId,
-    /// The publisher's session, from CONNACK.
+    /// The index of the publisher's session, which the connection learned when its CONNECT was accepted.
     pub session: SessionSlot,
     /// The publisher's packet identifier; `None` at QoS 0.
     pub packet_id: Option<PacketId>,
-    /// The message, with the QoS of the handshake.
+    /// The message, with the QoS at which the client published it.
     pub message: Message,
-    /// The result of the checks on the publisher's node.
+    /// Whether the message has passed the checks that the publisher's node runs before proposing it, such as token claims and quotas.
     pub verdict: PublishVerdict,
     /// The DUP flag. It is recorded in the log since cluster version 4.
     pub dup: bool,
@@ -37,7 +37,8 @@ pub struct Publish {
     pub key: Option<Box<Utf8String>>,
 }
 
-/// The result of a [`PublishOnce`](crate::commands::publish_once::PublishOnce).
+/// The result of a publish request with an idempotency key ([`PublishOnce`](crate::commands::publish_once::PublishOnce)), such as one over
+/// HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PublishOutcome {
     /// The message is published.
@@ -48,7 +49,7 @@ pub enum PublishOutcome {
     KeyInUse,
     /// The message was rejected at a limit. Its idempotency key stays unused.
     Refused(Limit),
-    /// The message was denied by the ACL, by a ban, or because of the state of the publishing user.
+    /// The message was denied by the ACL or a ban, or because its user has lost access, for example by being disabled.
     Denied,
     /// The table of idempotency keys is full.
     TooManyKeys,
@@ -62,14 +63,14 @@ impl PublishOutcome {
     }
 }
 
-/// The result of republishing a *saved* message, which is a message recovered from a lost site.
+/// The result of republishing a message that was recovered from a failed site after a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SavedOutcome {
     /// The message was published.
     Published,
     /// The message had already been published, and is not published again.
     Repeated,
-    /// The message was denied by the ACL, by a ban, or because of the state of the publishing user.
+    /// The message was denied by the ACL or a ban, or because its user has lost access, for example by being disabled.
     Denied,
     /// The message has expired, or a newer delayed message with the same key has replaced it.
     Outdated,
@@ -77,12 +78,12 @@ pub enum SavedOutcome {
     Waits(Option<Limit>),
 }
 
-/// The answer to a [`Relay`](crate::commands::relay::Relay).
+/// Tells a bridge how much of its request to publish or dead-letter messages ([`Relay`](crate::commands::relay::Relay)) was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Relayed {
-    /// How many of the command's steps were applied, counted from the first step.
+    /// How many items of the bridge's request were applied, counted from the first. The bridge must propose the rest again.
     pub steps: u32,
-    /// The limit that blocked the next step. If `None`, any remaining steps can simply be proposed again.
+    /// The limit that blocked the rest of the bridge's request. With `None`, any remaining items can be proposed again at once.
     pub limit: Option<Limit>,
 }
 

@@ -1,7 +1,8 @@
 //! The kinds of receivers, and the names and ids of receivers and their queues.
 //!
-//! A *receiver* is anything that messages are queued for. A link is stored as a session with the client id `$link/NAME`. Streams, work
-//! queues and dead letters are stored as links whose name has a suffix, such as `$link/NAME/stream`.
+//! A *receiver* is anything that messages are queued for. A *link*, which is a bridge to another system, is stored as an internal session
+//! with the client id `$link/NAME`. Streams, work queues and dead-letter queues are stored in the same way, with a suffix:
+//! `$link/NAME/stream`, for example.
 
 use alloc::format;
 use alloc::string::String;
@@ -35,13 +36,13 @@ pub enum ReceiverKind {
     Client,
     /// A shared subscription.
     SharedGroup,
-    /// A link to a database, to Kafka or to another broker.
+    /// A bridge to a database, to Kafka or to another broker.
     Link,
     /// A stream, which keeps messages so that readers can replay them.
     Stream,
     /// A work queue, which hands each message to one worker as a job.
     WorkQueue,
-    /// The messages that the target of a link has refused.
+    /// A bridge's dead-letter queue, which keeps the messages that its target system has rejected.
     DeadLetters,
 }
 
@@ -68,7 +69,7 @@ impl ReceiverKind {
         }
     }
 
-    /// Whether this kind of receiver has a runner: a task on one node that forwards the receiver's messages.
+    /// Whether a task on one node forwards this receiver's messages to another system. That is true only of bridges.
     pub(crate) fn has_runner(self) -> bool {
         match self {
             Self::Link => true,
@@ -76,8 +77,8 @@ impl ReceiverKind {
         }
     }
 
-    /// Appends the kind's suffix to `name`, as in `plant/stream`. The log and the stored state use this form. It is unambiguous because
-    /// operators cannot choose names that contain `/`.
+    /// Returns the name under which a bridge, stream or queue appears in the log and the stored state: `name` plus a suffix for its kind,
+    /// as in `plant/stream`. It is unambiguous because operators cannot choose names that contain `/`.
     pub(crate) fn link(self, name: &str) -> String {
         format!("{name}{}", self.suffix())
     }
@@ -97,12 +98,12 @@ impl ReceiverKind {
 pub struct Receiver {
     /// The kind of receiver.
     pub kind: ReceiverKind,
-    /// A client id, a shared filter, or the name of a link, stream or work queue. Dead letters have the name of their link.
+    /// A client id, a `$share/` filter, or the name of a bridge, stream or work queue. A dead-letter queue has the name of its bridge.
     pub name: Utf8String,
 }
 
 impl Receiver {
-    /// Splits a stored link name, such as `plant/stream`, into kind and name. A name without a known suffix is an ordinary link.
+    /// Parses a stored name such as `plant/stream`, whose suffix gives the kind of receiver. A name without a known suffix is a bridge.
     #[must_use]
     pub fn of_link(link: &str) -> Self {
         let (kind, name) = [ReceiverKind::Stream, ReceiverKind::WorkQueue, ReceiverKind::DeadLetters]
@@ -139,30 +140,30 @@ pub enum QueueName {
 pub enum RuleHolder {
     /// All sessions of this user. The limits on messages and bytes apply to their total.
     User(Utf8String),
-    /// Any session with this client id, which may also be the client id of a link.
+    /// The limits apply to the session with this client id, which may also be the internal session of a bridge (`$link/NAME`).
     Session(Utf8String),
 }
 
-/// Returns the client id of a link's session, `$link/NAME`. `None` if the result is not a valid MQTT string.
+/// Returns `$link/NAME`, the client id of the internal session that queues a bridge's messages. `None` if that is not a valid MQTT string.
 #[must_use]
 pub fn link_client_id(name: &str) -> Option<Utf8String> {
     Utf8String::try_from(format!("{CLIENT_ID_PREFIX}{name}")).ok()
 }
 
-/// The inverse of [`link_client_id`]. Returns `None` if the client id does not belong to a link.
+/// Extracts NAME from the internal client id `$link/NAME` (see [`link_client_id`]). Returns `None` for an ordinary client id.
 #[must_use]
 pub fn link_name(client_id: &str) -> Option<&str> {
     client_id.strip_prefix(CLIENT_ID_PREFIX)
 }
 
-/// Returns the stored name of the queue that holds the dead letters of the link `name`.
+/// Returns the stored name of the queue for the messages that the target of the bridge `name` has rejected.
 #[must_use]
 pub fn dead_letter_queue_name(name: &str) -> String {
     ReceiverKind::DeadLetters.link(name)
 }
 
-/// Returns the filter that a worker's session stores for the work queue `name`. `is_shared` selects `$queue/NAME/share`, which cluster
-/// versions before 5 store for a worker that subscribed through `$share/`.
+/// Returns `$queue/NAME`, the subscription that makes a session a worker of that work queue. With `is_shared` it returns
+/// `$queue/NAME/share`, which cluster versions before 5 store if the worker subscribed through `$share/`.
 pub(crate) fn worker_filter(name: &str, is_shared: bool) -> Option<TopicFilter> {
     format!("{QUEUE_PREFIX}{name}{}", if is_shared { "/share" } else { "" }).as_str().try_into().ok()
 }

@@ -210,7 +210,7 @@ impl WhenQueueFull {
 }
 
 impl Settings {
-    /// Returns the Session Expiry Interval to grant to a client that requests `asked` seconds. Clean Session counts as a request for 0.
+    /// Returns the Session Expiry Interval to grant to a client that requests `asked` seconds. For MQTT 3.x with Clean Session, pass 0.
     pub(crate) fn session_expiry(&self, version: Version, asked: u32) -> u32 {
         let granted = match version {
             Version::V5 => asked,

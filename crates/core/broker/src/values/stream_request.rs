@@ -10,8 +10,8 @@ use crate::values::timestamp::Timestamp;
 /// The prefix of a topic filter that subscribes to a stream.
 pub const STREAM_PREFIX: &str = "$stream/";
 
-/// An alternative to `$stream/` for client libraries that match incoming topics against the filter themselves. Such libraries strip
-/// `$share/` and the next level, so the rest of the filter matches.
+/// Another spelling of `$stream/`, for client libraries that match incoming topics against their own filters. No topic would match
+/// `$stream/NAME/a/#`, but such libraries reduce `$share/$stream:NAME/a/#` to `a/#`.
 pub const SHARED_STREAM_PREFIX: &str = "$share/$stream:";
 
 /// The accepted forms of a stream's start position, as text for users.
@@ -49,7 +49,7 @@ pub struct StreamRequest<'a> {
     pub name: &'a str,
     /// Where to start reading. `None` if the filter has no `@START`.
     pub start: Option<Start>,
-    /// Whether the reader wants a message when it has caught up.
+    /// Whether the subscriber wants to be notified when it has read the stream's history and reached the live messages.
     pub notifies: bool,
     /// The topic filter that selects messages within the stream.
     pub filter: &'a str,
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stream_filter_round_trips_with_every_kind_of_start() {
+    fn stream_filter_is_parsed_and_formatted_with_every_kind_of_start_position() {
         for (text, start) in [
             ("earliest", Start::Earliest),
             ("latest", Start::Latest),
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn ambiguous_starts_and_malformed_stream_filters_are_rejected() {
+    fn ambiguous_start_positions_and_malformed_stream_filters_are_rejected() {
         for start in [
             "",
             "7",

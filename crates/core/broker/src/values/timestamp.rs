@@ -1,4 +1,4 @@
-//! Replicated time and the log index, which the state machine uses instead of a system clock.
+//! The timestamp and the index of a Raft log entry. The state machine uses them instead of a system clock, to stay deterministic.
 
 /// The Session Expiry Interval that means never (MQTT 5.0, 3.1.2.11.2).
 pub(crate) const NEVER: u32 = u32::MAX;

@@ -8,33 +8,37 @@ use crate::values::digest::{DigestHasher, DigestKind};
 /// The number of topic levels that are hashed individually. Deeper levels affect only the hash of the whole topic.
 const LEVELS: u32 = 8;
 
-/// The number of low bits in a signature that store the level count minus one. The other bits are divided among the levels' hashes.
+/// A topic's compact hash uses this many low bits for its number of levels, minus one. The other bits are divided among the levels' hashes.
 const COUNT_BITS: u32 = 3;
 
-/// Short hashes of a topic and of its levels. Two different topics have the same signature with a probability below 2^-32.
+/// Short hashes of a topic and of its levels, with which a stream is filtered without loading its messages. Two different topics have the
+/// same signature with a probability below 2^-32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicSignature {
-    /// The level count and the levels' hashes. The `u64` is split in two to lower its alignment, which keeps a `Mark` at 16 bytes.
+    /// The number of topic levels, and a short hash of each. The `u64` is split in two to lower its alignment, which keeps the metadata of
+    /// each queue item (`Mark`) at 16 bytes.
     levels: [u32; 2],
     /// The hash of the whole topic.
     pub whole: u32,
 }
 
-/// A topic filter that is compiled for testing topic signatures. The test can give false positives, but no false negatives.
+/// A topic filter that is compiled to be tested against hashes of topics, so that a stream reader can skip messages without loading them.
+/// The test can give false positives, but no false negatives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignatureFilter {
-    /// For each level count from 1 to 8, the mask and the expected value of a signature's bits. `None` if no topic of that depth matches.
+    /// For topics with 1 to 8 levels: which hash bits the filter's literal levels determine, and the value that they must have. `None` if
+    /// no topic of that depth matches.
     by_count: [Option<(u64, u64)>; 8],
 }
 
 impl TopicSignature {
-    /// Builds a signature from its two stored parts.
+    /// Rebuilds a signature that was read from storage: the packed hashes of the topic's levels, and the hash of the whole topic.
     #[must_use]
     pub fn new(levels: u64, whole: u32) -> Self {
         Self { levels: [low(levels >> 32), low(levels)], whole }
     }
 
-    /// Computes the signature of a topic. `seed` is the state's hash seed.
+    /// Hashes a topic and each of its first eight levels. `seed` is the cluster-wide hash seed.
     #[must_use]
     pub fn of(seed: u64, topic: &Topic) -> Self {
         let levels = || (0..LEVELS).zip(topic.as_bytes().split(|byte| *byte == b'/'));
@@ -77,7 +81,7 @@ impl SignatureFilter {
     }
 }
 
-/// The mask of the signature bits that belong to the level at `depth`, in a topic with `count` levels.
+/// The levels of a topic share one 64-bit hash equally. Returns the bits that belong to the level at `depth`, out of `count` levels.
 fn mask(count: u32, depth: u32) -> u64 {
     let width = (u64::BITS - COUNT_BITS) / count;
     ((1 << width) - 1) << (COUNT_BITS + depth * width)
@@ -101,7 +105,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn signature_filter_accepts_every_matching_topic(topic in "[ab](/[ab]?){0,10}", wild in proptest::collection::vec(any::<bool>(), 11), cut in 0_usize..14) {
+        fn filtering_by_topic_hash_never_rejects_a_matching_topic(topic in "[ab](/[ab]?){0,10}", wild in proptest::collection::vec(any::<bool>(), 11), cut in 0_usize..14) {
             let levels = topic.split('/').zip(wild).map(|(level, is_wild)| if is_wild { "+" } else { level });
             let open = (cut <= topic.split('/').count()).then_some("#");
             let filter = levels.take(cut).chain(open).collect::<alloc::vec::Vec<_>>().join("/");
@@ -112,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn signature_filter_has_few_false_positives() {
+    fn filtering_by_topic_hash_has_few_false_positives() {
         let filter = SignatureFilter::new(7, &"plant/press-7/#".try_into().expect("valid"));
         let signature = |number| {
             TopicSignature::of(

@@ -33,7 +33,8 @@ impl Settings {
         values.filter(move |(setting, value)| *value != (setting.get)(&old))
     }
 
-    /// Resets every setting that `cluster_version` does not support, and maps newer `when_queue_full` policies to their older equivalents.
+    /// Reduces the settings to what a cluster at `cluster_version` supports. Newer settings are reset, and newer `when_queue_full` policies
+    /// become their closest older ones.
     #[must_use]
     pub fn known_to(mut self, cluster_version: u16) -> Self {
         let old = Self::default();
@@ -66,14 +67,15 @@ impl Settings {
         self.known_to(cluster_version)
     }
 
-    /// Whether the six policy settings equal `Settings::default`. If so, cluster version 3 omits them, because older releases cannot read
-    /// them.
+    /// Whether the six settings that cluster version 3 added, such as `when_queue_full`, all equal `Settings::default`. That version then
+    /// does not store them, so that older releases can still read the data.
     #[must_use]
     pub fn has_old_policies(&self) -> bool {
         self.packed_policies() == Self::default().packed_policies()
     }
 
-    /// Packs the six policy settings into the five words that cluster version 3 stores.
+    /// Encodes the six settings that cluster version 3 added in that version's stored format: five integers, of which the last holds two
+    /// flags.
     #[must_use]
     pub fn packed_policies(&self) -> [u64; 5] {
         [
@@ -85,7 +87,8 @@ impl Settings {
         ]
     }
 
-    /// Sets the policy settings from the result of [`packed_policies`](Self::packed_policies). Returns `None` if a value is invalid.
+    /// Decodes the six settings that cluster version 3 added from their stored form ([`packed_policies`](Self::packed_policies)). Returns
+    /// `None` if a value is invalid.
     pub fn unpack_policies(&mut self, [first, second, third, fourth, flags]: [u64; 5]) -> Option<()> {
         let values = [first, second, third, fourth, flags & 1, flags >> 1];
         introduced_in(Capability::Policies.since())
@@ -93,8 +96,8 @@ impl Settings {
             .try_for_each(|(setting, value)| (setting.set)(self, value))
     }
 
-    /// The hash of the settings in the state digest. It covers the layout of cluster version 3, followed by only those newer settings that
-    /// were changed, so that older releases compute the same hash.
+    /// The settings' contribution to the hash by which replicas compare their states. A setting newer than cluster version 3 is included
+    /// only if it was changed, so that older releases compute the same hash.
     pub(crate) fn element(&self) -> u64 {
         let row = Setting::in_fixed_layout().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
@@ -110,7 +113,8 @@ impl Settings {
 mod tests {
     use super::*;
 
-    /// The hashes also pin values of `Settings::default`, which must not change because stored states omit them.
+    /// This test also guards the values of `Settings::default`. They must not change, because stored states omit settings with those
+    /// values.
     #[test]
     fn settings_hashes_match_release_0_3_0() {
         assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
@@ -120,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn each_setting_affects_the_digest_and_is_reset_in_older_cluster_versions() {
+    fn each_setting_changes_the_state_hash_and_is_reset_in_versions_that_lack_it() {
         let old = Settings::default();
         for setting in SETTINGS {
             let (mut one, value) = (old.clone(), u64::from((setting.get)(&old) == 0));

@@ -2,7 +2,8 @@
 
 use crate::values::settings::Settings;
 
-/// One entry of [`SETTINGS`](crate::values::settings::SETTINGS).
+/// Describes one replicated setting, and gives access to its value as a number. [`SETTINGS`](crate::values::settings::SETTINGS) lists them
+/// all.
 #[derive(Debug)]
 pub struct Setting {
     /// The setting's number in the log and on disk.
@@ -151,7 +152,7 @@ mod tests {
     use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
     use crate::values::settings::SETTINGS;
 
-    /// Keys need no such check: they are struct fields, so the compiler rejects duplicates.
+    /// Only the settings' numbers need this test. Their names are struct fields, so the compiler rejects duplicates.
     #[test]
     fn setting_numbers_are_unique_and_ordered_by_cluster_version() {
         for [one, next] in SETTINGS.array_windows() {
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn each_setting_kind_matches_the_range_of_its_field() {
+    fn declared_unit_and_range_of_each_setting_fit_the_type_of_its_field() {
         for Setting { key, kind, max, get, set, .. } in SETTINGS {
             let fits = match kind {
                 SettingKind::Flag => *max == 1,

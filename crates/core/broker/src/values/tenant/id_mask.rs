@@ -7,7 +7,8 @@ use siphasher::sip128::SipHasher13;
 
 use crate::values::tenant::TenantId;
 
-/// The secret key of one tenant's message ids. It is the same on all nodes, and after a restore.
+/// The secret key with which message ids are hashed for one tenant, so that their counters do not reveal other tenants' traffic. It is the
+/// same on all nodes, and after a restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct IdMask(pub(crate) u64, pub(crate) TenantId);
 

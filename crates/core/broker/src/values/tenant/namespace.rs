@@ -23,13 +23,14 @@ const MAX_NAME_BYTES: usize = 64;
 /// The rule for valid tenant names, as text for users.
 pub const TENANT_NAMES: &str = "1 to 64 ASCII letters, digits, '-', '_' and '.', beginning with a letter or a digit, and neither spBv1.0 nor certificates";
 
-/// Adds a tenant's name to topics, filters and client ids, and strips it again. A conversion returns `None` if its input has no
-/// counterpart, or if the result would be too long.
+/// Isolates a tenant by adding its name to its clients' topics, filters and client ids, and stripping it on the way out. A conversion
+/// returns `None` for a name that is outside the tenant's namespace, or if the result would be too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Namespace<'a>(pub &'a str);
 
 impl<'a> Namespace<'a> {
-    /// Whether a tenant may have this name. `spBv1.0` and `certificates` are excluded, because such a tenant would own Sparkplug's topics.
+    /// Whether a tenant may have this name. The name becomes a topic level, so `spBv1.0` and `certificates` are excluded: such a tenant
+    /// would own Sparkplug's `spBv1.0/…` or `$sparkplug/certificates/…`.
     #[must_use]
     pub fn is_valid(self) -> bool {
         self.0.len() <= MAX_NAME_BYTES
@@ -93,7 +94,7 @@ impl<'a> Namespace<'a> {
         TopicFilter::from_bytes(text.into()).ok()
     }
 
-    /// The name of a stream, a work queue or a shared subscription as the tenant sees it.
+    /// Strips `TENANT:` from the stored name of a stream, a work queue or a shared subscription. `None` if the name is not this tenant's.
     #[must_use]
     pub fn seen_name(self, stored: &str) -> Option<&str> {
         stored.strip_prefix(self.0)?.strip_prefix(':')
@@ -116,7 +117,7 @@ impl<'a> Namespace<'a> {
         Topic::from_bytes(bytes).ok()
     }
 
-    /// Whether the tenant sees this stored topic.
+    /// Whether this topic, in its stored form with a tenant prefix, belongs to this tenant.
     #[must_use]
     pub fn contains(self, stored: &Topic) -> bool {
         self.seen_text(split_delay(stored.as_str()).1).is_some()
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixed_filter_keeps_its_matches_and_never_matches_another_tenant() {
+    fn tenant_prefix_preserves_filter_matches_and_never_matches_another_tenant() {
         let topics = names::<Topic>();
         for filter in names::<TopicFilter>() {
             let stored = A.stored_filter(&filter).expect("valid");
@@ -203,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn each_tenant_topic_has_exactly_one_stored_form() {
+    fn adding_and_stripping_the_tenant_prefix_of_a_topic_are_exact_inverses() {
         let delayed = ["$delayed/5/a", "$delayed/5:k/$x/a", "$delayed/5/a/a"]
             .map(|text| text.try_into().expect("valid"));
         for topic in names::<Topic>().into_iter().chain(delayed) {
@@ -217,13 +218,13 @@ mod tests {
     }
 
     #[test]
-    fn groups_queues_and_streams_get_the_prefix_in_name_and_pattern() {
+    fn share_queue_and_stream_filters_get_the_tenant_prefix_in_name_and_pattern() {
         for (seen, stored) in [
             ("$share/g/t/#", Some("$share/a:g/a/t/#")),
             ("$queue/q", Some("$queue/a:q")),
             ("$queue/q/$x/t", Some("$queue/a:q/$x/a/t")),
             ("$stream/s@last:1;notify", Some("$stream/a:s@last:1;notify/a/#")),
-            // With the prefix these filters would become `$queue/a` and `$stream/a`, which do not belong to the tenant.
+            // Adding the tenant name `a` would give `$queue/a` and `$stream/a`, which name a queue and a stream outside the tenant.
             ("$queue", None),
             ("$stream", None),
             ("$share/g/$SYS/#", None),

@@ -6,7 +6,8 @@ use crate::values::amount::{Amount, weight_class};
 use crate::values::collections::index::replace;
 use crate::values::tenant::TenantId;
 
-/// Per-tenant totals of the messages and bytes in sessions, shared subscriptions or delayed messages. `K` identifies one such holder.
+/// How many messages and bytes each tenant stores in one table, for its quota. `K` identifies an entry of that table: a session, a shared
+/// subscription or a delayed message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TenantSums<K> {
     /// The total of each tenant. Tenants with a total of zero have no entry.
@@ -31,17 +32,19 @@ impl<K: Copy + Ord> TenantSums<K> {
         self.by_tenant.get(&tenant).map(|sum| sum.amount).unwrap_or_default()
     }
 
-    /// Iterates over the tenants from largest to smallest. The order is approximate, because sizes are compared by `weight_class`.
+    /// Iterates over the tenants by stored bytes, largest first. The order is approximate, because sizes are rounded to logarithmic
+    /// buckets.
     pub(crate) fn largest_tenants(&self) -> impl Iterator<Item = TenantId> {
         self.by_size.iter().rev().map(|(_, tenant)| *tenant)
     }
 
-    /// Iterates over a tenant's holders of messages as pairs of size class and key, largest first.
+    /// Iterates over a tenant's entries, such as its sessions, with those that store the most first. Yields each one's size bucket and id.
     pub(crate) fn largest_of(&self, tenant: TenantId) -> impl Iterator<Item = &(u32, K)> {
         self.by_tenant.get(&tenant).into_iter().flat_map(|sum| sum.by_size.iter().rev())
     }
 
-    /// Updates a tenant's total after the amount and size class of `key` have changed. Keys of class 0 are left out of the size index.
+    /// Updates a tenant's total after one of its entries, such as a session's queue, has changed size. `before` and `after` give the
+    /// entry's exact size and its size bucket. Entries in bucket 0 are left out of the ranking by size.
     pub(crate) fn update(&mut self, tenant: TenantId, key: K, [before, after]: [(Amount, u32); 2]) {
         if before == after {
             return;
