@@ -62,8 +62,8 @@ reasons! {
     Damaged "damaged", "the last disk of the cluster could not read them when it was recovered", "restore a backup instead";
 }
 
-/// The reason codes with which a node reports in an `AckKind::Discard` why it did not deliver a message. Any other error code means
-/// `Refused`.
+/// When a node cannot send a message to its client, it reports why through the log, as an MQTT reason code in an `AckKind::Discard`. This
+/// table maps the reasons to those codes. Any other error code means that the receiver refused the message.
 const CODES: [(Undelivered, ReasonCode); 5] = [
     (Undelivered::Damaged, ReasonCode::ServerMoved),
     (Undelivered::TooLarge, ReasonCode::PacketTooLarge),
@@ -77,14 +77,15 @@ impl Undelivered {
     /// Such a message must not go to another member of a shared subscription [MQTT-4.8.2-5].
     pub const TOO_LARGE_AFTER_A_SEND: ReasonCode = ReasonCode::QuotaExceeded;
 
-    /// The reason's number in stored counts.
+    /// The number that identifies this reason in the stored counters of dropped messages.
     #[must_use]
     #[expect(clippy::as_conversions, reason = "the index in the list")]
     pub fn number(self) -> u8 {
         self as u8
     }
 
-    /// The reason's code in a [`Discard`](crate::values::ack::AckKind::Discard).
+    /// The MQTT reason code with which a node reports through the log that it dropped a message for this reason
+    /// ([`Discard`](crate::values::ack::AckKind::Discard)).
     #[must_use]
     pub fn code(self) -> ReasonCode {
         CODES

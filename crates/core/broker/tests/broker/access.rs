@@ -14,7 +14,7 @@ const CONNECTION: ConnectionId = ConnectionId { node: NODE.node, boot: NODE.boot
 /// A SUBSCRIBE has 100 filters, and each must be compared with 2,000 ACL rules. The broker checks filters until the log entry's work budget
 /// is used up. It grants the remaining filters unchecked, which is safe because each delivery is checked too.
 #[test]
-fn expensive_filters_are_bounded() {
+fn subscribe_filters_beyond_the_acl_work_limit_are_granted_unchecked() {
     let mut text = String::from("allow everyone receive +/+/a\ndeny everyone receive #\n");
     for number in 0..2_000 {
         text.push_str(&format!("allow everyone receive a/{number}/+\n"));

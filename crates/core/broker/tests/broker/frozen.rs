@@ -117,7 +117,7 @@ fn checkpoint_writes_only_changed_rows() {
 }
 
 #[test]
-fn reused_session_slot_inherits_no_rows_of_the_old_session() {
+fn new_session_that_reuses_a_table_index_inherits_no_stored_messages() {
     let mut broker = state();
     let mut rows = Rows::default();
     let next = |broker: &mut Broker, command: ConnectionCommand| {
@@ -187,7 +187,8 @@ fn reused_session_slot_inherits_no_rows_of_the_old_session() {
     publish(&mut broker, 5);
     broker.changes().apply_to(&mut rows);
     assert_eq!(rows.iter().filter(|row| matches!(row, Row::Queued { .. })).count(), 5);
-    // A new session takes the slot during a checkpoint. The checkpoint must still hold the state at its start.
+    // While a checkpoint is being written, the session ends and a new one reuses its index in the session table. The checkpoint must still
+    // hold the state from when it began.
     publish(&mut broker, 2);
     let before = broker.clone();
     let mut changes = broker.begin_changes();
@@ -222,7 +223,7 @@ fn altered_snapshot_fails_the_digest_check() {
 }
 
 #[test]
-fn snapshot_with_duplicate_session_node_or_group_is_rejected() {
+fn snapshot_with_duplicate_session_node_or_shared_subscription_is_rejected() {
     let mut twice = parts();
     twice.sessions[1].slot = SessionSlot(0);
     assert_eq!(Broker::thaw(twice).err(), Some(Error::SessionTwice { slot: SessionSlot(0) }));

@@ -1,4 +1,4 @@
-//! Tests large amounts of background work: each log entry does a bounded step, and all the work is eventually done.
+//! Tests large tasks, such as cleaning up after a failed node. Each log entry must do only a bounded part, and the task must finish.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ const WORK: u32 = 64;
 const A: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 const B: Origin = Origin { node: NodeId(2), boot: Boot(1) };
 
-/// The maximum number of effects of one unit of background work, such as detaching a session, or releasing an item and its route.
+/// The maximum number of actions for the node that one step of clean-up may produce. A step is, for example, taking a session offline, or
+/// freeing a queued message or a subscription.
 const MAX_EFFECTS_PER_UNIT: usize = 2;
 
 struct Cluster {
@@ -39,7 +40,8 @@ impl Cluster {
         cluster
     }
 
-    /// Applies one log entry and returns its effects. With `None`, the entry only advances time and does background work.
+    /// Applies one log entry, and returns the resulting packets and other actions. With `None`, the entry only advances time and continues
+    /// pending work, such as clean-up.
     fn entry(&mut self, command: Option<Command>) -> Effects {
         let mut effects = Effects::all();
         self.index += 1;
@@ -49,7 +51,7 @@ impl Cluster {
         effects
     }
 
-    /// Applies empty entries until no background work is left, and checks that each stays within its budget. Returns the number of entries.
+    /// Applies empty log entries until all pending clean-up is done, and checks that no entry does too much. Returns the number of entries.
     fn settle(&mut self) -> usize {
         let mut entries = 0;
         while self.broker.has_work() {
@@ -223,7 +225,7 @@ fn reconnected_subscriber_gets_20_000_queued_messages_in_order() {
 }
 
 #[test]
-fn table_of_ended_sessions_shrinks_to_a_lowered_limit_in_steps() {
+fn lowering_the_limit_of_remembered_ended_sessions_forgets_them_gradually() {
     let mut cluster = Cluster::new();
     for serial in 1..=1_000 {
         let ((connection, session), _) = cluster.connect(A, serial, &format!("client {serial}"), 0);
@@ -249,7 +251,8 @@ fn table_of_ended_sessions_shrinks_to_a_lowered_limit_in_steps() {
 
 /// Publishes broadcasts and individual messages to 500 offline clients, while one client reconnects and one session expires.
 ///
-/// Returns the outcome (the messages in each on-disk queue, and the delivery counters), and the largest number of effects of one entry.
+/// Returns the outcome (the messages in each on-disk queue, and the delivery counters). Also returns the most actions that a single log
+/// entry produced, which shows whether the fan-out was spread over several entries.
 fn run_broadcasts(
     work_per_entry: u32,
     when_queue_full: WhenQueueFull,
@@ -303,7 +306,7 @@ fn run_broadcasts(
 }
 
 #[test]
-fn broadcast_queues_the_same_messages_in_one_entry_or_in_many() {
+fn fan_out_spread_over_many_log_entries_queues_the_same_messages_as_in_one() {
     for rule in [WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest] {
         let [(in_steps, short), (at_once, long)] = [1, WORK].map(|work| run_broadcasts(work, rule));
         assert_eq!(in_steps, at_once, "{rule:?}");

@@ -16,7 +16,7 @@ use world::World;
 
 proptest! {
     #[test]
-    fn every_invariant_holds_after_every_entry(
+    fn random_commands_keep_all_invariants_after_every_log_entry(
         entries in prop::collection::vec(prop::collection::vec(step(), 1..4), 1..120),
         work_per_entry in 0_u32..6,
     ) {
@@ -28,7 +28,7 @@ proptest! {
     }
 
     #[test]
-    fn every_invariant_holds_after_every_entry_with_tenants(
+    fn random_commands_with_tenants_keep_all_invariants_after_every_log_entry(
         entries in prop::collection::vec(prop::collection::vec(step_with_tenants(), 1..4), 1..120),
         work_per_entry in 0_u32..6,
     ) {

@@ -5,10 +5,11 @@
 //!   history.rs: clients and an operator ──┬─► subject.rs: the real `Broker`, with a store and a leader's duties ─► what clients see
 //!                                         └─► model.rs, jobs.rs, limits.rs: who must, may or must not get each message ◄───┘
 //! ```
-//! The model is written from the manual, and uses nothing of `quartet_broker`. `history/tenants.rs` runs the histories inside a tenant.
+//! The reference model is written from the user manual, and shares no code with `quartet_broker`. `history/tenants.rs` runs the same random
+//! scenarios inside a tenant.
 //!
-//! `QUARTET_HISTORIES` sets the number of histories, and `QUARTET_FIRST_HISTORY` the first seed. `QUARTET_HISTORY=SEED` runs one history
-//! and prints its steps. With `--nocapture`, a run prints how many messages have exercised each pair of features.
+//! `QUARTET_HISTORIES` sets the number of random scenarios, and `QUARTET_FIRST_HISTORY` the first seed. `QUARTET_HISTORY=SEED` runs one
+//! scenario and prints its steps. With `--nocapture`, the test prints how many messages have exercised each pair of features.
 
 mod commands;
 mod dice;
@@ -25,7 +26,7 @@ use features::Pairs;
 use history::History;
 use quartet_broker::Mutants;
 
-/// The default number of random histories. Running them takes a few seconds.
+/// How many random sequences of client and operator actions are tested by default. Running them takes a few seconds.
 const DEFAULT_HISTORIES: u64 = 1000;
 
 /// Seeds that found a bug in longer runs. Every run includes them.
@@ -64,7 +65,8 @@ fn reference_model_detects_each_planted_bug() {
     for (fault, ..) in
         Mutant::ALL.iter().filter(|(.., invariant)| Mutant::OF_REFERENCE_MODEL.contains(invariant))
     {
-        // Eviction bugs need fixed scenarios, because random histories seldom fill the storage budget with messages that can be evicted.
+        // Bugs in the choice of messages to evict need fixed scenarios, because random ones seldom fill the storage with evictable
+        // messages.
         if let Some((_, lost)) = fleet::LOSSES_OF_SMALL_OWNERS.iter().find(|(of, _)| of == fault) {
             assert!(lost(Mutants::default().with(*fault)) > 0, "{fault:?} is not found");
             continue;

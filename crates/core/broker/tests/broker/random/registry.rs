@@ -1,4 +1,4 @@
-//! Generates random changes to the registry: users, bans, sign-outs and annotations.
+//! Generates random administrative changes: to users, bans, web console sign-outs and the metadata of resources.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,7 @@ use quartet_broker::{
 /// The user names. The empty name is the anonymous user, and `c4` is also used as a client id.
 pub(crate) const USERS: [&str; 3] = ["", "other", "c4"];
 
-/// A registry change whose expiry times are relative to the time at which it is applied.
+/// A generated change to users, bans or tenants. Its expiry times are relative, because the time at which it is applied is not known yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Change(pub(crate) RegistryChange);
 

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use crate::random::registry::{Change, change};
 
-/// One test step: usually a command, without the values that depend on the state.
+/// One random action of a client, node or operator. Most become a command once the harness fills in values such as connection ids.
 ///
 /// A `peer` field selects one of the recent connections, which may already be closed.
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ pub(crate) enum Step {
         in_memory: u32,
         budget: u64,
     },
-    /// The leader loads queued messages from disk into memory. With `again`, it resends an earlier `Refill` command instead.
+    /// The leader loads queued messages from disk into memory. With `again`, it repeats an earlier such command, which must do no harm.
     Refill {
         again: Option<usize>,
     },
@@ -85,7 +85,7 @@ pub(crate) enum Step {
         back: u64,
         digest: u64,
     },
-    /// A node reports its counters. The report may be outdated, or come from an earlier run of the node.
+    /// A node reports its traffic counters for `$SYS`. The report may be outdated, or come from before the node's restart.
     Report {
         node: u64,
         boot: u64,
@@ -98,18 +98,18 @@ pub(crate) enum Step {
         boot: u64,
         short: bool,
     },
-    /// Updates `$SYS`.
+    /// A leader triggers an update of the `$SYS` topics.
     System {
         leader: u64,
         term: u64,
         interval: u32,
     },
-    /// Loads a new ACL. With `late`, the command is based on an outdated ACL.
+    /// An operator loads a new ACL. With `late`, the command claims to replace an ACL version that is not the current one.
     Load {
         list: usize,
         late: bool,
     },
-    /// An operator ends a session. With `late`, the command refers to the session as it was before its last CONNECT.
+    /// An operator ends a session. With `late`, the command is stale: the client has connected again since the operator saw the session.
     EndSession {
         client: usize,
         late: bool,
@@ -127,7 +127,7 @@ pub(crate) enum Step {
     Poisoned {
         peer: usize,
     },
-    /// Replaces the second replica with a state loaded from its snapshot.
+    /// Takes a snapshot of one of the two replicas under test, and replaces that replica with the state loaded from it.
     Thaw,
     /// Starts or continues a checkpoint, and writes up to `limit` sessions. A finished checkpoint must equal the state at its start.
     Rows {

@@ -14,7 +14,8 @@ use crate::tenancy::put_tenant;
 
 const NAMES: [&str; 2] = ["a", "b"];
 
-/// Returns the tenant of the clients that connect to this node. `None` for node 3, or if the tenant does not currently exist.
+/// In these tests a client's tenant depends on the node that it connects to. Returns that tenant: `None` for node 3, or if the tenant does
+/// not currently exist.
 pub(crate) fn of_node(broker: &Broker, node: u64) -> Option<Arc<Tenant>> {
     broker.registry().tenants().named(NAMES.get(node as usize - 1)?).cloned()
 }

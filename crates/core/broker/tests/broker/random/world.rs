@@ -1,4 +1,4 @@
-//! The harness of the property tests: two replicas of the state, and the message store, routes and clients that their effects update.
+//! The harness of the property tests. It applies commands to two replicas, and simulates a node's message store, routing table and clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -61,14 +61,14 @@ pub(crate) struct World {
     unanswered: BTreeMap<ConnectionId, Vec<Ack>>,
     closed: BTreeSet<ConnectionId>,
     store: BTreeMap<MessageHandle, Topic>,
-    /// Every queue item ever written to disk, by backlog and position.
+    /// The simulated disk: every queue item that was ever written to it, by queue and position.
     spilled: BTreeMap<(BacklogId, u64), Delivery>,
-    /// Every `Refill` command so far, so that a step can resend one.
+    /// Every command so far that loaded queued messages from disk, so that the test can repeat one as a late duplicate.
     refills: Vec<Refill>,
     /// The user name and client id of each connection.
     clients: BTreeMap<ConnectionId, (&'static str, &'static str)>,
     tenants: BTreeMap<ConnectionId, Arc<Tenant>>,
-    /// The handles of wills. A will is stored before it is published, so the check of publishing order skips it.
+    /// The stored will messages. A will is numbered at CONNECT, long before it is published, so the check of publishing order skips it.
     wills: BTreeSet<MessageHandle>,
     routes: Routes,
     /// The checkpoint rows of the first replica, updated incrementally.
@@ -157,7 +157,7 @@ impl World {
         self.check_state(&before)
     }
 
-    /// Finishes any checkpoint, lets short-lived sessions expire, and applies entries until all background work is done.
+    /// Ends a test case: finishes any checkpoint, lets short-lived sessions expire, and applies log entries until all clean-up is done.
     pub(crate) fn drain(&mut self) -> Outcome {
         for _ in 0..2 {
             self.advance_checkpoint(usize::MAX)?;
@@ -173,7 +173,7 @@ impl World {
         Ok(())
     }
 
-    /// The current run of node 2. The second replica acts as that node, and collects packets only for its connections.
+    /// The node that the second replica plays: the current incarnation of node 2. That replica builds packets only for this node's clients.
     fn local(&self) -> Option<Origin> {
         let node = NodeId(2);
         self.first.highest_boot(node).map(|(boot, _)| Origin { node, boot })
@@ -224,8 +224,8 @@ impl World {
         let thawed = Broker::thaw(parts.clone()).expect("what was frozen");
         prop_assert_eq!(&thawed, &self.second);
         prop_assert_eq!(thawed.freeze().parts(), parts);
-        // A real node takes snapshots only between entries. A state loaded in the middle of an entry would get a fresh work budget and
-        // diverge, so the loaded state replaces the replica only if no background work is pending.
+        // A real node takes snapshots only between log entries, but this one is in the middle of an entry. Loading resets the entry's limit
+        // on clean-up work, so the replicas would diverge. Use the loaded state only if no such work is pending.
         if self.first.has_work() {
             return Ok(());
         }
@@ -487,7 +487,7 @@ impl World {
         })
     }
 
-    /// Performs the effects as a node would. Fails on an impossible effect, such as a send to a closed connection.
+    /// Carries out the state machine's output as a node would. Fails on an impossible action, such as a send to a closed connection.
     fn perform(&mut self, effects: &[Effect]) -> Outcome {
         for effect in effects {
             match effect {
@@ -605,7 +605,8 @@ impl World {
         for topic in TOPICS {
             let topic = Topic::try_from(topic).expect("a topic");
             prop_assert_eq!(routed(&self.routes, &topic, &self.first), routed(&fresh, &topic, &self.first));
-            // Routes that are updated from effects lag until background work has cleaned up after stopped nodes and ended sessions.
+            // Compare the incrementally updated routing table with a rebuilt one only when no clean-up is pending. Until then it may still
+            // list stopped nodes and ended sessions.
             if !self.first.has_work() {
                 let publisher = Some(SessionSlot(0));
                 let followed = self.routes.needs_log(&topic, publisher);
@@ -627,7 +628,8 @@ fn routed(routes: &Routes, topic: &Topic, broker: &Broker) -> Vec<(SessionSlot, 
     found
 }
 
-/// Checks that the effects collected for the node `local` equal `all`, minus the effects for other nodes' connections.
+/// Checks that a replica which acts as the node `local` produces the same output as `all`, minus the packets and closes for other nodes'
+/// connections.
 fn check_local_effects(all: &[Effect], collected: &[Effect], local: Option<Origin>) -> Outcome {
     let is_collected = |effect: &&Effect| match effect {
         Effect::Send { to: connection, .. } | Effect::Close { connection, .. } => {

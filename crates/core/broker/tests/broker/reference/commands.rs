@@ -12,9 +12,9 @@ use quartet_packet::{
 use crate::reference::jobs::{ATTEMPTS, TIMEOUT};
 use crate::reference::model::{Answer, DEAD_LETTERS, MESSAGE_EXPIRY, MessageSpec, Model, Sent, Sub, TOPICS};
 
-/// A payload's length encodes the number of its message: `number = length % NUMBERS`.
+/// Test payloads are all zeros, so a message is identified by its length: its number is `length % NUMBERS`.
 pub(crate) const NUMBERS: usize = 1024;
-/// The base size of a large payload, in bytes. It is a multiple of `NUMBERS`, so the length still encodes the message number.
+/// The base size of a large payload, in bytes. Tests identify a message by its length modulo `NUMBERS`, so this is a multiple of that.
 pub(crate) const LARGE: usize = 300 * NUMBERS;
 static ZEROS: [u8; LARGE + NUMBERS] = [0; LARGE + NUMBERS];
 
@@ -56,7 +56,7 @@ pub(crate) fn message(spec: MessageSpec, prefix: &str) -> Message {
         qos: QoS::from_u8(spec.qos).expect("a QoS"),
         retain: spec.retain,
         message_expiry: spec.expires.then_some(MESSAGE_EXPIRY as u32),
-        // An empty payload cannot encode the message number in its length, so a user property carries the number.
+        // Tests identify a message by the length of its payload. That fails for an empty payload, so a user property carries the number.
         properties: PublishProperties::new(
             (spec.size == 0)
                 .then(|| PublishProperty::UserProperty(text("number"), text(&spec.number.to_string()))),
@@ -91,7 +91,7 @@ pub(crate) fn publish_as(
     .into()
 }
 
-/// Builds the command with which a link publishes a record that it has read from Kafka.
+/// Builds the command with which a bridge publishes a record that it has read from Kafka.
 pub(crate) fn relay((connection, session): Peer, spec: MessageSpec) -> Command {
     let source = RelaySource::Offset(Partition { topic: text("records"), number: 0 }, spec.number as u64);
     ConnectionCommand::Relay(Relay {
@@ -116,7 +116,8 @@ pub(crate) fn login(client: usize) -> Login {
     Login { tenant: None, address: Some(address(client)), secret: Some(SECRET.id()) }
 }
 
-/// Builds a publish request over HTTP, from a user or (with `None`) from the operator. Odd-numbered messages are sent as a batch of one.
+/// Builds a publish request over HTTP, from a user or (with `None`) from the operator. Odd-numbered messages use the batch command, so that
+/// both commands are tested.
 pub(crate) fn request(requester: ConnectionId, spec: MessageSpec, user: Option<usize>) -> Command {
     let by = |user| {
         PublishedBy {
@@ -176,7 +177,8 @@ pub(crate) fn subscribe((connection, session): Peer, sub: Sub, qos: QoS) -> Comm
     .into()
 }
 
-/// Builds one command with all of a subscriber's acknowledgements for a message. The simulation tests half-finished handshakes.
+/// Builds one command with all of a subscriber's acknowledgements for a message, such as PUBREC and PUBCOMP. Half-finished handshakes are
+/// tested by the cluster simulation instead.
 pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) -> Command {
     let first = if sent.qos == 1 { AckKind::PubAck } else { AckKind::PubRec };
     let (kind, reason) = match answer {

@@ -71,7 +71,7 @@ impl Pairs {
     /// Returns the pairs of features that no message has exercised together.
     pub(crate) fn missing(&self) -> Vec<(Feature, Feature)> {
         let pairs = ALL.into_iter().flat_map(|one| ALL.map(|other| (one, other)));
-        // The features up to `Http` are alternative ways to publish, so pairs among them are not required.
+        // The variants up to `Http` are alternative ways to publish a message, so the coverage check does not require them in combination.
         pairs
             .filter(|(one, other)| {
                 one < other && *other > Http && self.0[*one as usize][*other as usize] == 0
