@@ -156,7 +156,7 @@ pub struct GroupPart {
     pub abandoned: bool,
     /// Whether waiting messages still have to be dispatched to the members. Later log entries do that in bounded steps.
     pub unpumped: bool,
-    /// The member that was last chosen to receive a message. The round-robin continues after it.
+    /// The member that was last chosen to receive a message. The search for the next member starts after it, so that members take turns.
     pub cursor: SessionSlot,
     /// The number of messages dropped because the group's queue was full.
     pub overflowed: u64,
