@@ -13,7 +13,7 @@ use crate::values::timestamp::{LogIndex, Timestamp};
 /// The state for disaster recovery. It is empty if the cluster was never restored, recovered or promoted, and no standby lags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SiteState {
-    /// Decides which cluster keeps running if a restore or a failover has left two copies of this cluster alive.
+    /// Decides which cluster keeps running if a restore or a site failover has left two copies of this cluster alive.
     pub standing: Standing,
     /// Keeps messages that are rescued from the replaced cluster from overwriting newer retained or delayed messages. `None` if this
     /// cluster never went through a restore, a recovery or a failover to a standby site.
@@ -22,12 +22,12 @@ pub struct SiteState {
     pub gaps: BTreeMap<NodeId, StandbyGap>,
 }
 
-/// Decides which cluster keeps running if a restore or a failover has left several copies of one cluster alive. Only `decision` changes,
-/// and only once.
+/// Decides which cluster keeps running if a restore or a site failover has left several copies of one cluster alive. Only `decision`
+/// changes, and only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Standing {
-    /// The cluster's priority over other copies of itself. It is the date of its restore or failover in milliseconds, raised if needed to
-    /// exceed the ranks of the clusters that it descends from. 0 for an original cluster.
+    /// The cluster's priority over other copies of itself. It is the date of its restore or site failover in milliseconds, raised if needed
+    /// to exceed the ranks of the clusters that it descends from. 0 for an original cluster.
     pub rank: u64,
     /// The priority of the newest ancestor cluster whose takeover was final. This state descends from what clients did there, so this
     /// cluster competes with that priority until its own takeover is final.

@@ -14,12 +14,12 @@ use crate::stores::cluster::ClusterState;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::timestamp::Timestamp;
 
-/// How many change dates of retained and delayed messages are remembered after a restore or a failover. Each checkpoint writes them all,
-/// about 230 kB. Beyond this limit, a message rescued from the old cluster may bring back one that was deleted.
+/// How many change dates of retained and delayed messages are remembered after a restore or a site failover. Each checkpoint writes them
+/// all, about 230 kB. Beyond this limit, a message rescued from the old cluster may bring back one that was deleted.
 const MAX_DATES: usize = 16_384;
 
-/// How long after a restore or a failover the change dates of retained and delayed messages are kept, in milliseconds. They matter only if
-/// the lost site returns with older messages, which is not expected after a month.
+/// How long after a restore or a site failover the change dates of retained and delayed messages are kept, in milliseconds. They matter
+/// only if the lost site returns with older messages, which is not expected after a month.
 const KEPT_FOR: u64 = 30 * 86_400_000;
 
 /// Tracks which retained and delayed messages have changed since a restore, a recovery or a failover to a standby site. Older messages that
@@ -82,8 +82,8 @@ impl ClusterState {
         self.record_value_date(name, Some(self.date()));
     }
 
-    /// Called when a delayed message with a key becomes due and is deleted. If it was scheduled after a restore or a failover, this records
-    /// the date, so that an older message with that key from the replaced cluster is still recognised as outdated.
+    /// Called when a delayed message with a key becomes due and is deleted. If it was scheduled after a restore or a site failover, this
+    /// records the date, so that an older message with that key from the replaced cluster is still recognised as outdated.
     pub(crate) fn fire_timer(&mut self, key: [u64; 2], number: u64) {
         let name = ValueName::Timer(key);
         if self.sites.values.as_ref().is_some_and(|values| {
