@@ -80,7 +80,7 @@ impl ApiToken {
         !self.groups.is_empty() || self.tenant.is_some()
     }
 
-    /// Whether a token that [is scoped](Self::is_scoped) manages this user.
+    /// For a token that is limited to a tenant or to some groups: whether this user is within those limits.
     #[must_use]
     pub fn manages(&self, user: &User) -> bool {
         user.tenant == self.tenant
