@@ -154,15 +154,15 @@ capabilities! {
     6 QueueChanges,
     /// A bridge to another system records its earlier configurations, and where in its queue messages were dropped.
     6 LinkHistory,
-    /// After a restore or a failover, the broker sends PUBRELs to clear packet identifiers that a client may still hold. If the client
+    /// After a restore or a site failover, the broker sends PUBRELs to clear packet identifiers that a client may still hold. If the client
     /// never answers, the broker gives up and delivers with identifiers that are probably free.
     6 GuessedIds,
     /// The delayed will of a client whose access is revoked is dropped at once. Older versions check the will when it is due.
     6 WillsEndWithUser,
     /// A subscriber of a stream gets its messages even if they have waited longer than `maximum_queued_age`.
     6 AgelessReading,
-    /// If a restore or a failover leaves two copies of a cluster running, a priority decides which steps down. Messages recovered from a
-    /// lost site keep their id and date. The sites' earlier voting roles and the lag of standby nodes are stored.
+    /// If a restore or a site failover leaves two copies of a cluster running, a priority decides which steps down. Messages recovered from
+    /// a lost site keep their id and date. The sites' earlier voting roles and the lag of standby nodes are stored.
     6 RankedForks,
     /// One command can carry many messages of an HTTP request.
     6 PublishBatches,
