@@ -24,8 +24,8 @@ pub struct Era(pub NonZeroU64);
 /// The unique id of a message, which receivers see as `ERA-NUMBER`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MessageId {
-    /// The id's prefix, which differs after each restore or failover. For a client's message, the node incarnation that proposed it is
-    /// hashed in.
+    /// The id's prefix, which differs after each restore or failover to another site. For a client's message, the node incarnation that
+    /// proposed it is hashed in.
     pub era: Era,
     /// The sequence number of the command or HTTP request that published the message. A message that the cluster itself created uses the
     /// number under which it was first stored.
