@@ -44,8 +44,8 @@ mutants! {
         /// Bug: after a restore from a backup, the broker sends no PUBRELs to clear the packet identifiers that a subscriber may still
         /// hold, and reuses them for new messages.
         35 RestoreReusesIds,
-        /// Bug: after a restore or a failover, the broker sends PUBRELs to clear packet identifiers that a client may still hold, and waits
-        /// for ever if the client ignores them.
+        /// Bug: after a restore or a site failover, the broker sends PUBRELs to clear packet identifiers that a client may still hold, and
+        /// waits for ever if the client ignores them.
         35 FreeingNeverEnds,
         /// Bug: a standby site that has taken over but served no client shuts out the main site, although the main site has kept working.
         34 UnusedPromotionStays,
@@ -95,8 +95,8 @@ mutants! {
         /// Bug: the broker assumes that a publisher has read a PUBCOMP, although its later packets do not prove that. If the client resends
         /// that QoS 2 message, it is taken for a new one.
         20 FreeWithoutOrder,
-        /// Bug: all messages get the same content hash in the detection of resent QoS 2 messages. Clients must not be able to notice this,
-        /// because different messages may really have equal content.
+        /// A test aid, not a bug: all messages get the same content hash, so resent QoS 2 messages must be recognised without comparing
+        /// content. Clients must not be able to notice this.
         20 AlikeContents,
         /// Bug: a CONNECT is not checked against users and bans again when its log entry is applied.
         23 ConnectNotRechecked,
@@ -248,8 +248,8 @@ mutants! {
         /// Bug: if the Raft voters were spread over several sites before a failover, failing back makes voters of only the site that the
         /// operator names.
         34 LayoutForgotten,
-        /// Bug: a node that rejoins after several failovers rescues lost messages only from the last cluster that it belonged to, and not
-        /// from earlier ones.
+        /// Bug: a node that rejoins after several site failovers rescues lost messages only from the last cluster that it belonged to, and
+        /// not from earlier ones.
         34 EarlierLogsNotSaved,
     }
     link {
