@@ -94,7 +94,8 @@ fn queue_listing_and_publishers_of_retained_messages_survive_a_restart() -> Resu
         ensure!(queued[29]["on_disk"] == true, "the end of the queue is in memory");
         let text = run(&cluster, "session queue away --from 3 --limit 2").await?;
         ensure!(text.ends_with("30 messages; continue with --from 5\n") && !text.contains('\x1b'), "{text}");
-        cluster.run(0, &["session", "queue", "nobody"]).await?.expect_code(1)?;
+        let error = cluster.run(0, &["session", "queue", "nobody"]).await?.expect_code(1)?.stderr;
+        ensure!(error.starts_with("error: there is no session"), "{error}");
 
         cluster.kill_all()?;
         cluster.restart_all().await?;

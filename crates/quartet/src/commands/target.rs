@@ -71,11 +71,22 @@ impl Target {
 
     /// Sends `request` to the most up-to-date member, preferring members that serve clients.
     pub(super) async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        let member = self.serving().await?;
-        member.address.ask(request).await.map_err(|error| match error {
-            Error::Absent(why) => anyhow!(why),
-            error => anyhow!("{} {error}", member.name),
-        })
+        ask_member(&self.serving().await?, request).await
+    }
+
+    /// Like [`Self::serving`], but prefers members of this program's release. During an upgrade only those know its new requests.
+    pub(super) async fn upgraded(&self) -> anyhow::Result<Member> {
+        let is_upgraded = |member: &Member| {
+            member
+                .status
+                .as_ref()
+                .is_ok_and(|status| status.serving && status.version == env!("CARGO_PKG_VERSION"))
+        };
+        let mut members = self.members().await?;
+        if members.iter().any(is_upgraded) {
+            members.retain(is_upgraded);
+        }
+        self.serving_among(members)
     }
 
     /// Returns the most up-to-date member, preferring members that serve clients: a partitioned member may have the same applied index.
@@ -224,6 +235,14 @@ impl Target {
         };
         Ok((Some(config.node.name), address))
     }
+}
+
+/// Sends `request` to `member`. An error names the member, unless it only says that something does not exist.
+pub(super) async fn ask_member<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
+    member.address.ask(request).await.map_err(|error| match error {
+        Error::Absent(why) => anyhow!(why),
+        error => anyhow!("{} {error}", member.name),
+    })
 }
 
 /// The configuration files of all nodes in `dir`.

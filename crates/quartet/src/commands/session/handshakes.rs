@@ -10,7 +10,7 @@ use super::queue::topic_cell;
 use super::show::{direction, step};
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};
-use crate::commands::target::Target;
+use crate::commands::target::{Target, ask_member};
 
 /// List the open handshakes of a session, with their topics and ages
 ///
@@ -37,10 +37,10 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let member = arguments.target.newest().await?;
+    let member = arguments.target.upgraded().await?;
     let ask = async |from: String| {
         let (client_id, from) = (arguments.client_id.clone(), from.parse().unwrap_or(0));
-        member.ask(ListHandshakes { client_id, from, limit: 0 }).await
+        ask_member(&member, ListHandshakes { client_id, from, limit: 0 }).await
     };
     pages::print(ask, arguments.json, table).await?;
     Ok(ExitCode::SUCCESS)

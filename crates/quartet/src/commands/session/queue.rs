@@ -9,10 +9,13 @@ use quartet_units::words;
 use serde_json::json;
 
 use crate::commands::table::{Align, Cell, Table};
-use crate::commands::target::Target;
+use crate::commands::target::{Target, ask_member};
 
 /// Maximum number of payload characters that the table shows.
 const PREVIEW: usize = 60;
+
+/// Large messages make short pages. Their rows are gathered up to this number, so that the header is not repeated every few lines.
+const TABLE_ROWS: usize = 100;
 
 /// List the messages in the queue of a session, the next one first
 ///
@@ -49,17 +52,21 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, from, mut limit, target, json } = arguments;
-    let (member, mut out) = (target.newest().await?, anstream::stdout());
-    let (mut next, mut total) = (Some(from), 0);
+    let (member, mut out) = (target.upgraded().await?, anstream::stdout());
+    let (mut next, mut total, mut rows) = (Some(from), 0, Vec::new());
     while let Some(from) = next.filter(|_| limit > 0) {
-        let page = member.ask(ListQueued { client_id: client_id.clone(), from, limit, whole: json }).await?;
-        if json {
-            writeln!(out, "{}", json!(page))?;
-        } else if !page.messages.is_empty() {
-            write!(out, "{}", table(&page.messages))?;
-        }
+        let page = ask_member(&member, ListQueued { client_id: client_id.clone(), from, limit, whole: json })
+            .await?;
         (next, total) = (page.next, page.total);
         limit = limit.saturating_sub(page.messages.len().try_into()?);
+        if json {
+            writeln!(out, "{}", json!(page))?;
+            continue;
+        }
+        rows.extend(page.messages);
+        if !rows.is_empty() && (rows.len() >= TABLE_ROWS || next.is_none() || limit == 0) {
+            write!(out, "{}", table(&std::mem::take(&mut rows)))?;
+        }
     }
     if !json {
         let more = next.map(|next| format!("; continue with --from {next}")).unwrap_or_default();
