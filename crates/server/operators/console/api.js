@@ -51,9 +51,11 @@ export async function respond(path, query, options) {
   throw Object.assign(new Error(error ?? `The node answers ${response.status} ${response.statusText}.`), about);
 }
 
-export async function read(path, query, signal) {
-  const signals = [AbortSignal.timeout(READ_TIMEOUT), signal].filter(Boolean);
-  const answer = await (await respond(path, query, { signal: AbortSignal.any(signals) })).json();
+export async function read(path, query, signal, timeout = READ_TIMEOUT) {
+  const signals = [AbortSignal.timeout(timeout), signal].filter(Boolean);
+  const answer = await (await respond(path, query, { signal: AbortSignal.any(signals) })).json().catch((error) => {
+    throw signals[0].aborted ? new Error(`The answer has not arrived within ${timeout / 1000} s. The line may be too slow for it.`) : error;
+  });
   if (path === "nodes") known.nodes = answer.nodes;
   return answer;
 }

@@ -105,12 +105,15 @@ export function queueCard(client_id, signal) {
   return paged(signal, (/** @type {object} */ place, /** @type {AbortSignal} */ request) => pageOf("queue", { ...place, client_id }, request), render);
 }
 
+/** Milliseconds. The largest message that is shown, of 1 MiB, arrives in this time at 10 kB/s. */
+const SHOW_TIMEOUT = 180_000;
+
 /**
  * @param {string} client_id
  * @param {number} position
  */
 function show(client_id, position) {
-  read("sessions/-/queue", { client_id, from: position, limit: 1, whole: true })
+  read("sessions/-/queue", { client_id, from: position, limit: 1, whole: true }, null, SHOW_TIMEOUT)
     .then(({ messages: [found] }) => {
       if (found?.position !== position || !found.message) throw new Error("This message has left the queue.");
       showMessage({ ...fromJson(found.message), size: found.payload_bytes });
