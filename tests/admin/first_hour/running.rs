@@ -127,10 +127,10 @@ fn reload_says_that_the_password_file_was_read() -> Result<()> {
 fn tables_fit_the_terminal_width_and_are_not_shortened_when_piped() -> Result<()> {
     story(LIMIT, async {
         let node = Node::start().await?;
-        let (client, topic) = ("Z".repeat(90), "温".repeat(60));
+        let (client, topic) = ("X".repeat(90), "温".repeat(60));
         node.fill(&client, &topic).await?;
         let _connected =
-            Client::connect(node.loopback.port(1883), &Connect::clean(Version::V5, "Z".repeat(36))).await?;
+            Client::connect(node.loopback.port(1883), &Connect::clean(Version::V5, "X".repeat(36))).await?;
         for command in
             ["status", "settings", "session list", "client connections", "retained list", "subscription list"]
         {
@@ -141,7 +141,7 @@ fn tables_fit_the_terminal_width_and_are_not_shortened_when_piped() -> Result<()
                 // Check only the table's width. The sentences below it may be longer, because the terminal wraps them.
                 fits(shown.split("no access list").next().unwrap_or_default(), columns)?;
                 ensure!(
-                    shown.matches(['Z', '温']).count() == whole.matches(['Z', '温']).count(),
+                    shown.matches(['X', '温']).count() == whole.matches(['X', '温']).count(),
                     "text is lost:\n{shown}"
                 );
             }
