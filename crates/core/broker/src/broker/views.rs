@@ -23,14 +23,14 @@ impl Broker {
         Ledger::new(&self.cluster, &self.receivers, &self.store)
     }
 
-    /// Returns the [`Inspector`], a read-only view for operators' queries.
+    /// Returns the `Inspector`, a read-only view for operators' queries.
     #[must_use]
     pub fn inspect(&self) -> Inspector<'_> {
         let Self { cluster, receivers, store, .. } = self;
         Inspector { cluster, receivers, store, rights: self.rights() }
     }
 
-    /// Returns [`DiskReads`], a read-only view that tells the leader which messages to read from disk and propose, because `apply` cannot
+    /// Returns `DiskReads`, a read-only view that tells the leader which messages to read from disk and propose, because `apply` cannot
     /// read the disk.
     #[must_use]
     pub fn disk_reads(&self) -> DiskReads<'_> {

@@ -182,7 +182,7 @@ impl Sessions {
     }
 
     /// Changes the session in this slot, and updates everything derived from it. The session must exist. Check a slot that comes from a
-    /// command with [`get`](Self::get) or the [fence](crate::broker::Broker::admits) first.
+    /// command with [`get`](Self::get) or the [fence](crate::broker::Broker::check_owner) first.
     #[track_caller]
     pub(crate) fn change<R>(
         &mut self,

@@ -58,7 +58,7 @@ pub struct BudgetState {
     /// returns.
     pub nodes: BTreeMap<NodeId, NodeCapacity>,
     /// The disk size from which the limit for all queues is computed, as a percentage. Read it through
-    /// [`Ledger::budget_basis`](crate::receivers::ledger::Ledger::budget_basis).
+    /// `Ledger::budget_basis`.
     pub basis: Option<BudgetBasis>,
     /// When the queues' disk space is used up, the broker searches for messages to evict. This is the back-off after a long search that
     /// found none.
