@@ -15,7 +15,7 @@ const LONGEST_REST = 10_000;
 
 export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
-/** A region with the result of `render`, again and again. After an error the last result stays, faded, unless the node is gone. */
+/** A region with the result of `render`, again and again. After an error the last result stays, marked, unless the node is gone. */
 export function live(signal, render, interval = 2000) {
   const [fault, content] = [h("p", { role: "alert" }), h("div", h("p.empty", "Loading…"))];
   let request, timer;

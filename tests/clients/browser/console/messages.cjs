@@ -87,6 +87,14 @@ const steps = {
     }
   },
 
+  async "the last result stays readable after an error"() {
+    await tab.go("retained");
+    await tab.page.route(/v1\/retained/, (route) => route.fulfill({ status: 503, json: { error: "the node is busy" } }));
+    await tab.page.locator(".stale", { hasText: "by-http" }).waitFor();
+    await tab.isUsable();
+    await tab.page.unrouteAll();
+  },
+
   async "a plot has no line across a pause"() {
     await tab.page.evaluate(`import("./views/plot.js").then(({ plot }) => {
       const region = document.querySelector("main").appendChild(plot());
