@@ -72,8 +72,11 @@ impl Waiting {
 }
 
 /// A TCP proxy in front of the node [`FAR`]. It forwards about 8 MiB per second, and cuts each connection after `cut_after` bytes.
+#[derive(Clone)]
 struct Relay {
     cut_after: Arc<AtomicU64>,
+    /// New connections wait while this is locked.
+    entrance: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Relay {
@@ -89,9 +92,11 @@ impl Relay {
             fs::write(&path, fs::read_to_string(&path)?.replace(&format!("={target}\""), &through))?;
         }
         let cut_after = Arc::new(AtomicU64::new(u64::MAX));
-        let relay = Self { cut_after: Arc::clone(&cut_after) };
+        let relay = Self { cut_after, entrance: Arc::default() };
+        let Self { cut_after, entrance } = relay.clone();
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
+                drop(entrance.lock().await);
                 tokio::spawn(Self::carry(near, target, Arc::clone(&cut_after)));
             }
         });
@@ -183,6 +188,28 @@ fn a_node_catches_up_under_load_with_one_snapshot() -> Result<()> {
             let pause = tokio::time::sleep(Duration::from_millis(250));
             tokio::join!(waiting.add(1), pause).0?;
         }
+        cluster.node_serves(FAR).await?;
+        waiting.read(cluster.address(FAR)).await?;
+        cluster.metric_becomes(FAR, "quartet_snapshots_installed_total", 1).await
+    })
+}
+
+#[test]
+fn a_node_that_accepts_a_snapshot_late_needs_no_second_one() -> Result<()> {
+    story(LIMIT, async {
+        let (mut cluster, relay) = Relay::in_cluster().await?;
+        let mut waiting = Waiting::begin(&cluster).await?;
+        let stopped_at = kill_far(&mut cluster).await?;
+        waiting.add(4).await?;
+        purges(&cluster, stopped_at).await?;
+        let closed = relay.entrance.lock().await;
+        cluster.restart(FAR)?;
+        // The leader writes several checkpoints while its offer of a snapshot waits in the relay.
+        for _ in 0..6 {
+            let pause = tokio::time::sleep(Duration::from_millis(250));
+            tokio::join!(waiting.add(2), pause).0?;
+        }
+        drop(closed);
         cluster.node_serves(FAR).await?;
         waiting.read(cluster.address(FAR)).await?;
         cluster.metric_becomes(FAR, "quartet_snapshots_installed_total", 1).await

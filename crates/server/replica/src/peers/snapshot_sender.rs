@@ -90,9 +90,10 @@ impl SnapshotSender<'_> {
         expected: LogIndex,
         jobs: &mpsc::Sender<Job>,
     ) -> Result<Vote, Status> {
-        let mut from = self.offer(offer.clone()).await?;
-        // Register the transfer only after the follower has answered, so that an unreachable follower does not block log purging.
-        let _transfer = self.peers.transfers.begin(self.node, expected);
+        // Keep the log from now on. A follower may take seconds to answer the offer, and would need a second snapshot if the entries after
+        // this one were purged meanwhile.
+        let transfer = self.peers.transfers.begin(self.node, expected);
+        let mut from = self.offer(offer.clone()).await.inspect_err(|_| transfer.cancel())?;
         let mut advanced = None;
         loop {
             let mut broke = match self.attempt(from.clone(), offer.transfer, jobs).await {

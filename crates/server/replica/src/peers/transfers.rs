@@ -49,6 +49,13 @@ impl Transfers {
     }
 }
 
+impl Transfer<'_> {
+    /// Stops keeping the log at once, because the follower has not accepted the snapshot.
+    pub(crate) fn cancel(&self) {
+        self.transfers.by_node.lock().retain(|node, (last, _)| (*node, *last) != (self.node, self.last));
+    }
+}
+
 impl Drop for Transfer<'_> {
     fn drop(&mut self) {
         let mut by_node = self.transfers.by_node.lock();
