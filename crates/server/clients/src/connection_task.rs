@@ -14,6 +14,7 @@
 mod admitting;
 mod authenticating;
 mod connecting;
+mod counting_topics;
 mod delivering;
 mod downloading;
 mod fetching;
@@ -53,7 +54,7 @@ use crate::context::ClientContext;
 use crate::disconnects::RefusedRequest;
 use crate::mailbox::{Mailbox, MailboxItem};
 use crate::reloadable::ReloadableConfig;
-use crate::topic_tree::TopicSampler;
+use crate::topic_tree::sampler::TopicSampler;
 use crate::trace::packet_text;
 use authenticating::Authenticating;
 use connecting::PendingConnect;
@@ -446,7 +447,9 @@ impl Task {
             self.add_event_fields(&mut outputs);
         }
         let mut verdict = None;
-        for output in outputs.drain(..) {
+        let mut remaining = outputs.drain(..);
+        while let Some(output) = remaining.next() {
+            self.find_next_message(&output, remaining.as_slice());
             match output {
                 Output::Propose(command) => {
                     verdict = self.propose(command, permit.as_deref_mut()).or(verdict)
@@ -473,6 +476,7 @@ impl Task {
                 Output::Close(_) => {}
             }
         }
+        drop(remaining);
         self.outputs = outputs;
         if self.connection.client_id().is_some() {
             self.half_open = None;
@@ -521,12 +525,6 @@ impl Task {
         if let Some(message) = logged {
             let command = self.connection.through_log(session, message);
             self.propose(command, permit);
-        }
-    }
-
-    fn count_topic(&mut self, message: &Message) {
-        if let Some(sample) = self.topic_sampler.next() {
-            self.context.topics.lock().add(message.topic.as_str(), &message.payload, sample);
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use quartet_broker::{Boot, ConnectionId, NodeId, Origin};
 use quartet_connection::MonotonicTime;
 use quartet_packet::Utf8String;
@@ -69,8 +69,8 @@ pub struct ClientContext {
     pub rejections: Rejections,
     /// Each tenant's publish rate on this node, for enforcing its quota.
     pub tenant_rates: TenantRates,
-    /// Sampled traffic by topic, for operators.
-    pub topics: Mutex<TopicTree>,
+    /// The traffic by topic, for operators.
+    pub(crate) topics: Mutex<TopicTree>,
     /// Recent disconnects and refusals, for operators.
     pub client_events: Mutex<ClientEventMemory>,
     /// Limits how many CONNECTs may wait for this node to be able to accept them (`HELD`).
@@ -146,6 +146,15 @@ impl ClientContext {
     /// The configuration for connections that are accepted now.
     pub fn reloadable(&self) -> Arc<ReloadableConfig> {
         self.reloadable.load_full()
+    }
+
+    /// Locks the topic tree for an operator, after deleting the topics of removed tenants.
+    pub fn topic_tree(&self) -> MutexGuard<'_, TopicTree> {
+        let mut removed = self.topics.lock().tenants();
+        self.replica.read(|broker| removed.retain(|id| !broker.registry().tenants().is_live(*id)));
+        let mut tree = self.topics.lock();
+        tree.forget(&removed);
+        tree
     }
 
     /// Applies a reloaded configuration.

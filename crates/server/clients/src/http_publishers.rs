@@ -11,7 +11,7 @@ use quartet_packet::Utf8String;
 use crate::client_events::{Happened, RememberedEvent};
 use crate::context::ClientContext;
 use crate::disconnects::{LoggedClient, RefusalDetail, RefusedRequest, log_refused};
-use crate::topic_tree::TopicSampler;
+use crate::topic_tree::sampler::Sample;
 
 /// The client id under which the ACL and bans check a user's HTTP publish requests.
 pub const HTTP_CLIENT_ID: &str = "$http";
@@ -83,32 +83,30 @@ pub struct HttpSender<'a> {
     /// The tenant of the sender's user, if any.
     pub tenant: Option<Arc<Tenant>>,
     address: SocketAddr,
-    sampler: TopicSampler,
 }
 
 impl<'a> HttpSender<'a> {
     /// A sender whose user is not known yet.
     pub fn new(context: &'a ClientContext, address: SocketAddr) -> Self {
-        let mut sampler = TopicSampler::default();
-        sampler.set_time(context.instant(tokio::time::Instant::now()));
-        Self { context, user: String::new(), tenant: None, address, sampler }
+        Self { context, user: String::new(), tenant: None, address }
     }
 
     /// Counts a received message in the metrics like an MQTT PUBLISH and, if it was published, adds it to the topic statistics.
-    pub fn has_sent(&mut self, message: &Message, is_published: bool) {
+    pub fn has_sent(&self, message: &Message, is_published: bool) {
         let traffic = ConnectionTraffic {
             publishes_received: 1,
             payload_received: message.payload.len() as u64,
             ..ConnectionTraffic::default()
         };
         self.context.metrics.traffic.add(self.address.port().into(), traffic);
-        if is_published && let Some(sample) = self.sampler.next() {
+        if is_published {
             let stored =
                 self.tenant.as_ref().and_then(|tenant| tenant.namespace().stored_topic(&message.topic));
             self.context.topics.lock().add(
                 stored.as_ref().unwrap_or(&message.topic).as_str(),
                 &message.payload,
-                sample,
+                self.tenant.as_ref().map(|tenant| tenant.id),
+                Sample::of_one(self.context.instant(tokio::time::Instant::now()), message.payload.len()),
             );
         }
     }

@@ -3,10 +3,15 @@
 //! A message is counted for its topic and for each prefix of it (a "branch"). When the tree is full, a new topic is counted only for
 //! existing branches, and the quietest branches are periodically evicted. So busy branches are found however many topics there are.
 
+pub(crate) mod sampler;
+
 use std::collections::{HashMap, HashSet};
 
 use quartet_admin::traffic::{BRANCHES, Branch, LastValue, Topics};
+use quartet_broker::TenantId;
 use quartet_connection::MonotonicTime;
+
+use sampler::Sample;
 
 /// Maximum number of branches (topics and topic prefixes) in the tree. Each takes at most 550 bytes, and typically a third of that.
 const MOST_BRANCHES: usize = 12_000;
@@ -23,45 +28,6 @@ const MEMORY: f32 = 30_000.0;
 
 /// Minimum milliseconds between two evictions of quiet branches from a full tree. Each eviction takes about a millisecond.
 const PRUNING: u64 = 10_000;
-
-/// Number of messages per second and connection that are counted exactly, before sampling begins.
-const EXACT: u32 = 32;
-
-/// Beyond `EXACT`, one message in this many is counted, with this weight. It is prime, so that it rarely aligns with a client that cycles
-/// through topics.
-const SAMPLE: u32 = 61;
-
-/// Samples one connection's messages for the topic statistics, so that a busy connection does not update the tree for each message.
-#[derive(Debug, Default)]
-pub(crate) struct TopicSampler {
-    now: u64,
-    in_this_second: u32,
-    skipped: u32,
-}
-
-impl TopicSampler {
-    pub(crate) fn set_time(&mut self, now: MonotonicTime) {
-        if now.0 / 1000 != self.now / 1000 {
-            self.in_this_second = 0;
-        }
-        self.now = now.0;
-    }
-
-    /// The time at which the connection last handled bytes of its client.
-    pub(crate) fn time(&self) -> MonotonicTime {
-        MonotonicTime(self.now)
-    }
-
-    /// Decides whether to count the next message. If so, returns the current time and the number of messages that the sample represents.
-    pub(crate) fn next(&mut self) -> Option<(MonotonicTime, u32)> {
-        if self.in_this_second < EXACT {
-            self.in_this_second += 1;
-            return Some((MonotonicTime(self.now), 1));
-        }
-        self.skipped = (self.skipped + 1) % SAMPLE;
-        (self.skipped == 0).then_some((MonotonicTime(self.now), SAMPLE))
-    }
-}
 
 /// Exponentially decaying sums of messages and bytes, as of the time `at`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -86,6 +52,8 @@ impl Traffic {
 #[derive(Debug, Default)]
 struct TreeBranch {
     traffic: Traffic,
+    /// The tenant whose client has published here last.
+    tenant: Option<TenantId>,
     /// The last message on exactly this topic: its time, its payload size, and the start of its payload.
     last: Option<(u64, usize, Box<[u8]>)>,
 }
@@ -124,20 +92,15 @@ pub struct TopicTree {
 }
 
 impl TopicTree {
-    /// Counts a message `weight` times.
-    pub(crate) fn add(
-        &mut self,
-        topic: &str,
-        payload: &[u8],
-        (MonotonicTime(now), weight): (MonotonicTime, u32),
-    ) {
+    /// Counts the messages of `sample` for `topic`. The last of them has `payload`, and `tenant` is that of their publisher.
+    pub(crate) fn add(&mut self, topic: &str, payload: &[u8], tenant: Option<TenantId>, sample: Sample) {
+        let MonotonicTime(now) = sample.at;
         if self.branches.len() >= MOST_BRANCHES && now >= self.pruned_at + PRUNING {
             self.prune(now);
         }
-        let traffic =
-            Traffic { at: now, messages: weight as f32, bytes: weight as f32 * payload.len() as f32 };
+        let traffic = Traffic { at: now, messages: sample.messages as f32, bytes: sample.bytes as f32 };
         self.all.add(traffic);
-        self.has_sampled |= weight > 1;
+        self.has_sampled |= sample.has_gap;
         let ends = topic.match_indices('/').map(|(end, _)| end).chain([topic.len()]);
         for path in
             ends.take(DEEPEST).take_while(|end| *end <= LONGEST_PATH).filter_map(|end| topic.get(..end))
@@ -148,11 +111,26 @@ impl TopicTree {
                 None if has_room => self.branches.entry(path.into()).or_default(),
                 None => return,
             };
+            // A new tenant does not inherit the value of a removed one with the same name.
+            if std::mem::replace(&mut branch.tenant, tenant).zip(tenant).is_some_and(|(old, new)| old != new)
+            {
+                branch.last = None;
+            }
             branch.traffic.add(traffic);
             if path.len() == topic.len() {
                 branch.last = Some((now, payload.len(), payload.get(..VALUE).unwrap_or(payload).into()));
             }
         }
+    }
+
+    /// The tenants that have branches.
+    pub(crate) fn tenants(&self) -> HashSet<TenantId> {
+        self.branches.values().filter_map(|branch| branch.tenant).collect()
+    }
+
+    /// Deletes the branches of `tenants`, with their values.
+    pub(crate) fn forget(&mut self, tenants: &HashSet<TenantId>) {
+        self.branches.retain(|_, branch| branch.tenant.is_none_or(|tenant| !tenants.contains(&tenant)));
     }
 
     /// Evicts the quietest quarter of the branches. A branch has at least the traffic of its children, so children go before their parent.
@@ -222,18 +200,19 @@ fn text_of(start: &[u8], size: usize) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use super::sampler::TopicSampler;
     use super::*;
 
     #[test]
     fn busy_topic_is_found_with_its_rate_even_when_the_tree_is_full() {
         let (mut tree, mut sampler) = (TopicTree::default(), TopicSampler::default());
         for now in 0..150_000 {
-            tree.add(&format!("fleet/{now}/state"), b"on", (MonotonicTime(now), 1));
+            tree.add(&format!("fleet/{now}/state"), b"on", None, Sample::of_one(MonotonicTime(now), 2));
             sampler.set_time(MonotonicTime(now));
             if now > 20_000
-                && let Some(sample) = sampler.next()
+                && let Some(sample) = sampler.count(201)
             {
-                tree.add("fleet/loud/state", format!("a{}", "ä".repeat(100)).as_bytes(), sample);
+                tree.add("fleet/loud/state", format!("a{}", "ä".repeat(100)).as_bytes(), None, sample);
             }
             assert!(tree.branches.len() <= MOST_BRANCHES);
         }
@@ -253,7 +232,7 @@ mod tests {
     fn empty_levels_are_tracked_and_deep_or_long_topics_are_truncated() {
         let mut tree = TopicTree::default();
         for topic in ["/a", &"x/".repeat(1000), &format!("y/{}", "z".repeat(1000))] {
-            tree.add(topic, &[0xff], (MonotonicTime(0), 1));
+            tree.add(topic, &[0xff], None, Sample::of_one(MonotonicTime(0), 1));
         }
         assert_eq!(tree.branches.len(), 2 + DEEPEST + 1);
         let under_empty = tree.level("/", MonotonicTime(5)).branches;
@@ -266,9 +245,22 @@ mod tests {
     #[test]
     fn tree_is_partial_once_a_client_was_sampled() {
         let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
-        for (weight, is_partial) in [(1, false), (SAMPLE, true)] {
-            tree.add("door", b"open", (now, weight));
-            assert_eq!(tree.below("", now).1, is_partial);
+        for has_gap in [false, true] {
+            tree.add("door", b"open", None, Sample { has_gap, ..Sample::of_one(now, 4) });
+            assert_eq!(tree.below("", now).1, has_gap);
         }
+    }
+
+    #[test]
+    fn values_of_a_removed_tenant_are_deleted_even_if_its_name_is_reused() {
+        let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
+        let [old, new] = [1, 2].map(|id| std::num::NonZeroU32::new(id).map(TenantId));
+        for (topic, tenant) in [("acme/a", old), ("acme/b", old), ("acme/a/c", new)] {
+            tree.add(topic, b"x", tenant, Sample::of_one(now, 1));
+        }
+        tree.forget(&HashSet::from_iter(old));
+        let with_value = tree.below("", now).0.into_iter().filter(|branch| branch.last.is_some());
+        assert_eq!(Vec::from_iter(with_value.map(|branch| branch.path)), ["acme/a/c"]);
+        assert_eq!(tree.tenants(), HashSet::from_iter(new));
     }
 }

@@ -76,6 +76,13 @@ const steps = {
     assert.match(await asGuest("topics/tree?search=orders"), /newer/);
   },
 
+  async "the tree has every topic of a burst, with its last value"() {
+    const numbers = Array.from({ length: 900 }, (_, number) => number);
+    await Promise.all(numbers.map((number) => sender.publishAsync(`burst/${Math.floor(number / 3)}`, `${number % 3}`, { qos: 1 })));
+    const { entries, is_partial } = JSON.parse(await asGuest("topics/tree?prefix=burst/&limit=300"));
+    assert.deepEqual([entries.map(({ last }) => last.text), is_partial], [Array(300).fill("2"), false]);
+  },
+
   async "the ACL hides who has set a retained message, but not what earlier releases show"() {
     assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
     await guest.go("retained");

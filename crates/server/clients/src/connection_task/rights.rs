@@ -73,6 +73,10 @@ impl Rights {
         self.client.tenant = connect.login.tenant;
     }
 
+    pub(super) fn tenant(&self) -> Option<TenantId> {
+        self.client.tenant
+    }
+
     /// The client's authenticated user name. `None` before its CONNECT is handled.
     pub(super) fn user(&self) -> Option<&Utf8String> {
         self.client.names.as_ref().map(|(principal, _)| &principal.0)

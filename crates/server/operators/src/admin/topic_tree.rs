@@ -72,7 +72,7 @@ impl Perform<TopicTreeHere> for Service {
             (self.handle.context.clone(), Viewer { replica: self.replica().clone(), login: viewer });
         in_turn(move || {
             let now = context.instant(tokio::time::Instant::now());
-            let (branches, is_partial) = context.topics.lock().below(&request.prefix, now);
+            let (branches, is_partial) = context.topic_tree().below(&request.prefix, now);
             let mut branches =
                 BTreeMap::from_iter(branches.into_iter().map(|branch| (sort_key(&branch.path), branch)));
             let topics_from = |from: &str, most| {

@@ -41,7 +41,7 @@ impl Perform<ListTopics> for Service {
 impl Perform<TopicsHere> for Service {
     async fn perform(&self, TopicsHere { prefix }: TopicsHere) -> Result<Topics, Status> {
         let context = self.handle.context.clone();
-        in_turn(move || context.topics.lock().level(&prefix, context.instant(tokio::time::Instant::now())))
+        in_turn(move || context.topic_tree().level(&prefix, context.instant(tokio::time::Instant::now())))
             .await
     }
 }

@@ -115,7 +115,7 @@ impl Api {
                 )
                 .into());
             }
-            Ok::<_, Refused>(self.verdicts(&publisher, messages, &mut sender).await)
+            Ok::<_, Refused>(self.verdicts(&publisher, messages, &sender).await)
         };
         let answer = match verdicts.await {
             Ok(verdicts) => results::answer(route, verdicts),
@@ -223,7 +223,7 @@ impl Api {
         &self,
         publisher: &HttpPublisher,
         messages: Vec<Result<Keyed, String>>,
-        sender: &mut HttpSender<'_>,
+        sender: &HttpSender<'_>,
     ) -> Vec<Verdict> {
         let valid =
             messages.iter().flatten().map(|(key, message)| (key.as_deref(), message.clone())).collect();
