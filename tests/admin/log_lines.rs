@@ -1,7 +1,7 @@
 //! A node's log names nodes, leaders and the requests of operators in plain words.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Cluster, ClusterOptions, LIMIT, http, story, until};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, http, story, until};
 use serde_json::Value;
 
 use crate::security::users::Plant;
@@ -53,5 +53,23 @@ fn operator_requests_and_their_rejections_are_logged_in_plain_words() -> Result<
         cluster.logs(0, &["request refused (not found): DELETE /api/v1/streams/nope", "who=\"ops\""]).await?;
         ensure!(cluster.log(0)?.matches("request refused").count() == 2);
         Ok(())
+    })
+}
+
+#[test]
+fn message_refused_for_a_limit_of_the_cluster_is_logged_with_its_topic() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start().await?;
+        cluster.run(0, &["settings", "set", "maximum_retained_messages=1"]).await?.expect_code(0)?;
+        let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "meter")).await?;
+        let publish = |id, topic: &str, retain| {
+            frame::publish_with(Version::V5, topic, "x", 1, Some(id), false, retain, &[])
+        };
+        client
+            .send(
+                &[publish(1, "first", true), publish(2, "second", true), publish(3, "third", false)].concat(),
+            )
+            .await?;
+        cluster.logs(0, &["message refused", "topic=\"second\""]).await.map(drop)
     })
 }

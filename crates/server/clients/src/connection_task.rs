@@ -29,6 +29,7 @@ mod send_window;
 mod stall;
 mod transport_setup;
 mod unanswered_connect;
+mod unanswered_topics;
 mod upgrading;
 mod uploading;
 mod writing;
@@ -77,6 +78,7 @@ use send_window::SendWindow;
 use stall::Stall;
 use unanswered_connect::UnansweredConnect;
 pub use unanswered_connect::disconnect;
+use unanswered_topics::UnansweredTopics;
 use uploading::Uploading;
 
 /// How long a closing socket's input is still read and discarded. Closing with unread data sends a TCP reset, and the client would lose the
@@ -199,6 +201,7 @@ struct Task {
     open_handshakes: OpenHandshakes,
     send_window: SendWindow,
     topic_sampler: TopicSampler,
+    unanswered_topics: UnansweredTopics,
     open_subscribes: OpenSubscribes,
 }
 
@@ -279,6 +282,7 @@ impl Task {
             open_handshakes: OpenHandshakes::default(),
             send_window: SendWindow::default(),
             topic_sampler: TopicSampler::default(),
+            unanswered_topics: UnansweredTopics::default(),
             open_subscribes: OpenSubscribes::default(),
         };
         task.carry_out(None);
