@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::security::users::Plant;
 
 #[test]
-fn all_nodes_log_the_new_leader_and_a_restarting_member_never_reports_not_joined() -> Result<()> {
+fn new_leader_and_returning_member_are_logged_and_that_member_never_reports_not_joined() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let old = cluster.leader().await?;
@@ -29,6 +29,7 @@ fn all_nodes_log_the_new_leader_and_a_restarting_member_never_reports_not_joined
             }
         }
         cluster.node_serves(old).await?;
+        cluster.logs((old + 1) % 3, &[&format!("{} is back in the cluster", Cluster::name(old))]).await?;
         let new = Cluster::name(cluster.leader().await?);
         for node in 0..3 {
             cluster.logs(node, &[&new, "is the leader now"]).await?;

@@ -5,6 +5,7 @@ pub(crate) mod backlog;
 mod calls;
 mod leader_log;
 mod report;
+mod return_log;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use quartet_replica_core::{
 use tokio::sync::mpsc;
 
 use self::leader_log::LeaderLog;
+use self::return_log::ReturnLog;
 use crate::applying::undelivered_log::UndeliveredLog;
 use crate::formed::{Formed, Leadership};
 use crate::members::upgrade;
@@ -77,13 +79,14 @@ impl Driver {
     async fn drive(&self) -> Result<(), Error> {
         let Formed { member, raft, contact, .. } = &*self.formed;
         let (mut work, mut outputs, mut metrics) = (Work::default(), Vec::new(), raft.server_metrics());
-        let mut leader_log = LeaderLog::default();
+        let (mut leader_log, mut return_log) = (LeaderLog::default(), ReturnLog::default());
         let mut alarm = pin!(tokio::time::sleep_until(tick::instant(tick::now())));
         loop {
             if member.read(Member::check_due) <= tick::now() {
                 // Poll the leadership as a safeguard. Normally a change in Raft's metrics triggers this.
                 self.follow_leadership();
                 leader_log.follow(&self.formed);
+                return_log.follow(&self.formed);
                 member.feed(Input::Check(&report::read(&self.formed, &self.gates)?));
                 let is_out = *self.formed.view.serving.borrow() == Serving::Sick(Sickness::ShortOfDisk);
                 contact.is_full.store(is_out && self.gates.shortage.lock().of_reserve, Ordering::Relaxed);
