@@ -30,8 +30,9 @@ fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_need_their_setting() 
             stop(&mut cluster, node).await?;
             start(&mut cluster, node, None)?;
             cluster.healthy().await?;
-            // The command must find an upgraded node, because 0.5.0 cannot list a queue.
+            // These commands must find an upgraded node, because 0.5.0 does not know their requests.
             cluster.run(2, &["session", "queue", "books"]).await?.expect_code(0)?;
+            cluster.run(2, &["export"]).await?.expect_code(0)?.says(&["shop"])?;
         }
         upgrade(&cluster).await?;
         for key in ["0", "1", "2"] {

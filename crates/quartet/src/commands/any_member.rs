@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
 use quartet_admin::members::Member;
 use quartet_admin::{Error, Operation};
 
-use super::target::Target;
+use super::target::{Target, error_of};
 
 /// How long a request is repeated after its first failure: enough for a dead node to be noticed, and for several elections.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -38,12 +37,15 @@ impl AnyMember {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
+            // During an upgrade, only the upgraded nodes know the requests of this release.
+            if matches!(error, Error::Older) && self.members.len() > 1 {
+                self.members.remove(0);
+                continue;
+            }
             let is_final = matches!(error, Error::Declined(_) | Error::Absent(_) | Error::Older);
-            ensure!(
-                !is_final && failed_at.get_or_insert_with(Instant::now).elapsed() < PATIENCE,
-                "{} {error}",
-                self.current().name
-            );
+            if is_final || failed_at.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+                return Err(error_of(self.current(), error));
+            }
             tokio::time::sleep(Duration::from_secs(1)).await;
             self.members.rotate_left(1);
         }

@@ -10,7 +10,7 @@ use super::table::Table;
 /// Fetches all pages of a list, and passes each to `take`, both typed and as JSON. `ask` gets the previous page's `next` cursor, which is
 /// empty at first.
 pub(super) async fn each<P: Serialize>(
-    ask: impl AsyncFn(String) -> anyhow::Result<P>,
+    mut ask: impl AsyncFnMut(String) -> anyhow::Result<P>,
     mut take: impl FnMut(P, &Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut from = Some(String::new());
@@ -26,7 +26,7 @@ pub(super) async fn each<P: Serialize>(
 
 /// Prints each page of a list as a table, or as one JSON object with `as_json`. Empty tables after the first are left out.
 pub(super) async fn print<P: Serialize>(
-    ask: impl AsyncFn(String) -> anyhow::Result<P>,
+    ask: impl AsyncFnMut(String) -> anyhow::Result<P>,
     as_json: bool,
     table: fn(&P) -> Table,
 ) -> anyhow::Result<()> {

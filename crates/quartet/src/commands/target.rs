@@ -71,22 +71,8 @@ impl Target {
 
     /// Sends `request` to the most up-to-date member, preferring members that serve clients.
     pub(super) async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        ask_member(&self.serving().await?, request).await
-    }
-
-    /// Like [`Self::serving`], but prefers members of this program's release. During an upgrade only those know its new requests.
-    pub(super) async fn upgraded(&self) -> anyhow::Result<Member> {
-        let is_upgraded = |member: &Member| {
-            member
-                .status
-                .as_ref()
-                .is_ok_and(|status| status.serving && status.version == env!("CARGO_PKG_VERSION"))
-        };
-        let mut members = self.members().await?;
-        if members.iter().any(is_upgraded) {
-            members.retain(is_upgraded);
-        }
-        self.serving_among(members)
+        let member = self.serving().await?;
+        member.address.ask(request).await.map_err(|error| error_of(&member, error))
     }
 
     /// Returns the most up-to-date member, preferring members that serve clients: a partitioned member may have the same applied index.
@@ -180,7 +166,10 @@ impl Target {
         } else if let Some(file) =
             config.clone().or_else(config_file::of_environment).filter(|file| file != INSTALLED)
         {
-            format!("start the node with quartet server --config {}", file.display())
+            format!(
+                "start the node with quartet server --config {}, or ask another with --address",
+                file.display()
+            )
         } else if Path::new("/run/systemd/system").exists() {
             format!("start the node of {INSTALLED} with sudo systemctl start quartet")
         } else {
@@ -237,12 +226,12 @@ impl Target {
     }
 }
 
-/// Sends `request` to `member`. An error names the member, unless it only says that something does not exist.
-pub(super) async fn ask_member<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
-    member.address.ask(request).await.map_err(|error| match error {
+/// Describes a failed request to `member`. The text names the member, unless it only says that something does not exist.
+pub(super) fn error_of(member: &Member, error: Error) -> anyhow::Error {
+    match error {
         Error::Absent(why) => anyhow!(why),
         error => anyhow!("{} {error}", member.name),
-    })
+    }
 }
 
 /// The configuration files of all nodes in `dir`.

@@ -8,9 +8,10 @@ use quartet_units::words;
 
 use super::queue::topic_cell;
 use super::show::{direction, step};
+use crate::commands::any_member::AnyMember;
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};
-use crate::commands::target::{Target, ask_member};
+use crate::commands::target::Target;
 
 /// List the open handshakes of a session, with their topics and ages
 ///
@@ -37,10 +38,10 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let member = arguments.target.upgraded().await?;
+    let mut member = AnyMember::of(&arguments.target).await?;
     let ask = async |from: String| {
         let (client_id, from) = (arguments.client_id.clone(), from.parse().unwrap_or(0));
-        ask_member(&member, ListHandshakes { client_id, from, limit: 0 }).await
+        member.ask(ListHandshakes { client_id, from, limit: 0 }).await
     };
     pages::print(ask, arguments.json, table).await?;
     Ok(ExitCode::SUCCESS)

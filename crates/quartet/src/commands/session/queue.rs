@@ -8,8 +8,9 @@ use quartet_admin::session_messages::{ListQueued, Omitted, QueuedMessage};
 use quartet_units::words;
 use serde_json::json;
 
+use crate::commands::any_member::AnyMember;
 use crate::commands::table::{Align, Cell, Table};
-use crate::commands::target::{Target, ask_member};
+use crate::commands::target::Target;
 
 /// Maximum number of payload characters that the table shows.
 const PREVIEW: usize = 60;
@@ -52,11 +53,10 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, from, mut limit, target, json } = arguments;
-    let (member, mut out) = (target.upgraded().await?, anstream::stdout());
+    let (mut member, mut out) = (AnyMember::of(&target).await?, anstream::stdout());
     let (mut next, mut total, mut rows) = (Some(from), 0, Vec::new());
     while let Some(from) = next.filter(|_| limit > 0) {
-        let page = ask_member(&member, ListQueued { client_id: client_id.clone(), from, limit, whole: json })
-            .await?;
+        let page = member.ask(ListQueued { client_id: client_id.clone(), from, limit, whole: json }).await?;
         (next, total) = (page.next, page.total);
         limit = limit.saturating_sub(page.messages.len().try_into()?);
         if json {
@@ -101,7 +101,7 @@ fn table(messages: &[QueuedMessage]) -> Table {
             Cell::plain(queued.position),
             topic_cell(message.and_then(|message| message["topic"].as_str()), queued.omitted),
             Cell::plain(queued.qos),
-            Cell::plain(words::bytes(queued.bytes.into())),
+            Cell::plain(words::size(queued.bytes.into())),
             Cell::plain(queued.expires_in_milliseconds.map_or_else(|| "-".to_owned(), words::span)),
             Cell::plain(words::shortened(payload, PREVIEW)),
         ]);

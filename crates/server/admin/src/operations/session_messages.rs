@@ -13,7 +13,7 @@ operations! {
 }
 
 /// The messages in the queue of a session, in the order of delivery. Listing them does not remove them
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListQueued {
     pub client_id: String,
     /// `next` of the page before, or the position of a message; without it, the first page
@@ -67,7 +67,7 @@ pub enum Omitted {
 }
 
 /// The open handshakes of a session with their topics and ages: first those from the client, then those to it
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListHandshakes {
     pub client_id: String,
     /// `next` of the page before, which is the number of handshakes to skip
