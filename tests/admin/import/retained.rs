@@ -1,6 +1,8 @@
 //! Tests `quartet import --from`, which copies retained messages from a running broker over MQTT.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -9,7 +11,7 @@ use quartet_tests::{
 };
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use crate::admin::import::stage::on_stage;
 
@@ -160,6 +162,56 @@ fn retained_copy_completes_after_the_target_node_is_killed_and_restarted() -> Re
         let copied = copying.await??.expect_code(0)?;
         ensure!(
             counts(&copied)? == json!([30_000, 0, 0, 0]) && copied.stderr.contains("connection lost"),
+            "{copied:?}"
+        );
+        Ok(())
+    })
+}
+
+/// A TCP proxy that stalls once: after the first SUBSCRIBE to a topic under `site/0/`, it passes the SUBACK and nothing more.
+async fn stalling_line(listener: TcpListener, server: SocketAddr) -> Result<()> {
+    let has_stalled = Arc::new(AtomicBool::new(false));
+    loop {
+        let (client, _) = listener.accept().await?;
+        tokio::spawn(stall_once(client, TcpStream::connect(server).await?, Arc::clone(&has_stalled)));
+    }
+}
+
+async fn stall_once(
+    mut client: TcpStream,
+    mut server: TcpStream,
+    has_stalled: Arc<AtomicBool>,
+) -> Option<()> {
+    let (mut request, mut answer) = ([0; 1024], [0; 1024]);
+    loop {
+        tokio::select! {
+            read = client.read(&mut request) => {
+                let request = &request[..read.ok().filter(|read| *read > 0)?];
+                server.write_all(request).await.ok()?;
+                if request.windows(7).any(|bytes| bytes == b"site/0/") && !has_stalled.swap(true, Ordering::Relaxed) {
+                    break;
+                }
+            }
+            read = server.read(&mut answer) => client.write_all(&answer[..read.ok().filter(|read| *read > 0)?]).await.ok()?,
+        }
+    }
+    let mut suback = [0; 6];
+    server.read_exact(&mut suback).await.ok()?;
+    client.write_all(&suback).await.ok()?;
+    client.read_to_end(&mut Vec::new()).await.ok().map(drop)
+}
+
+#[test]
+fn retained_message_of_a_stalled_source_is_not_taken_for_deleted() -> Result<()> {
+    on_stage(async |stage| {
+        stage.start_mosquitto("allow_anonymous true\n").await?;
+        let cluster = Cluster::start().await?;
+        fill(stage.old(), 1, 10).await?;
+        let line = tokio::spawn(stalling_line(TcpListener::bind(stage.node(1)).await?, stage.old()));
+        let copied = copy(stage.node(1), cluster.address(0), &[]).await?.expect_code(0)?;
+        line.abort();
+        ensure!(
+            counts(&copied)? == json!([1, 0, 0, 0]) && copied.stderr.contains("connection lost"),
             "{copied:?}"
         );
         Ok(())

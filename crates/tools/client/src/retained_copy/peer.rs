@@ -163,6 +163,12 @@ impl Peer {
         if !is_subscribed {
             return Err(ConnectionLoss::Temporary("no SUBACK in time".to_owned()));
         }
+        // Silence means that the expected messages were deleted only if the broker still answers.
+        if expected.is_some() && count == 0 && !is_settled {
+            return Err(ConnectionLoss::Temporary(
+                "no answer after SUBACK; on a slow line, raise --quiet".to_owned(),
+            ));
+        }
         // A broker that has dropped messages may have dropped answers too, so its connection is not used again.
         if expected.is_some_and(|expected| count >= expected) {
             open.unsubscribe(filters).await?;
