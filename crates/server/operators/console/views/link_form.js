@@ -107,6 +107,8 @@ export function editLink(link) {
       const { schemes, example } = KINDS[kind];
       const definition = edited(link?.definition ?? (kind === "local" ? { to: example } : {}), initial, values);
       if (!schemes.test(definition.from ?? definition.to)) throw new Error(`This kind of link needs a URL such as ${example}.`);
+      // A browser would resolve such a name as a relative path.
+      if (/^\.\.?$/.test(String(values.name))) throw new Error("A link cannot have only dots as its name. Take another.");
       const path = `links/${encodeURIComponent(link?.name ?? values.name)}`;
       return isTest ? test(path, definition, values) : save(path, definition, link).then(close);
     }
