@@ -130,9 +130,11 @@ impl Driver {
             grants: Default::default(),
         };
         self.entry([ConnectionCommand::Connect(connect)], true);
-        let slot = self.effects.iter().find_map(|effect| match effect {
-            Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } => Some(*session),
-            _ => None,
+        let slot = self.effects.iter().find_map(|effect| {
+            let Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = effect else {
+                return None;
+            };
+            Some(*session)
         });
         (connection, slot.expect("a CONNACK"))
     }
@@ -165,9 +167,11 @@ impl Driver {
             })
         });
         let mut count = self.entry(publishes, true);
-        let delivered = self.effects.iter().filter_map(|effect| match effect {
-            Effect::Send { packet: ServerPacket::Publish { packet_id, .. }, .. } => *packet_id,
-            _ => None,
+        let delivered = self.effects.iter().filter_map(|effect| {
+            let Effect::Send { packet: ServerPacket::Publish { packet_id, .. }, .. } = effect else {
+                return None;
+            };
+            *packet_id
         });
         let delivered: Vec<PacketId> = delivered.collect();
         let ack = |(connection, session): Client, kind, packet_id| {

@@ -84,11 +84,11 @@ impl Core {
             longest = longest.max(took);
             let mut writing = false;
             for effect in effects {
-                match effect {
-                    Effect::Send { packet: ServerPacket::Publish { .. }, .. } => messages += 1,
-                    Effect::Send { packet: ServerPacket::Replaying, .. } => writing = true,
-                    _ => {}
+                let Effect::Send { packet, .. } = effect else { continue };
+                if matches!(packet, ServerPacket::Publish { .. }) {
+                    messages += 1;
                 }
+                writing |= matches!(packet, ServerPacket::Replaying);
             }
             if writing {
                 let kind = AckKind::Replayed;
