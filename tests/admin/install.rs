@@ -134,3 +134,19 @@ fn a_rotation_carries_revocations_and_shuts_no_node_out() -> Result<()> {
         .await
     })
 }
+
+#[test]
+fn new_certificates_are_not_installed_unchecked_while_the_node_is_too_busy_to_answer() -> Result<()> {
+    story(LIMIT, async {
+        let site = Site::new()?;
+        site.run(WRITE).await?;
+        let node = site.start(1).await?;
+        let pid = node.pid()?;
+        site.run(&format!(
+            "quartet cert rotate add; quartet cert rotate switch; cp m1/etc/quartet/n1.pem before
+            sed -i 's/in 1 2 3 .* 11;/in 1;/; /^quartet reload/d' quartet-cluster/n1/install
+            kill -STOP {pid}; refused 'cannot be checked' put 1; cmp before m1/etc/quartet/n1.pem"
+        ))
+        .await
+    })
+}

@@ -171,7 +171,8 @@ def a_new_ca_is_added(traffic):
     run("cp -r quartet-cluster/certs old; quartet cert rotate add; quartet cert rotate add")
     assert "switch first" in tries("quartet cert rotate finish").stdout
     run("cp -r quartet-cluster hasty; quartet cert rotate switch --cluster hasty")
-    assert "would refuse each other" in tries(installing(1).replace("quartet-cluster", "hasty")).stdout
+    said = tries(installing(1).replace("quartet-cluster", "hasty")).stdout
+    assert "would refuse each other" in said, said
     install_all()
     for client in traffic.subscriber, *(publisher.client for publisher in traffic.publishers):
         client.socket().context.load_verify_locations(AUTHORITY)

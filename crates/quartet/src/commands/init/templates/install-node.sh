@@ -88,6 +88,9 @@ drops_authority() { certificates /etc/quartet/authority.pem | grep -qvxF "$(cert
 ask_nodes() { nodes=$(quartet status --json --config "$trial/quartet.toml" 2>&1) || true; }
 errors() { printf '%s\n' "$nodes" | sed -n 's/^ *"error": "\(.*\)",*$/a node \1/p' | grep -E "$1"; }
 refusals() { errors 'Unknown(CA|Issuer)'; }
+timeouts() { errors 'too busy'; }
+somebody_answers() { [ "${nodes#*'"answers": true'}" != "$nodes" ]; }
+is_rotation() { [ $has_new_key = true ] || drops_authority; }
 
 # Installs the step before the one in this directory, if this node has missed it and it shuts nobody out.
 catch_up() {
@@ -105,10 +108,13 @@ catch_up() {
 check_nodes() {
   changed="nothing is changed"
   ask_nodes
-  if refusals >/dev/null; then catch_up; fi
-  # A node takes up changed files within ten seconds.
+  # A node takes up changed files within ten seconds. A busy node may answer next time.
   for _ in 1 2 3 4 5 6 7 8 9 10 11; do
-    refusals >/dev/null || break
+    if refusals >/dev/null; then
+      [ "$changed" != "nothing is changed" ] || catch_up
+    elif ! is_rotation || ! timeouts >/dev/null; then
+      break
+    fi
     sleep 1
     ask_nodes
   done
@@ -116,8 +122,11 @@ check_nodes() {
     fail "with these certificates the nodes would refuse each other, and $changed. A node has missed a step of \`quartet cert rotate\`. \
 Run install there and then here again, before you begin the next step"
   fi
+  if is_rotation && ! somebody_answers && timeouts >&2; then
+    fail "this node runs but does not answer, so the new certificates cannot be checked, and $changed. Run install again when it answers"
+  fi
   # If this node is down itself, nobody answers. It may need these files to start.
-  if { [ $has_new_key = true ] || drops_authority; } && [ "${nodes#*'"answers": true'}" != "$nodes" ] && errors 'does not answer' >&2; then
+  if is_rotation && somebody_answers && errors 'does not answer' >&2; then
     fail "this step of \`quartet cert rotate\` could shut out a node that is down, and $changed. \
 Run install there, or remove that node from the cluster. Then run it here again, before you begin the next step"
   fi
