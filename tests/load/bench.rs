@@ -219,8 +219,15 @@ fn nodes_give_back_their_memory_after_a_load() -> Result<()> {
         let largest = || {
             (0..cluster.size()).try_fold(0, |most, node| anyhow::Ok(resident(cluster.pid(node)?)?.max(most)))
         };
-        while largest()? < 140 << 20 {
-            bench(&cluster, "--clients 4 --qos 1 --window 10 --size 8000 --quiet").await?.expect_code(0)?;
+        // The load has no pauses, in which the nodes would already give memory back.
+        let load = format!(
+            "bench --targets {} --duration 1h --clients 4 --qos 1 --window 100 --size 8000 --quiet",
+            cluster.address(0)
+        );
+        let has_grown = || async { Ok((largest()? >= 140 << 20).then_some(())) };
+        tokio::select! {
+            ended = quartet(load.split(' ')) => bail!("the load has ended: {ended:?}"),
+            grown = eventually("more memory", LIMIT, has_grown) => grown?,
         }
         eventually("less memory", SOON, || async {
             let bytes = largest()?;
