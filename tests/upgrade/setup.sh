@@ -27,6 +27,7 @@ ask_for_present_features() {
   {
     printf '[package]\nname = "features"\nedition = "2024"\n[dependencies]\n'
     grep -hE '^(proptest|bolero|roaring|schemars) =' "$clone/Cargo.toml" "$clone/crates/core/replica-core/Cargo.toml"
+    grep -E '^(serde =|\[build-dependencies\]|syn =)' "$clone/tests/Cargo.toml"
   } >"$source/crates/features/Cargo.toml"
 }
 
