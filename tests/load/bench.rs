@@ -1,6 +1,6 @@
 //! Tests the counts, output and exit behaviour of `quartet bench` against three nodes. Speed is never asserted.
 
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
@@ -10,13 +10,29 @@ use quartet_tests::{
 };
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::time::timeout;
+
+fn targets(cluster: &Cluster) -> String {
+    Vec::from_iter((0..cluster.size()).map(|node| cluster.address(node).to_string())).join(",")
+}
+
+/// Starts `quartet bench` with the arguments in `line`.
+fn start(line: &str) -> Result<Child> {
+    let mut command = Command::new(quartet_binary()?);
+    command.arg("bench").args(line.split(' '));
+    Ok(command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?)
+}
+
+/// Sends Ctrl-C, and waits for the result.
+async fn interrupt(bench: Child) -> Result<Output> {
+    kill(Pid::from_raw(i32::try_from(bench.id().context("it ended")?)?), Signal::SIGINT)?;
+    Ok(timeout(SOON, bench.wait_with_output()).await.context("it does not end")??)
+}
 
 /// Runs a short `quartet bench` against all three nodes, with the extra arguments in `line`.
 async fn bench(cluster: &Cluster, line: &str) -> Result<Finished> {
-    let targets: Vec<String> = (0..cluster.size()).map(|node| cluster.address(node).to_string()).collect();
-    let targets = targets.join(",");
+    let targets = targets(cluster);
     let mut arguments = vec!["bench", "--targets", &targets, "--duration", "500ms", "--warm-up", "100ms"];
     arguments.extend(line.split_whitespace());
     quartet(arguments).await
@@ -117,23 +133,15 @@ fn bench_reconnects_the_clients_of_a_killed_node_and_reports_their_downtime() ->
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let targets = format!("{},{}", cluster.address(0), cluster.address(1));
-        let line = format!(
-            "bench --targets {targets} --scenario connections --clients 10 --reconnect --duration 10min --json -"
-        );
-        let mut command = Command::new(quartet_binary()?);
-        let mut bench = command
-            .args(line.split(' '))
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
+        let mut bench = start(&format!(
+            "--targets {targets} --scenario connections --clients 10 --reconnect --duration 10min --json -"
+        ))?;
         let mut progress = BufReader::new(bench.stderr.take().context("no stderr")?).lines();
         while !progress.next_line().await?.context("it has ended")?.contains("holding") {}
         cluster.kill(0)?;
         cluster.restart(0)?;
         while !progress.next_line().await?.context("it has ended")?.contains("returned 5") {}
-        kill(Pid::from_raw(i32::try_from(bench.id().context("it ended")?)?), Signal::SIGINT)?;
-        let output = bench.wait_with_output().await?;
+        let output = interrupt(bench).await?;
         let told: Value = serde_json::from_slice(&output.stdout)?;
         ensure!(output.status.success() && told["connections"]["away_milliseconds"]["count"] == 5, "{told}");
         Ok(())
@@ -171,11 +179,7 @@ fn bench_prints_a_readable_report_and_compares_two_result_files() -> Result<()> 
 fn bench_interrupted_by_ctrl_c_still_prints_its_result() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
-        let target = cluster.address(0).to_string();
-        let mut command = Command::new(quartet_binary()?);
-        command.args(["bench", "--targets", &target, "--clients", "2", "--duration", "10min"]);
-        command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut bench = command.spawn()?;
+        let mut bench = start(&format!("--targets {} --clients 2 --duration 10min", cluster.address(0)))?;
         let mut progress = BufReader::new(bench.stderr.take().context("no stderr")?).lines();
         let measuring = async {
             while let Some(line) = progress.next_line().await? {
@@ -187,9 +191,7 @@ fn bench_interrupted_by_ctrl_c_still_prints_its_result() -> Result<()> {
             bail!("it ended without measuring")
         };
         timeout(SOON, measuring).await.context("no progress")??;
-        let pid = Pid::from_raw(i32::try_from(bench.id().context("it ended")?)?);
-        kill(pid, Signal::SIGINT)?;
-        let output = timeout(SOON, bench.wait_with_output()).await.context("it does not end")??;
+        let output = interrupt(bench).await?;
         let said = String::from_utf8_lossy(&output.stdout);
         ensure!(output.status.success() && said.contains("interrupted before its time"), "{output:?}");
         ensure!(said.contains("0 lost, 0 doubled, 0 out of order"), "{said}");
@@ -220,15 +222,13 @@ fn nodes_give_back_their_memory_after_a_load() -> Result<()> {
             (0..cluster.size()).try_fold(0, |most, node| anyhow::Ok(resident(cluster.pid(node)?)?.max(most)))
         };
         // The load has no pauses, in which the nodes would already give memory back.
-        let load = format!(
-            "bench --targets {} --duration 1h --clients 4 --qos 1 --window 100 --size 8000 --quiet",
-            cluster.address(0)
-        );
-        let has_grown = || async { Ok((largest()? >= 140 << 20).then_some(())) };
-        tokio::select! {
-            ended = quartet(load.split(' ')) => bail!("the load has ended: {ended:?}"),
-            grown = eventually("more memory", LIMIT, has_grown) => grown?,
-        }
+        let load = start(&format!(
+            "--targets {} --duration 1h --warm-up 100ms --clients 4 --qos 1 --window 100 --size 8000 --quiet",
+            targets(&cluster)
+        ))?;
+        eventually("more memory", LIMIT, || async { Ok((largest()? >= 140 << 20).then_some(())) }).await?;
+        let output = interrupt(load).await?;
+        ensure!(output.status.success(), "{output:?}");
         eventually("less memory", SOON, || async {
             let bytes = largest()?;
             ensure!(bytes < 100 << 20, "{} MiB", bytes >> 20);
