@@ -200,6 +200,21 @@ fn bench_interrupted_by_ctrl_c_still_prints_its_result() -> Result<()> {
 }
 
 #[test]
+fn refused_messages_fail_the_run_but_do_not_count_as_lost() -> Result<()> {
+    story(LIMIT, async {
+        let (cluster, acl) = (Cluster::start().await?, tempfile::NamedTempFile::new()?);
+        std::fs::write(&acl, "topic read #\n")?;
+        cluster.run(0, &["acl", "load", &acl.path().to_string_lossy()]).await?.expect_code(0)?;
+        let told = bench(&cluster, "--clients 1 --qos 1 --quiet --json -").await?.expect_code(1)?.json()?;
+        ensure!(
+            told["messages"]["lost"] == 0 && told["faults"].to_string().contains("messages refused"),
+            "{told}"
+        );
+        Ok(())
+    })
+}
+
+#[test]
 fn bench_fails_when_no_broker_is_listening() -> Result<()> {
     story(LIMIT, async {
         let nobody = Loopback::take()?;

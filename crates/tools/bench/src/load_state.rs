@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 
 use crate::fault::{ClientFault, FaultCounts};
 use crate::histogram::Histogram;
+use crate::sequence::TopicSequence;
 
 /// The phase of a benchmark run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,12 +68,21 @@ pub(crate) struct TopicState {
     pub(crate) sent: Cell<u64>,
     /// Number of messages acknowledged or refused.
     pub(crate) finished: Cell<u64>,
+    /// Number of messages that the broker refused. They are not expected to arrive.
+    pub(crate) refused: Cell<u64>,
     /// The highest message number that the topic's first subscriber has received.
     pub(crate) arrived: Cell<u64>,
     /// Wakes the topic's publisher: at QoS 0 when a message is delivered, with `--rate` when a message is due, and when the run ends.
     pub(crate) wake: Notify,
     /// The publisher did not start or lost its connection, so lost messages cannot be counted.
     pub(crate) broken: Cell<bool>,
+}
+
+impl TopicState {
+    /// How many of the messages that the broker did not refuse are missing in `sequence`.
+    pub(crate) fn lost(&self, sequence: &TopicSequence) -> u64 {
+        sequence.lost(self.sent.get()).saturating_sub(self.refused.get())
+    }
 }
 
 impl LoadState {

@@ -138,6 +138,7 @@ impl Publisher {
                 add(&topic_state.finished, 1);
                 add(&state.finished, 1);
                 if code >= 0x80 {
+                    add(&topic_state.refused, 1);
                     return state.fault(&ClientFault::Publish(code));
                 }
                 if state.is_measuring() {

@@ -375,7 +375,7 @@ impl LoadRun {
                 if deliveries.broken.get() || topic.broken.get() {
                     messages.streams_not_judged += 1;
                 } else {
-                    messages.lost += sequence.lost(topic.sent.get());
+                    messages.lost += topic.lost(sequence);
                 }
             }
         }

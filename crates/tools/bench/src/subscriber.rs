@@ -35,7 +35,7 @@ impl Deliveries {
         self.broken.get()
             || self.topics.iter().zip(&*sequences).all(|(topic, sequence)| {
                 let topic = &state.topics[*topic as usize];
-                topic.broken.get() || sequence.lost(topic.sent.get()) == 0
+                topic.broken.get() || topic.lost(sequence) == 0
             })
     }
 }
