@@ -48,13 +48,20 @@ pub struct Config {
     pub token: Option<PathBuf>,
 }
 
+/// The start times of earlier fetches. The two differ after a client has disconnected, which cancels the fetch for its login.
+#[derive(Default)]
+struct FetchTimes {
+    last_started: Option<Instant>,
+    last_completed: Option<Instant>,
+}
+
 pub(crate) struct KeyServer {
     config: Config,
     algorithms: Vec<Algorithm>,
     client: WebClient,
     keys: ArcSwapOption<Vec<TokenKey>>,
-    /// When the last fetch began. Locked during a fetch.
-    fetched: Mutex<Option<Instant>>,
+    /// Locked during a fetch.
+    fetched: Mutex<FetchTimes>,
     /// Why the last fetch failed.
     failure: ArcSwapOption<String>,
     /// The last good key set as JSON, until it is written to disk. At start-up, the first fetch may finish before the disk is open.
@@ -93,7 +100,11 @@ impl KeyServer {
     /// Fetches the keys if the refresh interval, or the retry delay after a failure, has passed.
     pub(crate) async fn refresh(&self, replica: Option<&Replica>) {
         let pause = if self.failure.load().is_some() { AFTER_FAILURE } else { self.config.refresh };
-        if self.fetched.try_lock().is_ok_and(|at| at.is_none_or(|at| at.elapsed() >= pause)) {
+        if self
+            .fetched
+            .try_lock()
+            .is_ok_and(|times| times.last_completed.is_none_or(|at| at.elapsed() >= pause))
+        {
             self.fetch_after(Instant::now(), replica).await;
         }
         // Store or load the key set on disk, unless a fetch holds the lock: the fetch does that itself.
@@ -106,16 +117,13 @@ impl KeyServer {
     /// succeeded.
     pub(super) async fn fetch_after(&self, since: Instant, replica: Option<&Replica>) -> bool {
         let mut fetched = self.fetched.lock().await;
-        if fetched.is_none_or(|at| at < since) {
+        if fetched.last_completed.is_none_or(|at| at < since) {
             self.use_disk(replica).await;
-            sleep_until(fetched.map_or(since, |at| at + PAUSE)).await;
-            // If this client disconnects, its fetch is cancelled. Record a provisional time that keeps fetches rate-limited, but is early
-            // enough that other waiting clients still fetch for themselves.
-            *fetched = Some(fetched.map_or(since, |at| since.min(at + PAUSE)));
-            let begun = Instant::now();
+            sleep_until(fetched.last_started.map_or(since, |at| at + PAUSE)).await;
+            fetched.last_started = Some(Instant::now());
             let done = timeout(TIMEOUT, self.fetch(replica)).await;
             self.note(done.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}"))).err());
-            *fetched = Some(begun);
+            fetched.last_completed = fetched.last_started;
         }
         self.failure.load().is_none()
     }
@@ -243,5 +251,22 @@ mod tests {
             let found = follow(&Url::read(from).expect("a url"), next);
             assert_eq!(found.map(|url| url.whole()).as_deref(), expected, "{from} {next}");
         }
+    }
+
+    #[tokio::test]
+    async fn cancelled_fetch_still_delays_the_next_one() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url =
+            Url::read(&format!("http://{}/keys", listener.local_addr().expect("an address"))).expect("a url");
+        let server = KeyServer::load(&Config { url, authority: None, refresh: PAUSE, token: None }, &[])
+            .expect("a client");
+        let start = Instant::now();
+        for since in [start - PAUSE, start] {
+            tokio::select! {
+                            _ = server.fetch_after(since, None) => panic!("the fetch did not reach the server"),
+                            _ = listener.accept() => {}
+            }
+        }
+        assert!(start.elapsed() >= PAUSE);
     }
 }
