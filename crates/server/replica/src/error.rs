@@ -8,9 +8,6 @@ use std::path::PathBuf;
 use quartet_broker::{Boot, LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
 use quartet_replica_core::sites::{Lineage, Predecessor};
 
-/// The remedy for a damaged checkpoint.
-pub(crate) const REBUILD: &str = "rebuild this node from its peers";
-
 /// Records that another cluster has replaced this node's cluster, so that the node must not run on its current data.
 #[derive(Clone, Debug)]
 pub struct Fence {
@@ -58,6 +55,22 @@ pub enum Error {
         why: String,
         /// What the operator should do.
         remedy: &'static str,
+    },
+    /// The checkpoint on this node's disk is damaged.
+    #[error("checkpoint {}: {why}; rebuild this node from its peers", .path.display())]
+    DamagedCheckpoint {
+        /// The file or directory.
+        path: PathBuf,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// A snapshot from a peer is incomplete or damaged, or its transfer was given up.
+    #[error("checkpoint {}: {why}; the peer sends it again", .path.display())]
+    SnapshotTransfer {
+        /// The directory that received it.
+        path: PathBuf,
+        /// What went wrong.
+        why: String,
     },
     /// Entries are missing between the newest checkpoint and the start of the log.
     #[error("the log starts at entry {first}, but the newest readable checkpoint ends at entry {checkpoint}")]
@@ -231,8 +244,9 @@ impl Error {
     pub fn is_lost_disk(&self) -> bool {
         match self {
             Self::Log(error) => error.is_damage(),
-            Self::Checkpoint { remedy, .. } => *remedy == REBUILD,
-            other => matches!(other, Self::Hole { .. } | Self::StaleBoot { .. }),
+            other => {
+                matches!(other, Self::DamagedCheckpoint { .. } | Self::Hole { .. } | Self::StaleBoot { .. })
+            }
         }
     }
 

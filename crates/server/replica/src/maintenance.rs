@@ -84,9 +84,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
         match worked {
             // Ignore the error if the node is stopping, or if a snapshot has replaced the database and removed its files.
             Err(_) if !is_current || formed.shutdown.is_over() => {}
-            Err(error @ Error::Checkpoint { remedy: crate::error::REBUILD, .. }) => {
-                formed.shutdown.fail(error)
-            }
+            Err(error @ Error::DamagedCheckpoint { .. }) => formed.shutdown.fail(error),
             Err(error) => {
                 tracing::warn!("reclaiming disk space failed and will be retried: {error}");
                 formed.shutdown.stopping.run_until_cancelled(tokio::time::sleep(AFTER_FAILURE)).await;

@@ -114,7 +114,7 @@ impl Checkpoints {
     /// Opens the directory and loads the state of the newest checkpoint, or the empty state. Blocks.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`] if the directory cannot be read or is damaged.
+    /// [`Error::Checkpoint`] if the directory cannot be read, and [`Error::DamagedCheckpoint`].
     pub(crate) fn open(
         dir: &Path,
         cluster_id: u128,
@@ -161,7 +161,7 @@ impl Checkpoints {
     /// Loads the state of the newest checkpoint again, for a replay. Blocks, also while a checkpoint is written.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`] if the checkpoint cannot be read or is damaged.
+    /// [`Error::Checkpoint`] if the checkpoint cannot be read, and [`Error::DamagedCheckpoint`].
     pub(crate) fn load_newest(&self) -> Result<Applier, Error> {
         let _alone = self.writing.lock();
         match self.database() {

@@ -27,7 +27,6 @@ use crate::config::{Config, MemoryShares};
 use crate::counters::Counters;
 use crate::disk::checkpoint::Checkpoints;
 use crate::disk::divergence::DivergenceMark;
-use crate::error::REBUILD;
 use crate::state::{Applier, TestHooks};
 
 /// A formatted data directory.
@@ -279,7 +278,7 @@ pub(crate) fn open(config: &Config, counters: &Arc<Counters>) -> Result<Option<D
             // The log is gone but the state is not. The node must not start with an empty log under its old identity.
             if checkpoints.read_dir().is_ok_and(|mut files| files.next().is_some()) {
                 let why = "there are checkpoints but no raft log beside them".to_owned();
-                return Err(Error::Checkpoint { path: checkpoints, why, remedy: REBUILD });
+                return Err(Error::DamagedCheckpoint { path: checkpoints, why });
             }
             return Ok(None);
         }

@@ -118,7 +118,11 @@ pub(crate) async fn receive(
     loop {
         match parts.message().await {
             Ok(Some(proto::SnapshotRequest { part: Some(Part::Chunk(chunk)) })) => {
-                incoming = blocking(move || incoming.write(&chunk).map(|()| incoming)).await??;
+                incoming = match blocking(move || incoming.write(&chunk).map(|()| incoming)).await? {
+                    Ok(incoming) => incoming,
+                    Err(error @ Error::SnapshotTransfer { .. }) => return Ok(Err(damaged_copy(&error))),
+                    Err(error) => return Err(error),
+                };
             }
             Ok(Some(_)) => return Ok(Err(wire::malformed("a second head in a state"))),
             Ok(None) => break,
@@ -129,7 +133,11 @@ pub(crate) async fn receive(
     let adopt = move || incoming.finish().and_then(|received| Ok((adopting.adopt(&meta, &received)?, meta)));
     match blocking(adopt).await? {
         Ok((applier, meta)) => Ok(Ok((meta, applier))),
-        // The peer or the network has damaged the copy: try again.
-        Err(error) => Ok(Err(tonic::Status::data_loss(error.to_string()))),
+        Err(error) => Ok(Err(damaged_copy(&error))),
     }
+}
+
+/// A copy that the peer or the network has damaged does not stop this node, because the next transfer may succeed.
+fn damaged_copy(error: &Error) -> tonic::Status {
+    tonic::Status::data_loss(error.to_string())
 }

@@ -259,7 +259,7 @@ async fn node_refuses_to_start_with_a_damaged_or_missing_checkpoint() {
     assert!(harmed > 0);
     // Either RocksDB detects it, or the recovered state ends before the log starts.
     let error = refused(&cluster).await;
-    assert!(matches!(error, Error::Hole { .. } | Error::Checkpoint { .. }), "{error}");
+    assert!(matches!(error, Error::Hole { .. } | Error::DamagedCheckpoint { .. }), "{error}");
     // Without the state the log does not reach back far enough: the node refuses to start with an empty state.
     std::fs::remove_dir_all(&dir).unwrap();
     let error = refused(&cluster).await;

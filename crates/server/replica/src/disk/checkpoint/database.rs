@@ -30,7 +30,6 @@ use crate::Error;
 use crate::config::MemoryShares;
 use crate::disk::backlog::{MessageFile, MessageFiles};
 use crate::disk::checkpoint::CheckpointHead;
-use crate::error::REBUILD;
 use crate::state::Applier;
 
 const STATE: &str = "state";
@@ -572,7 +571,7 @@ impl DatabaseSnapshot<'_> {
 }
 
 pub(super) fn damaged(path: &Path, why: impl ToString) -> Error {
-    Error::Checkpoint { path: path.to_owned(), why: format!("damaged: {}", why.to_string()), remedy: REBUILD }
+    Error::DamagedCheckpoint { path: path.to_owned(), why: format!("damaged: {}", why.to_string()) }
 }
 
 /// Translates an error of RocksDB for the operator.

@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 
 use super::failed;
 use crate::Error;
-use crate::error::REBUILD;
 
 const CURRENT: &str = "CURRENT";
 const PART: &str = "CURRENT.part";
@@ -115,5 +114,5 @@ fn checksum_of(told: &str) -> String {
 }
 
 fn damaged(path: &Path, why: &str) -> Error {
-    Error::Checkpoint { path: path.to_owned(), why: format!("damaged: {why}"), remedy: REBUILD }
+    Error::DamagedCheckpoint { path: path.to_owned(), why: format!("damaged: {why}") }
 }

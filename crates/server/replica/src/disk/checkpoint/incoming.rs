@@ -185,5 +185,5 @@ impl IncomingCheckpoint {
 }
 
 fn wrong(place: &ReceivingDirectory, why: String) -> Error {
-    Error::Checkpoint { path: place.path.clone(), why, remedy: "the peer sends it again" }
+    Error::SnapshotTransfer { path: place.path.clone(), why }
 }

@@ -177,6 +177,6 @@ impl Checkpoints {
 
     fn not_received(&self, why: &str) -> Error {
         let why = format!("a snapshot was not received: {why}");
-        Error::Checkpoint { path: self.dir.clone(), why, remedy: "the peer sends it again" }
+        Error::SnapshotTransfer { path: self.dir.clone(), why }
     }
 }

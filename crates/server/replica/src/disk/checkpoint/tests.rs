@@ -403,7 +403,8 @@ fn an_incomplete_or_damaged_stream_is_refused() {
     for at in (0..bytes.len()).step_by(bytes.len() / 60) {
         let mut damaged = bytes.clone();
         damaged[at] ^= 0x10;
-        assert!(receive(&damaged).is_err(), "byte {at}");
+        let error = receive(&damaged).unwrap_err();
+        assert!(matches!(error, Error::SnapshotTransfer { .. }), "byte {at}: {error}");
     }
     assert_eq!(fs::read_dir(to.path()).unwrap().count(), 2, "nothing of those is left behind");
     let hung_up = send(&ahead.database().unwrap(), |_| false);

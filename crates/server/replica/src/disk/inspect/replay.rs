@@ -61,7 +61,7 @@ impl DiskInspector {
     /// complete. Blocks.
     ///
     /// # Errors
-    /// [`Error::TooEarly`] if the checkpoint is newer than `until` and the earlier log is purged; [`Error::Checkpoint`] for a damaged
+    /// [`Error::TooEarly`] if the checkpoint is newer than `until` and the earlier log is purged; [`Error::DamagedCheckpoint`] for a damaged
     /// checkpoint.
     pub fn replay_start(&self, until: LogIndex) -> Result<ReplayStart, Error> {
         let cluster_id = self.identity().cluster_id;
