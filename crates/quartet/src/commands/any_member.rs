@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use quartet_admin::members::Member;
 use quartet_admin::{Error, Operation};
 
-use super::target::{Target, error_of};
+use super::target::{Target, ask_first_that_knows};
 
 /// How long a request is repeated after its first failure: enough for a dead node to be noticed, and for several elections.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -18,11 +18,7 @@ pub(super) struct AnyMember {
 
 impl AnyMember {
     pub(super) async fn of(target: &Target) -> anyhow::Result<Self> {
-        let all = target.members().await?;
-        let first = target.serving_among(all.clone())?;
-        let others =
-            Vec::from_iter(all.into_iter().filter(|other| other.name != first.name && other.serving()));
-        Ok(Self { members: [vec![first], others].concat() })
+        Ok(Self { members: target.candidates().await? })
     }
 
     /// The member that gets the next request.
@@ -30,21 +26,16 @@ impl AnyMember {
         &self.members[0]
     }
 
-    pub(super) async fn ask<O: Operation + Clone>(&mut self, request: O) -> anyhow::Result<O::Answer> {
+    pub(super) async fn ask<O: Operation>(&mut self, request: O) -> anyhow::Result<O::Answer> {
         let mut failed_at = None;
         loop {
-            let error = match self.current().address.ask(request.clone()).await {
+            let error = match ask_first_that_knows(&mut self.members, &request).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            // During an upgrade, only the upgraded nodes know the requests of this release.
-            if matches!(error, Error::Older) && self.members.len() > 1 {
-                self.members.remove(0);
-                continue;
-            }
             let is_final = matches!(error, Error::Declined(_) | Error::Absent(_) | Error::Older);
             if is_final || failed_at.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
-                return Err(error_of(self.current(), error));
+                return Err(self.current().describe(error));
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
             self.members.rotate_left(1);

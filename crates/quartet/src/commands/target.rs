@@ -71,8 +71,17 @@ impl Target {
 
     /// Sends `request` to the most up-to-date member, preferring members that serve clients.
     pub(super) async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        let member = self.serving().await?;
-        member.address.ask(request).await.map_err(|error| error_of(&member, error))
+        let mut members = self.candidates().await?;
+        ask_first_that_knows(&mut members, &request).await.map_err(|error| members[0].describe(error))
+    }
+
+    /// Returns the member of [`Self::serving`], followed by the other members that serve clients.
+    pub(super) async fn candidates(&self) -> anyhow::Result<Vec<Member>> {
+        let mut members = self.members().await?;
+        let first = self.serving_among(members.clone())?;
+        members.retain(|other| other.name != first.name && other.serving());
+        members.insert(0, first);
+        Ok(members)
     }
 
     /// Returns the most up-to-date member, preferring members that serve clients: a partitioned member may have the same applied index.
@@ -80,7 +89,7 @@ impl Target {
         self.serving_among(self.members().await?)
     }
 
-    pub(super) fn serving_among(&self, mut members: Vec<Member>) -> anyhow::Result<Member> {
+    fn serving_among(&self, mut members: Vec<Member>) -> anyhow::Result<Member> {
         if members.iter().any(Member::serving) {
             members.retain(Member::serving);
         }
@@ -226,11 +235,17 @@ impl Target {
     }
 }
 
-/// Describes a failed request to `member`. The text names the member, unless it only says that something does not exist.
-pub(super) fn error_of(member: &Member, error: Error) -> anyhow::Error {
-    match error {
-        Error::Absent(why) => anyhow!(why),
-        error => anyhow!("{} {error}", member.name),
+/// Sends `request` to the first of `members`. During an upgrade only some nodes know the requests of this release, so a node that does not is
+/// removed from the list, unless it is the last.
+pub(super) async fn ask_first_that_knows<O: Operation>(
+    members: &mut Vec<Member>,
+    request: &O,
+) -> Result<O::Answer, Error> {
+    loop {
+        match members[0].address.ask_by_ref(request).await {
+            Err(Error::Older) if members.len() > 1 => _ = members.remove(0),
+            answer => return answer,
+        }
     }
 }
 

@@ -64,7 +64,7 @@ pub enum Error {
     /// The node answers, but is not the leader.
     #[error("does not lead")]
     NotLeader,
-    /// No node was found at the address of a new member. The text has the details.
+    /// Something that the request names does not exist, such as a session or a new member. The text says what.
     #[error("{0}")]
     Absent(String),
     /// The node refuses. The text says why.
@@ -147,7 +147,18 @@ impl Address {
     /// # Errors
     /// Fails if the node is unreachable, times out, or rejects the request.
     pub async fn ask<O: Operation>(&self, request: O) -> Result<O::Answer, Error> {
-        self.ask_within(request, O::row().about.within.max(self.least_timeout)).await
+        self.ask_by_ref(&request).await
+    }
+
+    /// Like `ask`, for a request that the caller may send again.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable, times out, or rejects the request.
+    pub fn ask_by_ref<O: Operation>(
+        &self,
+        request: &O,
+    ) -> impl Future<Output = Result<O::Answer, Error>> + use<'_, O> {
+        self.send::<O>(self.encode(request), O::row().about.within.max(self.least_timeout))
     }
 
     /// Like `ask`, with a given timeout. For a streamed answer, the timeout applies only until the stream begins.
@@ -155,8 +166,15 @@ impl Address {
     /// # Errors
     /// Fails if the node is unreachable, times out, or rejects the request.
     pub async fn ask_within<O: Operation>(&self, request: O, within: Duration) -> Result<O::Answer, Error> {
+        self.send::<O>(self.encode(&request), within).await
+    }
+
+    fn encode<O: Operation>(&self, request: &O) -> Bytes {
+        with_header(&self.cluster_id, &(O::row().wire.write_request)(request))
+    }
+
+    async fn send<O: Operation>(&self, message: Bytes, within: Duration) -> Result<O::Answer, Error> {
         let Row { about, wire, .. } = O::row();
-        let message = with_header(&self.cluster_id, &(wire.write_request)(&request));
         let answer = async {
             let parts = call(self.connect(within).await?, &about.name, self.request(message)).await;
             let answer = async { (wire.read_answer)(parts?).await };

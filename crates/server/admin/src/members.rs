@@ -40,9 +40,14 @@ impl Member {
     /// Asks the member to perform an operation.
     ///
     /// # Errors
-    /// Fails with the member's name and the reason if the request fails.
+    /// Fails if the request fails, with the text of [`Self::describe`].
     pub async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
-        self.address.ask(request).await.map_err(|error| anyhow!("{} {error}", self.name))
+        self.address.ask(request).await.map_err(|error| self.describe(error))
+    }
+
+    /// Describes a failed request. The text names the member, unless it only says that something does not exist.
+    pub fn describe(&self, error: Error) -> anyhow::Error {
+        if let Error::Absent(why) = error { anyhow!(why) } else { anyhow!("{} {error}", self.name) }
     }
 
     /// The member's role, if it answers.

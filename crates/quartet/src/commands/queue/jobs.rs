@@ -85,7 +85,7 @@ impl List {
             _ => "no job is being worked on, and no failed one is kept",
         };
         let request = ListJobs { name, failed, in_doubt, from: from.unwrap_or_default(), limit };
-        shown.print(&shown.target.newest().await?.ask(request).await?, |page| table(page, none))
+        shown.print(&shown.target.ask(request).await?, |page| table(page, none))
     }
 }
 
