@@ -43,7 +43,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures::future::BoxFuture;
 use quartet_admin::session_messages::{ConnectionReport, ConnectionTimes};
-use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, PublishVerdict, SessionSlot};
+use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_packet::{ReasonCode, Topic};
 use quartet_replica::ProposalPermit;
@@ -582,10 +582,7 @@ impl Task {
         self.trace(|| packet_text::of_command(&command));
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
-            // A QoS 0 message without RETAIN was counted when it was routed.
-            if publish.verdict == PublishVerdict::Admit
-                && (publish.packet_id.is_some() || publish.message.retain)
-            {
+            if counting_topics::counts_when_proposed(publish) {
                 self.count_topic(&publish.message);
             }
         }

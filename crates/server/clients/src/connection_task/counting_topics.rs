@@ -1,6 +1,6 @@
 //! Adds this client's messages to the node's topic tree.
 
-use quartet_broker::{ConnectionCommand, Message};
+use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict};
 use quartet_connection::Output;
 use quartet_packet::Topic;
 
@@ -30,12 +30,44 @@ impl Task {
     }
 }
 
+/// Refused messages do not count, and a QoS 0 message without RETAIN was counted when it was routed.
+pub(super) fn counts_when_proposed(publish: &Publish) -> bool {
+    publish.verdict == PublishVerdict::Admit && (publish.packet_id.is_some() || publish.message.retain)
+}
+
 fn published_topic(output: &Output) -> Option<&Topic> {
     if let Output::Route { message, .. } = output {
         Some(&message.topic)
-    } else if let Output::Propose(ConnectionCommand::Publish(publish)) = output {
+    } else if let Output::Propose(ConnectionCommand::Publish(publish)) = output
+        && counts_when_proposed(publish)
+    {
         Some(&publish.message.topic)
     } else {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartet_broker::{Boot, ConnectionId, NodeId, SessionSlot};
+    use quartet_packet::{PacketId, ReasonCode};
+
+    use super::*;
+
+    #[test]
+    fn refused_message_does_not_supersede_the_last_value_before_it() {
+        let proposed = |verdict| {
+            Output::Propose(ConnectionCommand::Publish(Publish {
+                connection: ConnectionId { node: NodeId(1), boot: Boot(1), serial: 1 },
+                session: SessionSlot(0),
+                packet_id: PacketId::new(1),
+                message: Message::lost(),
+                verdict,
+                dup: false,
+                key: None,
+            }))
+        };
+        assert!(published_topic(&proposed(PublishVerdict::Admit)).is_some());
+        assert!(published_topic(&proposed(PublishVerdict::Refuse(ReasonCode::QuotaExceeded))).is_none());
     }
 }
