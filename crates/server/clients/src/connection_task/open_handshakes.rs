@@ -9,11 +9,11 @@ use quartet_connection::MonotonicTime;
 use quartet_packet::{PacketId, QoS, Topic};
 
 /// Maximum number of handshakes recorded per direction. It equals the default in-flight window.
-const MAX_HANDSHAKES: usize = 1024;
+pub(super) const MAX_HANDSHAKES: usize = 1024;
 
 /// Longer topics are not recorded, which limits each direction to about 300 KiB. They are not truncated, because the ACL cannot check a
 /// partial topic.
-const MAX_TOPIC_BYTES: usize = 256;
+pub(super) const MAX_TOPIC_BYTES: usize = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct OpenHandshakes(Option<Box<[PagedMap<PacketId, Started>; 2]>>);

@@ -1,13 +1,13 @@
 //! The topics of a client's messages that await their PUBACK or PUBREC. These packets have no topic, but the log line of a refusal needs it.
+//!
+//! `OpenHandshakes` has these topics only for QoS 2. Its limits hold here too.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quartet_packet::PacketId;
 
-/// Further messages and longer topics are not recorded, which limits a connection to about 300 KiB.
-const MAX_MESSAGES: usize = 1024;
-const MAX_TOPIC_BYTES: usize = 256;
+use super::open_handshakes::{MAX_HANDSHAKES, MAX_TOPIC_BYTES};
 
 /// The oldest message is first, because messages are answered in order.
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub(super) struct UnansweredTopics(VecDeque<(PacketId, Arc<[u8]>)>);
 
 impl UnansweredTopics {
     pub(super) fn published(&mut self, id: PacketId, topic: &[u8]) {
-        if self.0.len() < MAX_MESSAGES && topic.len() <= MAX_TOPIC_BYTES {
+        if self.0.len() < MAX_HANDSHAKES && topic.len() <= MAX_TOPIC_BYTES {
             let same = self.0.back().map(|(_, last)| last).filter(|last| ***last == *topic).cloned();
             self.0.push_back((id, same.unwrap_or_else(|| topic.into())));
         }
@@ -41,7 +41,7 @@ mod tests {
         let topic = |id: PacketId| (id.get() / 2).to_be_bytes().repeat(if id.get() == 5 { 300 } else { 1 });
         ids.clone().for_each(|id| topics.published(id, &topic(id)));
         for id in ids {
-            let is_recorded = id.get() != 5 && usize::from(id.get()) <= MAX_MESSAGES + 1;
+            let is_recorded = id.get() != 5 && usize::from(id.get()) <= MAX_HANDSHAKES + 1;
             assert_eq!(topics.answered(id), is_recorded.then(|| topic(id).into()));
         }
         assert_eq!(topics.0.capacity(), 0);
