@@ -16,8 +16,8 @@ case ${PROFILE:-}:${CARGO_PKG_NAME:-} in
     esac
     ;;
 esac
-# The build of OpenSSL sets CC to this script, which would then call itself for ever.
-case ${CC:-} in *scripts/cc.sh*) CC=cc ;; esac
+# The build of OpenSSL sets CC to this script, which would then call itself for ever. The Makefile has saved the user's CC.
+case ${CC:-} in *scripts/cc.sh*) CC=${QUARTET_CC:-cc} ;; esac
 # CC may have several words, such as `ccache cc`.
 # shellcheck disable=SC2086
 exec ${CC:-cc} "$@"

@@ -37,6 +37,10 @@ fn c_compiler_wrapper_works_when_a_build_script_sets_cc_to_it() -> Result<()> {
     story(LIMIT, async {
         let command = "export CC=$PWD/scripts/cc.sh; timeout 60 \"$CC\" -dM -E -x c /dev/null";
         ensure!(content("sh", &["-c", command], &deploy("..")).await?.contains("__STDC__"));
+        let rule = "--eval=probe: ; @CC=scripts/cc.sh scripts/cc.sh compiler";
+        ensure!(
+            content("make", &[rule, "probe", "CC=echo my"], &deploy("..")).await?.contains("my compiler")
+        );
         Ok(())
     })
 }
