@@ -582,9 +582,7 @@ impl Task {
         self.trace(|| packet_text::of_command(&command));
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
-            if counting_topics::counts_when_proposed(publish) {
-                self.count_topic(&publish.message);
-            }
+            self.count_proposed(publish);
         }
         self.remember_command(&command);
         if let ConnectionCommand::Subscribe(subscribe) = &mut command {

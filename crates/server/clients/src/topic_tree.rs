@@ -7,13 +7,13 @@ pub(crate) mod sampler;
 
 use std::collections::{HashMap, HashSet};
 
-use quartet_admin::traffic::{BRANCHES, Branch, LastValue, Topics};
+use quartet_admin::traffic::{BRANCHES, Branch, LastValue, NotPublished, Topics};
 use quartet_broker::TenantId;
 use quartet_connection::MonotonicTime;
 
 use sampler::Sample;
 
-/// Maximum number of branches (topics and topic prefixes) in the tree. Each takes at most 550 bytes, and typically a third of that.
+/// Maximum number of branches (topics and topic prefixes) in the tree. Each takes at most 570 bytes, and typically a third of that.
 const MOST_BRANCHES: usize = 12_000;
 
 /// Maximum levels and bytes of a tracked topic. A deeper or longer topic is counted only for its prefixes within these limits.
@@ -49,13 +49,26 @@ impl Traffic {
     }
 }
 
+/// Identifies one update of the tree.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct UpdateId(u64);
+
+#[derive(Debug)]
+struct LastMessage {
+    update: UpdateId,
+    at: u64,
+    payload_bytes: usize,
+    payload_start: Box<[u8]>,
+    not_published: Option<NotPublished>,
+}
+
 #[derive(Debug, Default)]
 struct TreeBranch {
     traffic: Traffic,
     /// The tenant whose client has published here last.
     tenant: Option<TenantId>,
-    /// The last message on exactly this topic: its time, its payload size, and the start of its payload.
-    last: Option<(u64, usize, Box<[u8]>)>,
+    /// The last message on exactly this topic.
+    last: Option<LastMessage>,
 }
 
 impl TreeBranch {
@@ -66,10 +79,11 @@ impl TreeBranch {
             messages_per_second: (traffic.messages / seconds).into(),
             bytes_per_second: (traffic.bytes / seconds).into(),
             has_branches: false,
-            last: self.last.as_ref().map(|(at, size, start)| LastValue {
-                milliseconds_ago: now.saturating_sub(*at),
-                payload_bytes: *size as u64,
-                text: text_of(start, *size),
+            last: self.last.as_ref().map(|last| LastValue {
+                milliseconds_ago: now.saturating_sub(last.at),
+                payload_bytes: last.payload_bytes as u64,
+                text: text_of(&last.payload_start, last.payload_bytes),
+                not_published: last.not_published,
             }),
         }
     }
@@ -87,13 +101,21 @@ pub struct TopicTree {
     branches: HashMap<Box<str>, TreeBranch>,
     all: Traffic,
     pruned_at: u64,
+    last_update: UpdateId,
     /// Whether a busy client was sampled, so that some of its topics and last values may be missing.
     has_sampled: bool,
 }
 
 impl TopicTree {
     /// Counts the messages of `sample` for `topic`. The last of them has `payload`, and `tenant` is that of their publisher.
-    pub(crate) fn add(&mut self, topic: &str, payload: &[u8], tenant: Option<TenantId>, sample: Sample) {
+    pub(crate) fn add(
+        &mut self,
+        topic: &str,
+        payload: &[u8],
+        tenant: Option<TenantId>,
+        sample: Sample,
+    ) -> UpdateId {
+        self.last_update.0 += 1;
         let MonotonicTime(now) = sample.at;
         if self.branches.len() >= MOST_BRANCHES && now >= self.pruned_at + PRUNING {
             self.prune(now);
@@ -109,7 +131,7 @@ impl TopicTree {
             let branch = match self.branches.get_mut(path) {
                 Some(branch) => branch,
                 None if has_room => self.branches.entry(path.into()).or_default(),
-                None => return,
+                None => break,
             };
             // A new tenant does not inherit the value of a removed one with the same name.
             if std::mem::replace(&mut branch.tenant, tenant).zip(tenant).is_some_and(|(old, new)| old != new)
@@ -118,8 +140,24 @@ impl TopicTree {
             }
             branch.traffic.add(traffic);
             if path.len() == topic.len() {
-                branch.last = Some((now, payload.len(), payload.get(..VALUE).unwrap_or(payload).into()));
+                branch.last = Some(LastMessage {
+                    update: self.last_update,
+                    at: now,
+                    payload_bytes: payload.len(),
+                    payload_start: payload.get(..VALUE).unwrap_or(payload).into(),
+                    not_published: None,
+                });
             }
+        }
+        self.last_update
+    }
+
+    /// Records that the message of `update` reaches no subscriber, unless `topic` has a later message.
+    pub(crate) fn mark(&mut self, topic: &str, update: UpdateId, why: NotPublished) {
+        if let Some(TreeBranch { last: Some(last), .. }) = self.branches.get_mut(topic)
+            && last.update == update
+        {
+            last.not_published = Some(why);
         }
     }
 
@@ -238,7 +276,7 @@ mod tests {
         let under_empty = tree.level("/", MonotonicTime(5)).branches;
         assert_eq!(
             under_empty[0].last,
-            Some(LastValue { milliseconds_ago: 5, payload_bytes: 1, text: None })
+            Some(LastValue { milliseconds_ago: 5, payload_bytes: 1, text: None, not_published: None })
         );
     }
 
@@ -262,5 +300,16 @@ mod tests {
         let with_value = tree.below("", now).0.into_iter().filter(|branch| branch.last.is_some());
         assert_eq!(Vec::from_iter(with_value.map(|branch| branch.path)), ["acme/a/c"]);
         assert_eq!(tree.tenants(), HashSet::from_iter(new));
+    }
+
+    #[test]
+    fn refusal_marks_only_its_own_message() {
+        let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
+        let [first, second] =
+            [b"1", b"2"].map(|payload| tree.add("door", payload, None, Sample::of_one(now, 1)));
+        for (update, expected) in [(first, None), (second, Some(NotPublished::Refused))] {
+            tree.mark("door", update, NotPublished::Refused);
+            assert_eq!(tree.below("", now).0[0].last.as_ref().map(|last| last.not_published), Some(expected));
+        }
     }
 }

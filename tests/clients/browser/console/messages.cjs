@@ -83,6 +83,16 @@ const steps = {
     assert.deepEqual([entries.map(({ last }) => last.text), is_partial], [Array(300).fill("2"), false]);
   },
 
+  async "the tree marks a last message that the cluster did not publish"() {
+    await sender.subscribeAsync("keyed/#", { qos: 1 });
+    for (const [topic, payload] of ["a1", "a1", "b1", "b2"])
+      await sender.publishAsync(`$once/key/keyed/${topic}`, payload, { qos: 1 }).catch((error) => assert.equal(error.code, 0x83));
+    await tab.go("topics", { search: "keyed" });
+    await tab.row("keyed/a", "repeated, so not delivered");
+    await tab.row("keyed/b", "refused, so not delivered");
+    await tab.isUsable();
+  },
+
   async "the ACL hides who has set a retained message, but not what earlier releases show"() {
     assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
     await guest.go("retained");

@@ -65,6 +65,18 @@ pub struct LastValue {
     pub payload_bytes: u64,
     /// The start of the payload; null if it is not text, or if the ACL denies it to `console:NAME`
     pub text: Option<String>,
+    /// Why no subscriber gets this message; absent if the cluster has accepted it, or has not answered yet
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_published: Option<NotPublished>,
+}
+
+/// The cluster has refused the message, or its idempotency key shows that it repeats an earlier one (seen only with MQTT 5.0)
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum NotPublished {
+    Refused,
+    Repeated,
 }
 
 /// One level of the topic tree by name, or a search in it, with retained and last published values. Topics that the ACL denies to

@@ -1,10 +1,13 @@
 //! Adds this client's messages to the node's topic tree.
 
-use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict};
+use quartet_admin::traffic::NotPublished;
+use quartet_broker::{ConnectionCommand, KeyRefusal, Message, Publish, PublishVerdict};
 use quartet_connection::Output;
-use quartet_packet::Topic;
+use quartet_packet::{ReasonCode, Topic};
 
 use super::Task;
+use super::unanswered_topics::Unanswered;
+use crate::topic_tree::UpdateId;
 use crate::topic_tree::sampler::NextMessage;
 
 impl Task {
@@ -18,20 +21,42 @@ impl Task {
         };
     }
 
-    pub(super) fn count_topic(&mut self, message: &Message) {
-        if let Some(sample) = self.topic_sampler.count(message.payload.len()) {
-            self.context.topics.lock().add(
-                message.topic.as_str(),
-                &message.payload,
-                self.rights.tenant(),
-                sample,
-            );
+    /// Returns `None` if the sampler skips the message.
+    pub(super) fn count_topic(&mut self, message: &Message) -> Option<UpdateId> {
+        let sample = self.topic_sampler.count(message.payload.len())?;
+        Some(self.context.topics.lock().add(
+            message.topic.as_str(),
+            &message.payload,
+            self.rights.tenant(),
+            sample,
+        ))
+    }
+
+    /// Counts a message that goes into the Raft log, and keeps its topic until the answer.
+    pub(super) fn count_proposed(&mut self, publish: &Publish) {
+        let update = if counts_when_proposed(publish) { self.count_topic(&publish.message) } else { None };
+        if let Some(id) = publish.packet_id {
+            self.unanswered_topics.published(id, publish.message.topic.as_bytes(), update);
+        }
+    }
+
+    /// The tree gets a message before the cluster decides on it. Corrects the tree if the PUBACK or PUBREC says that it was not published.
+    pub(super) fn count_answer(&self, message: &Unanswered, code: ReasonCode) {
+        let why = if code.is_error() {
+            NotPublished::Refused
+        } else if self.connection.key_note() == Some(KeyRefusal::Repeated) {
+            NotPublished::Repeated
+        } else {
+            return;
+        };
+        if let Some((topic, update)) = message.topic().zip(message.update) {
+            self.context.topics.lock().mark(topic, update, why);
         }
     }
 }
 
 /// Refused messages do not count, and a QoS 0 message without RETAIN was counted when it was routed.
-pub(super) fn counts_when_proposed(publish: &Publish) -> bool {
+fn counts_when_proposed(publish: &Publish) -> bool {
     publish.verdict == PublishVerdict::Admit && (publish.packet_id.is_some() || publish.message.retain)
 }
 
@@ -50,7 +75,7 @@ fn published_topic(output: &Output) -> Option<&Topic> {
 #[cfg(test)]
 mod tests {
     use quartet_broker::{Boot, ConnectionId, NodeId, SessionSlot};
-    use quartet_packet::{PacketId, ReasonCode};
+    use quartet_packet::PacketId;
 
     use super::*;
 

@@ -46,11 +46,6 @@ impl Task {
     }
 
     pub(super) fn remember_command(&mut self, command: &ConnectionCommand) {
-        if let ConnectionCommand::Publish(publish) = command
-            && let Some(id) = publish.packet_id
-        {
-            self.unanswered_topics.published(id, publish.message.topic.as_bytes());
-        }
         match command {
             ConnectionCommand::Publish(publish) if let PublishVerdict::Refuse(code) = publish.verdict => {
                 let detail =
@@ -75,13 +70,16 @@ impl Task {
         if let ServerPacket::SubAck(packet_id, codes) = packet {
             self.report_filters(*packet_id, codes);
         } else if let ServerPacket::PubAck(packet_id, code) | ServerPacket::PubRec(packet_id, code) = packet {
-            let topic = self.unanswered_topics.answered(*packet_id);
+            let message = self.unanswered_topics.answered(*packet_id);
+            if let Some(message) = &message {
+                self.count_answer(message, *code);
+            }
             let Some(refused) = RefusedRequest::of(packet) else { return };
             let refused =
                 self.connection.key_note().map_or(refused, |refusal| RefusedRequest::Key(*code, refusal));
             let own = self.connection.refusal(RefusalOf::Message(Some(*packet_id)), *code);
             let detail = RefusalDetail::of(own);
-            let topic = topic.as_deref().and_then(|topic| str::from_utf8(topic).ok());
+            let topic = message.as_ref().and_then(|message| message.topic());
             self.log_refused(refused, RefusalDetail { topic: detail.topic.or(topic), ..detail });
             // Omit the topic, so that a rejection that `remember_command` already recorded is not counted twice.
             self.remember(Happened::Refused(refused), RefusalDetail::default());

@@ -9,7 +9,7 @@ import { bytes, date, escapedName, excerpt, name, number, span } from "../words.
 import { publisher, showRetained } from "./retained.js";
 
 /**
- * @typedef {{ milliseconds_ago: number, payload_bytes: number, text: string | null }} LastValue
+ * @typedef {{ milliseconds_ago: number, payload_bytes: number, text: string | null, not_published?: string }} LastValue
  * @typedef {{ bytes: number, start_base64?: string, set_at?: string, set_by?: any }} Retained
  * @typedef {{ path: string, messages_per_second: number, bytes_per_second: number, has_branches: boolean, last: LastValue | null,
  *   retained?: Retained | null }} Branch
@@ -25,7 +25,12 @@ const MAX_ROWS = 1000;
 
 /** @param {Branch} branch */
 function lastValue({ last }) {
-  return last && [last.text && excerpt(last.text, SHOWN), h("small", `${bytes(last.payload_bytes)}, ${span(last.milliseconds_ago)} ago`)];
+  if (!last) return null;
+  return [
+    last.text && excerpt(last.text, SHOWN),
+    h("small", `${bytes(last.payload_bytes)}, ${span(last.milliseconds_ago)} ago`),
+    last.not_published && h("small.warning", `${last.not_published}, so not delivered`),
+  ];
 }
 
 /** @param {Branch} branch */
