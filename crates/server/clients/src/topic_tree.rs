@@ -102,8 +102,8 @@ pub struct TopicTree {
     all: Traffic,
     pruned_at: u64,
     last_update: UpdateId,
-    /// Whether a busy client was sampled, so that some of its topics and last values may be missing.
-    has_sampled: bool,
+    /// Whether a busy client was sampled, or a topic was too deep or too long, so that topics and last values may be missing.
+    has_gap: bool,
 }
 
 impl TopicTree {
@@ -122,11 +122,13 @@ impl TopicTree {
         }
         let traffic = Traffic { at: now, messages: sample.messages as f32, bytes: sample.bytes as f32 };
         self.all.add(traffic);
-        self.has_sampled |= sample.has_gap;
+        self.has_gap |= sample.has_gap;
         let ends = topic.match_indices('/').map(|(end, _)| end).chain([topic.len()]);
-        for path in
-            ends.take(DEEPEST).take_while(|end| *end <= LONGEST_PATH).filter_map(|end| topic.get(..end))
-        {
+        for (level, end) in ends.enumerate() {
+            let Some(path) = topic.get(..end).filter(|_| level < DEEPEST && end <= LONGEST_PATH) else {
+                self.has_gap = true;
+                break;
+            };
             let has_room = self.branches.len() < MOST_BRANCHES;
             let branch = match self.branches.get_mut(path) {
                 Some(branch) => branch,
@@ -197,7 +199,7 @@ impl TopicTree {
     /// The branches of all depths under `prefix`, unsorted and without `has_branches`, and whether topics may be missing.
     pub fn below(&self, prefix: &str, MonotonicTime(now): MonotonicTime) -> (Vec<Branch>, bool) {
         let below = self.branches.iter().filter(|(path, _)| path.starts_with(prefix));
-        (below.map(|(path, branch)| branch.view(path, now)).collect(), self.is_partial() || self.has_sampled)
+        (below.map(|(path, branch)| branch.view(path, now)).collect(), self.is_partial() || self.has_gap)
     }
 
     /// Returns the direct children of `prefix`, busiest first, and every branch of the tree with more than 1% of all messages.
@@ -273,6 +275,7 @@ mod tests {
             tree.add(topic, &[0xff], None, Sample::of_one(MonotonicTime(0), 1));
         }
         assert_eq!(tree.branches.len(), 2 + DEEPEST + 1);
+        assert!(tree.below("", MonotonicTime(5)).1, "the tree says that it is partial");
         let under_empty = tree.level("/", MonotonicTime(5)).branches;
         assert_eq!(
             under_empty[0].last,

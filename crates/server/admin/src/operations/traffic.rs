@@ -115,7 +115,7 @@ pub struct TopicTree {
     pub entries: Vec<TreeEntry>,
     /// The start of the next page; null on the last page
     pub next: Option<String>,
-    /// Whether a node has seen more topics than it tracks. Retained topics are never missing
+    /// Whether a node has seen more, deeper or longer topics than it tracks. Retained topics are never missing
     pub is_partial: bool,
     /// Nodes whose published topics are missing: they do not answer, or run 0.5.0
     pub silent_nodes: Vec<String>,

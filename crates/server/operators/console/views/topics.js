@@ -70,7 +70,7 @@ async function readLevel(query, wanted, notes, request) {
       found.set(entry.path, earlier ? { ...earlier, has_branches: true } : entry);
     }
     for (const node of page.silent_nodes) notes.add(`${node} does not answer or runs an older release: what is published there is missing.`);
-    if (page.is_partial) notes.add("Traffic is sampled: topics and last values may be missing, unless they are retained.");
+    if (page.is_partial) notes.add("Topics are too many, too deep or too long to track: some may be missing, unless they are retained.");
     from = page.next;
   }
   return { branches: [...found.values()], hasMore: from != null };
