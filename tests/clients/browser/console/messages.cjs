@@ -93,6 +93,11 @@ const steps = {
     await tab.isUsable();
   },
 
+  async "a delayed message is watched under its real topic"() {
+    await tab.go("topics", { search: "delayed/99" });
+    await tab.page.locator('a[href*="filter=secret%2Fa"]').first().waitFor();
+  },
+
   async "the ACL hides who has set a retained message, but not what earlier releases show"() {
     assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
     await guest.go("retained");

@@ -43,7 +43,9 @@ function retainedValue({ retained }) {
 /** @param {Branch} branch */
 function actions({ path, has_branches: isParent, retained }) {
   const show = retained && button("Show", () => showRetained(path), { "aria-label": `Show ${escapedName(path.slice(0, 1000))}` });
-  return h("div.row", link("watch", { filter: isParent ? `${path}/#` : path, start: true }, "Watch it"), show);
+  // Subscribers get a delayed message under its real topic.
+  const filter = (isParent ? `${path}/#` : path).replace(/^\$delayed\/([^/]*\/)?/, "");
+  return h("div.row", link("watch", { filter, start: true }, "Watch it"), show);
 }
 
 /** @type {Record<string, (branch: Branch) => unknown>} */
