@@ -71,6 +71,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     if !json {
         let more = next.map(|next| format!("; continue with --from {next}")).unwrap_or_default();
         writeln!(out, "the queue has {}{more}", words::count(total, "message"))?;
+        if total == 0 {
+            writeln!(
+                out,
+                "quartet session show counts messages in flight, and those that wait in shared subscriptions"
+            )?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
