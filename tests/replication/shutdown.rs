@@ -83,8 +83,9 @@ fn cluster_keeps_serving_during_a_rolling_restart() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let publisher = Publisher::new(Connect::kept(Version::V311, unique("load")));
-        let addresses = (0..3).map(|node| cluster.address(node)).collect();
-        let mut load = Load::start(addresses, publisher, "rolling", 2, 10);
+        let subscriber = Connect::kept(Version::V5, unique("reader"));
+        let reader = Reader::start(cluster.addresses_from(1), subscriber, "rolling", 2).await?;
+        let mut load = Load::start(cluster.addresses_from(0), publisher, "rolling", 2, 10);
         let began = Instant::now();
         for node in 0..3 {
             let count = load.count() + 100;
@@ -97,6 +98,8 @@ fn cluster_keeps_serving_during_a_rolling_restart() -> Result<()> {
         }
         let took = began.elapsed();
         let report = load.stop().await?;
+        let subscriber = reader.until(numbered(&report.name, report.sent, 64)).await?;
+        History::of(subscriber.delivered()).judge(&report.name, Expected::ExactlyOnce(report.sent))?;
         tell(format!(
             "    rolling restart in {took:.2?}: longest gap {:.2?}, {} messages",
             report.longest_gap, report.sent
