@@ -66,6 +66,15 @@ run({
     await tab.sees(/The target works.*would become/);
     await tab.isUsable();
     assert.deepEqual((await (await api("links")).json()).links, []);
+    // The first answer is lost after the link is stored.
+    await tab.page.route(/links\/hook(\?|$)/, async (route) => {
+      if (route.request().method() !== "PUT") return route.continue();
+      await route.fetch();
+      await route.fulfill({ status: 504, json: { error: "the proxy gave up" } });
+    });
+    await tab.press("Add");
+    await tab.sees("the proxy gave up");
+    await tab.page.unrouteAll();
     await tab.confirm("Add");
     await tab.sees("orders/# goes to");
     await tab.press("Add a link");
@@ -118,7 +127,7 @@ run({
     const seen = await stored();
     await put({ ...seen, batch: 5 });
     await tab.press("Save");
-    await tab.sees("Somebody has changed");
+    await tab.sees("This link has been changed");
     await put(seen);
     await tab.confirm("Save");
     assert.deepEqual(await stored(), { to: "local://", filters, topic: "out" });

@@ -14,6 +14,9 @@ import { KINDS, SECTIONS } from "./link_fields.js";
  * @typedef {{ name: string, definition: Definition }} Link
  */
 
+/** @type {(one?: Definition, other?: Definition) => boolean} */
+const isSame = (one, other) => Object.keys({ ...one, ...other }).every((key) => JSON.stringify(one?.[key]) === JSON.stringify(other?.[key]));
+
 /** @param {Definition} definition */
 const kindOf = ({ to, from }) => /** @type {Kind} */ (from ? "from" : Object.entries(KINDS).find(([, { schemes }]) => schemes.test(to))?.[0]);
 
@@ -92,9 +95,11 @@ async function test(path, definition, { test_topic: topic, test_payload: payload
 async function save(path, definition, link) {
   // PUT replaces whatever is there.
   const current = await find(path);
-  if (current && !link) throw new Error("There is a link with this name. Take another.");
-  if (JSON.stringify(current?.definition) !== JSON.stringify(link?.definition))
-    throw new Error("Somebody has changed or removed this link meanwhile. Cancel, and edit it again.");
+  // If the answer to an earlier attempt was lost, the link is already as the form has it.
+  if (!isSame(current?.definition, definition) && !isSame(current?.definition, link?.definition)) {
+    if (link) throw new Error("This link has been changed or removed meanwhile. Cancel, and edit it again.");
+    throw new Error("There is a link with this name. Cancel and edit that one, or take another name.");
+  }
   await change("PUT", path, { body: definition });
   dispatchEvent(new Event("changed"));
 }
