@@ -61,7 +61,10 @@ run({
     await tab.sees("needs a URL such as postgresql://");
     await tab.choose("Kind", "http");
     await tab.page.getByText("Delivery").click();
-    await tab.fill({ "Messages in a batch": "7" });
+    await tab.fill({ "Wait for a flaky target": "5" });
+    await tab.press("Test");
+    await tab.sees('"Wait for a flaky target" is a time');
+    await tab.fill({ "Messages in a batch": "7", "Wait for a flaky target": "" });
     await tab.press("Test");
     await tab.sees(/The target works.*would become/);
     await tab.isUsable();

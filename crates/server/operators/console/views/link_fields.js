@@ -77,3 +77,16 @@ export const SECTIONS = {
     ["no_host_check", "Do not check the host name", "flag", ["mqtt"]],
   ],
 };
+
+/**
+ * Throws a node's error again, with the labels of the form in place of the command line's flags.
+ * @param {Error} error
+ */
+export function withLabels(error) {
+  const labelled = error.message.replace(/(?<!\S)--([a-z-]+)/g, (flag, word) => {
+    const name = word.replaceAll("-", "_");
+    const found = Object.values(SECTIONS).flat().find(([key]) => [name, `${name}s`, `from_${name}`].includes(key));
+    return found ? `"${found[1]}"` : flag;
+  });
+  throw new Error(labelled);
+}

@@ -4,7 +4,7 @@ import { change, find } from "../api.js";
 import { h, nodes } from "../dom.js";
 import { button, checkbox, choice, dialog, field, form, state, submit, textArea } from "../parts.js";
 import { escaped } from "../words.js";
-import { KINDS, SECTIONS } from "./link_fields.js";
+import { KINDS, SECTIONS, withLabels } from "./link_fields.js";
 
 /**
  * @typedef {import("./link_fields.js").Kind} Kind
@@ -129,7 +129,7 @@ export function editLink(link) {
     // The result appears below the buttons, which in a long form is out of sight.
     const showResult = () => void setTimeout(() => element.scrollIntoView({ block: "end" }));
     const element = form(
-      (/** @type {Values} */ values) => act(values).finally(showResult),
+      (/** @type {Values} */ values) => act(values).catch(withLabels).finally(showResult),
       !link && [field("Name", "name", { required: true }), chooser],
       fields,
       field("Test message: topic", "test_topic", {}),
