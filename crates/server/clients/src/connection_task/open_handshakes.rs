@@ -79,7 +79,11 @@ impl OpenHandshakes {
         let was_open = open.contains_key(&id);
         if was_open || open.len() < MAX_HANDSHAKES {
             let topic = topic.map(|topic| topic.as_bytes()).filter(|bytes| bytes.len() <= MAX_TOPIC_BYTES);
-            open.insert(id, Started { at, topic: topic.map(Box::from), is_repeated: dup || was_open });
+            // A retransmission keeps the time of the first PUBLISH.
+            let first = open.get(&id).filter(|_| dup);
+            let (at, is_repeated) =
+                first.map_or((at, dup || was_open), |first| (first.at, first.is_repeated));
+            open.insert(id, Started { at, topic: topic.map(Box::from), is_repeated });
         }
     }
 
@@ -123,5 +127,14 @@ mod tests {
         );
         ids().for_each(|id| open.end(Direction::ToClient, id));
         assert!(open.0.is_none());
+    }
+
+    #[test]
+    fn retransmission_does_not_reset_the_age() {
+        let (mut open, id) = (OpenHandshakes::default(), PacketId::new(1).expect("an id"));
+        open.start(Direction::FromClient, id, None, false, MonotonicTime(5));
+        open.start(Direction::FromClient, id, None, true, MonotonicTime(10));
+        let report = open.report(MonotonicTime(12));
+        assert_eq!((report[0].age_milliseconds, report[0].age_is_minimum), (7, false));
     }
 }
