@@ -101,6 +101,12 @@ fn queue_listing_and_publishers_of_retained_messages_survive_a_restart() -> Resu
         cluster.restart_all().await?;
         assert_eq!(items(&cluster, "retained list", "messages").await?, retained);
         ensure!(items(&cluster, "session queue away", "messages").await? == queued, "the queue has changed");
+        let mut back = Client::connect(cluster.address(0), &Connect::kept(Version::V5, "away")).await?;
+        for _ in &payloads {
+            back.receive_publish().await?;
+        }
+        let text = run(&cluster, "session handshakes away").await?;
+        ensure!(text.lines().count() == 1 + payloads.len(), "short pages repeat the headings: {text}");
         Ok(())
     })
 }

@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 
 use super::table::Table;
 
+/// The rows of short pages are gathered up to this number, so that the headings are not repeated every few lines.
+pub(super) const TABLE_ROWS: usize = 100;
+
 /// Fetches all pages of a list, and passes each to `take`, both typed and as JSON. `ask` gets the previous page's `next` cursor, which is
 /// empty at first.
 pub(super) async fn each<P: Serialize>(
@@ -24,19 +27,26 @@ pub(super) async fn each<P: Serialize>(
     Ok(())
 }
 
-/// Prints each page of a list as a table, or as one JSON object with `as_json`. Empty tables after the first are left out.
+/// Prints a list as tables, or each page as one JSON object with `as_json`. Empty tables after the first are left out.
 pub(super) async fn print<P: Serialize>(
     ask: impl AsyncFnMut(String) -> anyhow::Result<P>,
     as_json: bool,
     table: fn(&P) -> Table,
 ) -> anyhow::Result<()> {
-    let mut first = true;
+    let (mut first, mut gathered) = (true, None::<Table>);
     each(ask, |page, json| {
         let mut out = anstream::stdout().lock();
         if as_json {
             return Ok(writeln!(out, "{json}")?);
         }
-        let table = table(&page);
+        match &mut gathered {
+            Some(earlier) => earlier.append(table(&page)),
+            None => gathered = Some(table(&page)),
+        }
+        let Some(table) = gathered.take_if(|table| table.len() >= TABLE_ROWS || json["next"].is_null())
+        else {
+            return Ok(());
+        };
         if first || !table.is_empty() {
             write!(out, "{table}")?;
             first = false;

@@ -9,14 +9,12 @@ use quartet_units::words;
 use serde_json::json;
 
 use crate::commands::any_member::AnyMember;
+use crate::commands::pages::TABLE_ROWS;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
 /// Maximum number of payload characters that the table shows.
 const PREVIEW: usize = 60;
-
-/// Large messages make short pages. Their rows are gathered up to this number, so that the header is not repeated every few lines.
-const TABLE_ROWS: usize = 100;
 
 /// List the messages in the queue of a session, the next one first
 ///
