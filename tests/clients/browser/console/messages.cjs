@@ -98,6 +98,14 @@ const steps = {
     await tab.page.locator('a[href*="filter=secret%2Fa"]').first().waitFor();
   },
 
+  async "a client's page says that retained messages are still to come"() {
+    const narrow = await connect("narrow", 1, { properties: { receiveMaximum: 1 } });
+    narrow.stream.unpipe();
+    narrow.subscribe("+/orders", { qos: 1 });
+    await tab.go("client", { id: "narrow" });
+    await tab.sees("still to come for 1 subscription");
+  },
+
   async "the ACL hides who has set a retained message, but not what earlier releases show"() {
     assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
     await guest.go("retained");

@@ -16,6 +16,8 @@ pub struct QueuePage {
     pub kind: ReceiverKind,
     /// The number of messages in the whole queue.
     pub total: u64,
+    /// The number of subscriptions that are still to get retained or stream messages, which are not in the queue.
+    pub replays: u64,
     /// The page's messages that are in memory, each with its index in the queue.
     pub in_memory: Vec<(u64, Delivery)>,
     /// The rest of the page, which follows `in_memory` and which the caller must read from disk.
@@ -36,7 +38,14 @@ impl Inspector<'_> {
             queue.items_at(from).filter_map(|(index, item)| Some((index, item.delivery()?.clone())));
         let in_memory = Vec::from_iter(items.by_ref().take(limit));
         let (free_slots, next) = (length(limit - in_memory.len()), items.next().map(|(index, _)| index));
-        let mut page = QueuePage { kind: session.kind(), total: queue.len(), in_memory, on_disk: None, next };
+        let mut page = QueuePage {
+            kind: session.kind(),
+            total: queue.len(),
+            replays: length(session.outbound.replays().len()),
+            in_memory,
+            on_disk: None,
+            next,
+        };
         let Some(backlog) = queue.backlog().filter(|_| next.is_none()) else { return Some(page) };
         let runs = || backlog.runs().iter().map(BacklogRun::positions);
         let first_from = |index: u64| runs().find(|run| run.end > index).map(|run| run.start.max(index));

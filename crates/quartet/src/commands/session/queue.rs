@@ -52,10 +52,10 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, from, mut limit, target, json } = arguments;
     let (mut member, mut out) = (AnyMember::of(&target).await?, anstream::stdout());
-    let (mut next, mut total, mut rows) = (Some(from), 0, Vec::new());
+    let (mut next, mut total, mut replays, mut rows) = (Some(from), 0, 0, Vec::new());
     while let Some(from) = next.filter(|_| limit > 0) {
         let page = member.ask(ListQueued { client_id: client_id.clone(), from, limit, whole: json }).await?;
-        (next, total) = (page.next, page.total);
+        (next, total, replays) = (page.next, page.total, page.replays);
         limit = limit.saturating_sub(page.messages.len().try_into()?);
         if json {
             writeln!(out, "{}", json!(page))?;
@@ -69,7 +69,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     if !json {
         let more = next.map(|next| format!("; continue with --from {next}")).unwrap_or_default();
         writeln!(out, "the queue has {}{more}", words::count(total, "message"))?;
-        if total == 0 {
+        if replays > 0 {
+            writeln!(
+                out,
+                "retained or stream messages are still to come for {}",
+                words::count(replays, "subscription")
+            )?;
+        } else if total == 0 {
             writeln!(
                 out,
                 "quartet session show counts messages in flight, and those that wait in shared subscriptions"
@@ -106,7 +112,11 @@ fn table(messages: &[QueuedMessage]) -> Table {
             topic_cell(message.and_then(|message| message["topic"].as_str()), queued.omitted),
             Cell::plain(queued.qos),
             Cell::plain(words::size(queued.bytes.into())),
-            Cell::plain(queued.expires_in_milliseconds.map_or_else(|| "-".to_owned(), words::span)),
+            Cell::plain(match queued.expires_in_milliseconds {
+                None => "-".to_owned(),
+                Some(0) => "expired".to_owned(),
+                Some(left) => words::span(left),
+            }),
             Cell::plain(words::shortened(payload, PREVIEW)),
         ]);
     }

@@ -32,6 +32,8 @@ pub struct ListQueued {
 pub struct QueuedMessages {
     /// The number of messages in the whole queue
     pub total: u64,
+    /// The number of subscriptions that are still to get retained or stream messages. Those are read when they are sent, and are not listed
+    pub replays: u64,
     pub messages: Vec<QueuedMessage>,
     /// The start of the next page; null on the last page
     pub next: Option<u64>,

@@ -92,15 +92,19 @@ export function queueCard(client_id, signal) {
     "#QoS": ({ qos }) => qos,
     "#Size": (queued) => bytes(queued.bytes),
     "#Position": ({ position, on_disk }) => [number(position), on_disk && ", on disk"],
-    "#Expires in": (queued) => span(queued.expires_in_milliseconds),
+    "#Expires in": ({ expires_in_milliseconds: left }) => (left === 0 ? "expired" : span(left)),
     Actions: ({ message, position }) =>
       message && h("div.row", button("Show", () => show(client_id, position), { "aria-label": `Show position ${position}` })),
   };
-  /** @param {{ total: number, messages?: Queued[], older?: string }} page */
+  /** @param {{ total: number, replays: number, messages?: Queued[], older?: string }} page */
   function render(page) {
     if (!page.messages) return page.older && card("Queued messages", h("p.warning", page.older));
     const key = (/** @type {Queued} */ queued) => queued.position;
-    return card(count(page.total, "queued message"), table(page.messages, key, columns, nothingOn(page, "No message waits.")));
+    return card(
+      count(page.total, "queued message"),
+      table(page.messages, key, columns, nothingOn(page, "No message waits.")),
+      page.replays > 0 && h("small", `Retained or stream messages are still to come for ${count(page.replays, "subscription")}.`),
+    );
   }
   return paged(signal, (/** @type {object} */ place, /** @type {AbortSignal} */ request) => pageOf("queue", { ...place, client_id }, request), render);
 }

@@ -72,7 +72,7 @@ impl Perform<ListQueued> for Service {
                 page.kind.name()
             )));
         }
-        let (total, mut items, mut next) = (page.total, page.in_memory, page.next);
+        let (total, replays, mut items, mut next) = (page.total, page.replays, page.in_memory, page.next);
         let in_memory = items.len();
         if let Some(request) = page.on_disk {
             let found = self.replica().read_items(request).await.map_err(refused)?;
@@ -88,7 +88,7 @@ impl Perform<ListQueued> for Service {
             let mut messages = Vec::new();
             for (position, delivery) in items {
                 if reader.is_full() {
-                    return QueuedMessages { total, messages, next: Some(position) };
+                    return QueuedMessages { total, replays, messages, next: Some(position) };
                 }
                 let message = reader.read(&delivery);
                 messages.push(QueuedMessage {
@@ -102,7 +102,7 @@ impl Perform<ListQueued> for Service {
                     omitted: message.err(),
                 });
             }
-            QueuedMessages { total, messages, next }
+            QueuedMessages { total, replays, messages, next }
         })
         .await
     }
