@@ -1,4 +1,4 @@
-//! A node's log names nodes, leaders and the requests of operators in plain words.
+//! A node's log names nodes, leaders and the requests of operators in plain words. Log lines and events say why a message was refused.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, http, story, until};
@@ -72,5 +72,21 @@ fn message_refused_for_a_limit_of_the_cluster_is_logged_with_its_topic() -> Resu
             )
             .await?;
         cluster.logs(0, &["message refused", "topic=\"second\""]).await.map(drop)
+    })
+}
+
+#[test]
+fn refused_http_publish_is_an_event_with_the_reason_that_mqtt_would_have() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        plant.run("settings set events=true").await?;
+        let mut listener = plant.connect(0, &Connect::kept(Version::V5, "listener")).await?;
+        listener.subscribe(1, &[("$events/refused/#", 1)]).await?;
+        // The login is `ann:wrong`.
+        let login = "Authorization: Basic YW5uOndyb25n";
+        http::request(plant.cluster.http_address(0), "POST", "/api/v1/publish", &[login], "{}").await?;
+        let event: Value = serde_json::from_slice(&listener.receive_publish().await?.payload)?;
+        ensure!(event["reason"] == "bad-credentials", "{event}");
+        Ok(())
     })
 }

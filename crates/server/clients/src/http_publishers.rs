@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quartet_broker::{Limit, Message, Tenant};
-use quartet_connection::ConnectionTraffic;
+use quartet_connection::{ConnectionTraffic, reason_name};
 use quartet_metrics::DeniedAction;
-use quartet_packet::Utf8String;
+use quartet_packet::{ReasonCode, Utf8String};
 
 use crate::client_events::{Happened, RememberedEvent};
 use crate::context::ClientContext;
@@ -56,6 +56,17 @@ impl HttpRefusal {
             Self::Unavailable(_) => 503,
             Self::Invalid(status) => status,
             Self::KeyInUse => 422,
+        }
+    }
+
+    /// The nearest MQTT reason code, so that `refused` events have the same reasons for both protocols.
+    fn reason_code(self) -> ReasonCode {
+        match self {
+            Self::NoLogin | Self::Login(_) => ReasonCode::BadUserNameOrPassword,
+            Self::Forbidden(_) | Self::Denied | Self::TenantDisabled => ReasonCode::NotAuthorized,
+            Self::Busy(_) | Self::Limit(_) | Self::Invalid(413) => ReasonCode::QuotaExceeded,
+            Self::Unavailable(_) => ReasonCode::ServerUnavailable,
+            Self::Invalid(_) | Self::KeyInUse => ReasonCode::ProtocolError,
         }
     }
 
@@ -135,7 +146,7 @@ impl<'a> HttpSender<'a> {
             DeniedAction::Publish,
             matches!(refusal, HttpRefusal::Denied | HttpRefusal::TenantDisabled).into(),
         );
-        self.context.report_refusal(&client, "publish", &format!("http_{}", refusal.status()));
+        self.context.report_refusal(&client, "publish", reason_name(refusal.reason_code()));
     }
 
     fn remember(&self, happened: Happened, topic: Option<&str>, times: u64) {
