@@ -106,6 +106,15 @@ const steps = {
     await tab.sees("still to come for 1 subscription");
   },
 
+  async "a retained will hides the older last value"() {
+    const device = await connect("device", 1, { will: { topic: "device", payload: "offline", retain: true } });
+    const entry = async () => JSON.parse(await asGuest("topics/tree?search=device")).entries[0];
+    await device.publishAsync("device", "online", { qos: 1 });
+    await eventually(async () => (await entry()).last.milliseconds_ago > 2000);
+    device.stream.destroy();
+    await eventually(async () => (await entry()).retained && (await entry()).last === null);
+  },
+
   async "the ACL hides who has set a retained message, but not what earlier releases show"() {
     assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
     await guest.go("retained");

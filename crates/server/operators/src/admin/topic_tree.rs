@@ -19,6 +19,9 @@ use super::traffic::{check_prefix, summed};
 use super::viewer::Viewer;
 use walk::{sort_key, walk};
 
+/// A node records a message before the cluster retains it, and by its own clock. Within this many milliseconds their order is unknown.
+const ORDER_UNKNOWN: u64 = 1000;
+
 impl Perform<ListTopicTree> for Service {
     async fn perform(&self, request: ListTopicTree) -> Result<TopicTree, Status> {
         check_prefix(&request.prefix)?;
@@ -61,7 +64,14 @@ impl Perform<ListTopicTree> for Service {
 /// Builds one entry of the tree. A topic that the viewer may not see can be listed as the parent of visible ones, but without its messages.
 fn entry(branch: Branch, viewer: &Viewer) -> TreeEntry {
     match Topic::try_from(branch.path.as_str()).ok().filter(|_| viewer.may_see(&branch.path)) {
-        Some(topic) => TreeEntry { branch, retained: summary(viewer, &topic, Detail::Value) },
+        Some(topic) => {
+            // Leave out a last value that a retained message has outdated: a will, a link's message, or one that a stopped node has forgotten.
+            let set_at = viewer.replica.read(|broker| broker.retained(&topic)?.date());
+            let age = set_at.map(|at| viewer.replica.date().0.saturating_sub(at.0));
+            let last =
+                branch.last.filter(|last| age.is_none_or(|age| last.milliseconds_ago <= age + ORDER_UNKNOWN));
+            TreeEntry { branch: Branch { last, ..branch }, retained: summary(viewer, &topic, Detail::Value) }
+        }
         None => TreeEntry { branch: Branch { last: None, ..branch }, retained: None },
     }
 }
