@@ -74,6 +74,7 @@ const steps = {
     }
     for (const query of ["", "prefix=secret/", "search=e"]) assert.doesNotMatch(await asGuest(`topics/tree?${query}`), /secret|recipe/);
     assert.match(await asGuest("topics/tree?search=orders"), /newer/);
+    assert.match(await asGuest("topics/tree?search=a/%23/b"), /"error".*filter/);
   },
 
   async "the tree has every topic of a burst, with its last value"() {

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::retained::{Detail, summary};
 use super::scan::{LONGEST, in_turn};
-use super::service::Service;
+use super::service::{Service, topic_filter};
 use super::sessions::check_search;
 use super::traffic::{check_prefix, summed};
 use super::viewer::Viewer;
@@ -26,6 +26,10 @@ impl Perform<ListTopicTree> for Service {
     async fn perform(&self, request: ListTopicTree) -> Result<TopicTree, Status> {
         check_prefix(&request.prefix)?;
         check_search(&request.search)?;
+        // No topic contains a wildcard, so such a search is meant as a filter.
+        if request.search.contains(['+', '#']) {
+            topic_filter(&request.search)?;
+        }
         let viewer = Viewer::of_request(self.replica());
         let answers =
             self.ask_all(TopicTreeHere { request: request.clone(), viewer: viewer.login.clone() }).await?;
