@@ -198,8 +198,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 async fn ask<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Answer> {
     member.address.ask(request).await.map_err(|error| match error {
-        Error::Absent(why) | Error::Declined(why) => anyhow!(why),
-        _ => anyhow!("{} {error}", member.name),
+        Error::Declined(why) => anyhow!(why),
+        _ => member.describe(error),
     })
 }
 

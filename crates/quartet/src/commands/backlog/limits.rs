@@ -157,8 +157,8 @@ impl Flags {
     async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
         let member = self.target.newest().await?;
         member.address.ask(request).await.map_err(|error| match error {
-            Error::Absent(why) | Error::Declined(why) => anyhow!(why),
-            _ => anyhow!("{} {error}", member.name),
+            Error::Declined(why) => anyhow!(why),
+            _ => member.describe(error),
         })
     }
 

@@ -42,7 +42,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let reply = member.address.ask(GetRetained { topic: arguments.topic }).await;
     let reply = reply.map_err(|error| match error {
         Error::Absent(why) => anyhow!("{why}; see quartet retained list"),
-        _ => anyhow!("{} {error}", member.name),
+        _ => member.describe(error),
     })?;
     let payload =
         serde_json::from_str::<MessageJson>(&reply.message)?.take_payload().map_err(anyhow::Error::msg)?;
