@@ -263,8 +263,8 @@ mod tests {
         let start = Instant::now();
         for since in [start - PAUSE, start] {
             tokio::select! {
-                            _ = server.fetch_after(since, None) => panic!("the fetch did not reach the server"),
-                            _ = listener.accept() => {}
+                _ = server.fetch_after(since, None) => panic!("the fetch did not reach the server"),
+                _ = listener.accept() => {}
             }
         }
         assert!(start.elapsed() >= PAUSE);
