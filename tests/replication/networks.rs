@@ -12,8 +12,8 @@ use anyhow::{Context, Result, ensure};
 use quartet_chaos::Brokers;
 use quartet_chaos::cluster::{LocalCluster, WireState};
 use quartet_tests::{
-    Connect, LIMIT, Publisher, SOON, Traffic, Version, eventually, quartet, quartet_binary, speed, story,
-    tell, unique,
+    Client, Connect, LIMIT, Publisher, SOON, Traffic, Version, eventually, frame, quartet, quartet_binary,
+    speed, story, tell, unique,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -167,5 +167,41 @@ fn nodes_50_and_150_ms_apart_serve() -> Result<()> {
             traffic.end(linked.addresses[leader]).await?;
         }
         Ok(())
+    })
+}
+
+/// Otherwise a message from another node could overtake the DISCONNECT. It would count as sent, so it would get DUP and never expire.
+#[test]
+fn socket_closes_after_the_disconnect_is_committed() -> Result<()> {
+    story(LIMIT, async {
+        let linked = Linked::start(3, "").await?;
+        let leader = linked.leader(&[0, 1, 2]).await?;
+        let (far, connect) = ((leader + 1) % 3, Connect::kept(Version::V311, "device"));
+        let mut publisher =
+            Client::connect(linked.addresses[leader], &Connect::clean(Version::V5, "backend")).await?;
+        let mut device = Client::connect(linked.addresses[far], &connect).await?;
+        device.subscribe(1, &[("orders", 1)]).await?;
+        let wires = linked.local.wires().context("they can be made longer")?;
+        wires.set(
+            |from, _| if from == far { WireState::Slow(Duration::from_millis(150)) } else { WireState::Open },
+        );
+        device.send(&frame::disconnect()).await?;
+        device.closed().await?;
+        publisher.publish("orders", "later", 1, 1).await?;
+        let order = Client::connect(linked.addresses[leader], &connect).await?.take().await?;
+        ensure!(!order.dup, "{order} counts as sent to the closed connection");
+        Ok(())
+    })
+}
+
+#[test]
+fn socket_closes_after_a_disconnect_that_cannot_be_committed() -> Result<()> {
+    story(LIMIT, async {
+        let linked = Linked::start(3, "").await?;
+        let mut device =
+            Client::connect(linked.addresses[0], &Connect::kept(Version::V311, "device")).await?;
+        linked.local.wires().context("they can be cut")?.set(|_, _| WireState::Silent);
+        device.send(&frame::disconnect()).await?;
+        device.closed().await.map(drop)
     })
 }

@@ -16,6 +16,7 @@ mod authenticating;
 mod connecting;
 mod counting_topics;
 mod delivering;
+mod disconnecting;
 mod downloading;
 mod fetching;
 mod handshake_clock;
@@ -397,6 +398,7 @@ impl Task {
         if self.connection.is_over() {
             self.mailbox.finish.end();
         }
+        Box::pin(self.wait_for_disconnect_commit(&mut transport)).await;
         Box::pin(self.send_last_bytes(transport)).await;
         self.closed();
         if self.connection.is_over() { None } else { Some(UnansweredConnect { task: self }) }
