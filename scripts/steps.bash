@@ -37,6 +37,8 @@ failures() {
     /^---- |^error|^ +(FAIL|SIG[A-Z]+|TIMEOUT) \[|panicked at|^ *Error: |signal: / { show($0) }
     /\.md(:[0-9]+: (exit code|not said)|: .* does not say)/ || NR <= causes_end { show($0) }
     /^ *Caused by:/ { causes_end = NR + 2 }
+    # The error of a protocol case, and the message of a panic, are on the next line.
+    /^---- |panicked at/ { causes_end = NR + 1 }
     { previous = $0 }
     function show(line) { if (line ~ /[^ ]/ && !seen[line]++ && ++lines <= 20) print "  " substr(line, 1, 400) }'
 }
