@@ -1,6 +1,6 @@
 //! Fetches and prints the paginated lists of the admin API.
 
-use std::io::Write;
+use std::io::{self, Write};
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::table::Table;
 
 /// The rows of short pages are gathered up to this number, so that the headings are not repeated every few lines.
-pub(super) const TABLE_ROWS: usize = 100;
+const TABLE_ROWS: usize = 100;
 
 /// Fetches all pages of a list, and passes each to `take`, both typed and as JSON. `ask` gets the previous page's `next` cursor, which is
 /// empty at first.
@@ -33,25 +33,92 @@ pub(super) async fn print<P: Serialize>(
     as_json: bool,
     table: fn(&P) -> Table,
 ) -> anyhow::Result<()> {
-    let (mut first, mut gathered) = (true, None::<Table>);
-    each(ask, |page, json| {
-        let mut out = anstream::stdout().lock();
-        if as_json {
-            return Ok(writeln!(out, "{json}")?);
-        }
-        match &mut gathered {
-            Some(earlier) => earlier.append(table(&page)),
-            None => gathered = Some(table(&page)),
-        }
-        let Some(table) = gathered.take_if(|table| table.len() >= TABLE_ROWS || json["next"].is_null())
-        else {
-            return Ok(());
-        };
-        if first || !table.is_empty() {
-            write!(out, "{table}")?;
-            first = false;
+    let mut out = anstream::stdout();
+    match as_json {
+        true => each(ask, |_, json| Ok(writeln!(out, "{json}")?)).await,
+        false => write_tables(&mut out, ask, table).await,
+    }
+}
+
+async fn write_tables<P: Serialize>(
+    out: &mut impl Write,
+    ask: impl AsyncFnMut(String) -> anyhow::Result<P>,
+    table: fn(&P) -> Table,
+) -> anyhow::Result<()> {
+    let (mut rows, mut is_first) = (RowBuffer::default(), true);
+    let fetched = each(ask, |page, _| {
+        let table = table(&page);
+        if std::mem::take(&mut is_first) || !table.is_empty() {
+            rows.push(out, table)?;
         }
         Ok(())
     })
-    .await
+    .await;
+    rows.flush(out)?;
+    fetched
+}
+
+/// Joins short pages into tables of at least [`TABLE_ROWS`] rows.
+#[derive(Default)]
+pub(super) struct RowBuffer(Option<Table>);
+
+impl RowBuffer {
+    pub(super) fn push(&mut self, out: &mut impl Write, page: Table) -> io::Result<()> {
+        match &mut self.0 {
+            Some(earlier) => earlier.append(page),
+            None => self.0 = Some(page),
+        }
+        if self.0.as_ref().is_some_and(|table| table.len() >= TABLE_ROWS) {
+            self.flush(out)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the remaining rows. Call it at the end of the list, and also when a page cannot be fetched.
+    pub(super) fn flush(&mut self, out: &mut impl Write) -> io::Result<()> {
+        self.0.take().map_or(Ok(()), |table| write!(out, "{table}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anyhow::Context;
+
+    use super::*;
+    use crate::commands::table::{Align, Cell};
+
+    /// Lists pages with these numbers of rows; `None` is a request that fails. Returns the number of rows in each table, and success.
+    async fn list(pages: &[Option<usize>]) -> (Vec<usize>, bool) {
+        let ask = async |from: String| {
+            let at: usize = from.parse().unwrap_or(0);
+            Ok(
+                json!({ "rows": pages[at].context("no answer")?, "next": (at + 1 < pages.len()).then_some(at + 1) }),
+            )
+        };
+        let table = |page: &Value| {
+            let mut table = Table::new(&[("heading", Align::Left)]);
+            (0..page["rows"].as_u64().expect("a count")).for_each(|_| table.row(vec![Cell::plain("row")]));
+            table
+        };
+        let mut out = Vec::new();
+        let is_ok = write_tables(&mut out, ask, table).await.is_ok();
+        let text = String::from_utf8_lossy(&out);
+        (text.split("heading").skip(1).map(|table| table.matches("row").count()).collect(), is_ok)
+    }
+
+    #[tokio::test]
+    async fn short_pages_share_one_heading() {
+        assert_eq!(list(&[0, 60, 60, 5, 5].map(Some)).await, (vec![120, 10], true));
+    }
+
+    #[tokio::test]
+    async fn only_an_empty_list_prints_an_empty_table() {
+        assert_eq!(list(&[0, 0].map(Some)).await, (vec![0], true));
+        assert_eq!(list(&[100, 0].map(Some)).await, (vec![100], true));
+    }
+
+    #[tokio::test]
+    async fn rows_before_a_failed_page_are_printed() {
+        assert_eq!(list(&[Some(3), Some(4), None]).await, (vec![7], false));
+    }
 }

@@ -9,7 +9,7 @@ use quartet_units::words;
 use serde_json::json;
 
 use crate::commands::any_member::AnyMember;
-use crate::commands::pages::TABLE_ROWS;
+use crate::commands::pages::RowBuffer;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
@@ -52,21 +52,23 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { client_id, from, mut limit, target, json } = arguments;
     let (mut member, mut out) = (AnyMember::of(&target).await?, anstream::stdout());
-    let (mut next, mut total, mut replays, mut rows) = (Some(from), 0, 0, Vec::new());
+    let (mut next, mut total, mut replays, mut rows) = (Some(from), 0, 0, RowBuffer::default());
     while let Some(from) = next.filter(|_| limit > 0) {
-        let page = member.ask(ListQueued { client_id: client_id.clone(), from, limit, whole: json }).await?;
+        let page = member.ask(ListQueued { client_id: client_id.clone(), from, limit, whole: json }).await;
+        if page.is_err() {
+            rows.flush(&mut out)?;
+        }
+        let page = page?;
         (next, total, replays) = (page.next, page.total, page.replays);
         limit = limit.saturating_sub(page.messages.len().try_into()?);
         if json {
             writeln!(out, "{}", json!(page))?;
-            continue;
-        }
-        rows.extend(page.messages);
-        if !rows.is_empty() && (rows.len() >= TABLE_ROWS || next.is_none() || limit == 0) {
-            write!(out, "{}", table(&std::mem::take(&mut rows)))?;
+        } else if !page.messages.is_empty() {
+            rows.push(&mut out, table(&page.messages))?;
         }
     }
     if !json {
+        rows.flush(&mut out)?;
         let more = next.map(|next| format!("; continue with --from {next}")).unwrap_or_default();
         writeln!(out, "the queue has {}{more}", words::count(total, "message"))?;
         if replays > 0 {
