@@ -96,12 +96,15 @@ impl TakeoverDrain {
     ) {
         let Some((until, Awaited::Peer(node))) = self.remove(ticket) else { return };
         match answer {
-            PeerAnswer::Applied(index) => {
+            // The peer also answers with its index when its own wait times out, so a late answer proves nothing.
+            PeerAnswer::Applied(index) if now < until => {
                 self.silent.remove(&node);
                 return self.wait(ticket, until, Awaited::Entry(index.0));
             }
             PeerAnswer::Failed => self.silent.extend([(node, now)]),
-            PeerAnswer::Late => return outputs.push(self.unanswered(now, ticket, node)),
+            PeerAnswer::Applied(_) | PeerAnswer::Late => {
+                return outputs.push(self.unanswered(now, ticket, node));
+            }
             PeerAnswer::Busy => {
                 self.busy.insert(node, now);
                 return outputs.push(Output::AskAgain(ticket));

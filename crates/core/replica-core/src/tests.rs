@@ -273,6 +273,16 @@ fn session_takeover_retries_a_busy_node_for_a_limited_time() {
 }
 
 #[test]
+fn session_takeover_asks_a_busy_node_again_if_its_answer_comes_after_the_timeout() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    for (delay, answer) in [(0, PeerAnswer::Busy), (1800, PeerAnswer::Applied(LogIndex(1)))] {
+        fixture.handle(Input::AwaitTakeoverDrain(Ticket(1), connection(OTHER)));
+        fixture.advance_millis(delay);
+        assert_eq!(fixture.handle(Input::PeerAnswered(Ticket(1), answer)), [Output::AskAgain(Ticket(1))]);
+    }
+}
+
+#[test]
 fn leader_declares_silent_nodes_down_and_upgrades_the_cluster_after_configured_delays() {
     let mut fixture = Fixture::led_by(LOCAL.node);
     let mut check = |milliseconds, silent| {
