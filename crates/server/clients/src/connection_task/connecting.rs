@@ -39,6 +39,10 @@ const AGAIN: Duration = Duration::from_millis(100);
 /// node needs, and shorter than clients' timeouts.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Replaces `FINISH_TIMEOUT` once the previous connection's node has said that it is busy. The replica then decides when to give up, and on
+/// a loaded node its decision may be seconds late.
+const BUSY_PEER_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A CONNECT that has been read, but not yet answered with CONNACK.
 pub(super) struct PendingConnect {
     connect: Connect,
@@ -145,11 +149,13 @@ impl ClientContext {
                 self.replica.owner_of(client_id).filter(|owner| Some(owner.origin()) == self.origin());
             owner.is_some_and(|owner| self.replica.is_finishing(owner.serial))
         };
+        let mut timeout = FINISH_TIMEOUT;
         loop {
-            match tokio::time::timeout(FINISH_TIMEOUT, self.ask_others(client_id, before.as_ref())).await {
+            match tokio::time::timeout(timeout, self.ask_others(client_id, before.as_ref())).await {
                 Ok(ControlFlow::Break(finished)) => return finished,
                 Err(_) if !is_finishing_here() => return self.replica.owner_of(client_id),
-                Ok(ControlFlow::Continue(())) | Err(_) => {}
+                Ok(ControlFlow::Continue(())) => timeout = BUSY_PEER_TIMEOUT,
+                Err(_) => {}
             }
         }
     }
