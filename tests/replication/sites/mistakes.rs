@@ -160,6 +160,10 @@ fn standby_lag_is_reported_after_a_restart_and_a_wiped_main_forms_no_new_cluster
         status_says(&cluster, 1, &["no quorum"]).await?;
         cluster.restart(0)?;
         cluster.logs(0, &["so no new cluster is formed"]).await?;
+        // The standby misses several of its calls, as during a slow restart.
+        cluster.pause(1).await?;
+        tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+        cluster.go_on(1)?;
         cluster
             .run(0, &["site", "promote", "east"])
             .await?

@@ -294,9 +294,12 @@ impl Formation {
                 SeedsState::Ready(_) | SeedsState::Mixed if !silent.is_empty() => {
                     self.say(&format!("waiting for seeds that do not answer: {}", silent.join(", ")));
                 }
-SeedsState::Ready(None) if !self.config.placement.site.is_empty() && self.strangers.keep_calling() => self.say(
-"a node of an existing cluster takes this one for its member, so no new cluster is formed; if that is a standby, run \
-                     quartet site promote there; to begin empty, stop it"),
+                // One call is enough: a standby is silent while it restarts, which it also does for its promotion.
+                SeedsState::Ready(None)
+                    if !self.config.placement.site.is_empty() && self.strangers.have_called() =>
+                {
+                    self.say_called()
+                }
                 SeedsState::Ready(None) if self.fails_for_first_state().await => return None,
                 SeedsState::Ready(cluster_id) => match self.format_all(cluster_id, &answers).await {
                     Ok(()) => return Some(answers),
@@ -405,6 +408,13 @@ SeedsState::Ready(None) if !self.config.placement.site.is_empty() && self.strang
              or give it a new node id by: quartet cluster replace {name} (after a recovery: quartet cluster add \
              {name} ADDRESS)"
         ));
+    }
+
+    fn say_called(&self) {
+        self.say(
+            "a node of an existing cluster takes this one for its member, so no new cluster is formed; if that is a standby, run \
+             quartet site promote there; to begin empty, stop it and restart this node",
+        );
     }
 
     pub(crate) fn is_formatted(&self) -> bool {

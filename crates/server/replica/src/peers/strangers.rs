@@ -31,6 +31,11 @@ impl Strangers {
         self.met.notify_one();
     }
 
+    /// Whether such a call has come since this process started.
+    pub(crate) fn have_called(&self) -> bool {
+        self.called.lock().is_some()
+    }
+
     pub(crate) fn keep_calling(&self) -> bool {
         self.called.lock().is_some_and(|at| at.elapsed() < CALLS_WITHIN)
     }
