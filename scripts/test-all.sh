@@ -106,17 +106,12 @@ trap wait EXIT
 step "set-up" scripts/setup.sh tests &
 set_up=$!
 required_step "the program" cargo build --locked --bin quartet
-if ! is_whole; then
-  wait $set_up
-  # These parts mostly wait, so they run beside the compiler.
-  step Kubernetes on_kubernetes &
-fi
 required_step "the test programs" cargo test --locked --no-run --test protocol "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
 if is_whole; then
   for version in 0.3.0 0.4.0; do step "release $version" tests/upgrade/setup.sh $version; done
 fi
-if is_whole; then wait $set_up; fi
+wait $set_up
 [[ ! -s $steps/failed ]] || report
 
 choose_tests
@@ -128,11 +123,12 @@ compute lints >"$steps/lints" &
 threads=$(($(nproc) < 8 ? 4 * $(nproc) : 32))
 step "tests with processes" scripts/nextest.sh run --locked --test-threads "${NEXTEST_TEST_THREADS:-$threads}" \
   "${with_processes[@]}" --filterset "$runnable"
-step "the protocol as two tenants" protocol_as_tenants
+# Kubernetes would starve the tests with processes. So it runs after them, beside the rest of the lints and the simulation.
 case $mode in
-  --kubernetes) step Kubernetes on_kubernetes ;;
+  --kubernetes | --ci) step Kubernetes on_kubernetes ;;
   "") not_run "the tests on Kubernetes: \`make test-kubernetes\` runs them" ;;
 esac
+step "the protocol as two tenants" protocol_as_tenants
 wait
 cat "$steps"/{lints,simulation}
 report
