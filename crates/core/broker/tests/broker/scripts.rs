@@ -2,7 +2,7 @@
 //!
 //! The first line of each file under `scripts/` names the rule that the file demonstrates. Commands are above `---`, and the expected
 //! output is below it. [`line`] describes the commands. After each log entry, every invariant is checked, and the state must survive saving
-//! and loading unchanged.
+//! and loading unchanged. A script begins as a new cluster does, unless its first command names an older cluster version.
 //!
 //! `REWRITE_SCRIPTS=1 cargo test --test broker scripts::` regenerates the expected output. Review the diff afterwards.
 
@@ -13,13 +13,12 @@ mod stage;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quartet_broker::{NEWEST_CLUSTER_VERSION, Settings};
 use stage::Stage;
 
 #[test]
 fn every_golden_script_produces_its_expected_output() {
-    let root = Path::new("scripts");
-    let rewrite = std::env::var_os("REWRITE_SCRIPTS").is_some();
-    let scripts = scripts_under(root);
+    let scripts = all_scripts();
     assert!(scripts.len() >= 40, "found only {} scripts", scripts.len());
     let mut different = Vec::new();
     for path in &scripts {
@@ -28,7 +27,7 @@ fn every_golden_script_produces_its_expected_output() {
         if played == written {
             continue;
         }
-        if rewrite {
+        if rewrites() {
             fs::write(path, &played).expect("the checkout can be written");
         } else {
             different.push(format!("{}:\n{}", path.display(), difference(&written, &played)));
@@ -46,7 +45,7 @@ fn play(path: &Path, written: &str) -> String {
         "{}: the first line names the statement that is shown",
         path.display()
     );
-    let mut stage = Stage::new();
+    let mut stage = Stage::new(first_cluster_version(written), Settings::of_new_clusters());
     let mut played = format!("{first}\n");
     let mut output: Vec<String> = Vec::new();
     let mut skipping = false;
@@ -82,8 +81,23 @@ fn play(path: &Path, written: &str) -> String {
     played.trim_end().to_owned() + "\n"
 }
 
-fn scripts_under(root: &Path) -> Vec<PathBuf> {
-    let mut open = vec![root.to_owned()];
+fn rewrites() -> bool {
+    std::env::var_os("REWRITE_SCRIPTS").is_some()
+}
+
+/// The lines of a script without its comments and its expected output.
+fn commands(script: &str) -> impl Iterator<Item = &str> {
+    let above_output = script.split("\n\n").flat_map(|block| block.lines().take_while(|line| *line != "---"));
+    above_output.filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+fn first_cluster_version(script: &str) -> u16 {
+    let named = commands(script).next().and_then(|first| first.strip_prefix("cluster "));
+    named.map_or(NEWEST_CLUSTER_VERSION, |version| version.parse().expect("a cluster version"))
+}
+
+fn all_scripts() -> Vec<PathBuf> {
+    let mut open = vec![PathBuf::from("scripts")];
     let mut scripts = Vec::new();
     while let Some(folder) = open.pop() {
         for entry in fs::read_dir(folder).expect("a folder of scripts") {

@@ -49,7 +49,8 @@
 //! ```text
 //! NODEUP A 2                                  node A starts its second run; `NODEDOWN A 2` ends that run
 //! wait 5                                      advances time by 5 seconds
-//! upgrade 2                                   raises the cluster version to 2
+//! cluster 3                                   as the first command: the release with cluster version 3 has formed the cluster
+//! upgrade [4]                                 raises the cluster version to the newest (or to 4)
 //! vote A 7 digest=1                           node A reports its digest of the state at entry 7
 //! report A number=1 [since=1] [packets_received=5 …] [uptime=9] [name=node-a]
 //!                                             node A reports its counters for $SYS

@@ -7,9 +7,10 @@ mod registry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_broker::{
-    Admission, Backlog, BacklogId, Broker, Command, CommandNumber, ConnectionCommand, ConnectionId, Delivery,
-    Effect, Effects, History, JobList, LogIndex, Message, MessageHandle, Origin, PublishDue, Refill, Rows,
-    ServerPacket, SessionSlot, Settings, Timestamp, invariants,
+    Admission, Backlog, BacklogId, Broker, ClusterCommand, Command, CommandNumber, Configure,
+    ConnectionCommand, ConnectionId, Delivery, Effect, Effects, History, JobList, LogIndex, Message,
+    MessageHandle, Origin, PublishDue, Refill, Rows, ServerPacket, SessionSlot, Settings, Timestamp, Upgrade,
+    invariants,
 };
 use quartet_packet::TopicFilter;
 
@@ -48,8 +49,8 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// Creates a broker whose nodes A, B and C are up.
-    pub(crate) fn new() -> Self {
+    /// Forms a cluster in the way that nodes do. After three entries, its nodes A, B and C are up.
+    pub(crate) fn new(cluster_version: u16, settings: Settings) -> Self {
         let mut stage = Self {
             broker: Broker::new(1, Settings::default()),
             index: 0,
@@ -72,8 +73,20 @@ impl Stage {
         for node in ["A", "B", "C"] {
             stage.play(&format!("NODEUP {node} 1")).expect("a first boot");
         }
+        let settings = Configure::new(settings.for_formation(cluster_version), cluster_version);
+        stage.apply(ClusterCommand::Upgrade(Upgrade { cluster_version }).into());
+        stage.apply(ClusterCommand::Configure(settings).into());
         stage.finish();
         stage
+    }
+
+    /// Turns the checks after each entry off, for a run of which only the result counts.
+    pub(crate) fn without_checks(self) -> Self {
+        Self { skips_checks: true, ..self }
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.broker.digest()
     }
 
     /// Runs one line and returns its output.
@@ -94,6 +107,8 @@ impl Stage {
         }
         let line = Line::parse(line)?;
         match line.word(0)? {
+            "cluster" if u64::from(self.broker.cluster_version()) == line.number(1)? => {}
+            "cluster" => return Err("only the first command can name the cluster's version".into()),
             "trace" => self.trace = true,
             "restart" => self.broker = self.rows.thaw().map_err(|error| error.to_string())?,
             "tenant" | "user" | "ban" | "api-token" => output.extend(self.change_registry(&line)?),
@@ -263,7 +278,7 @@ impl Stage {
     fn cycle(&mut self, line: &Line) -> Outcome<()> {
         let (publisher, topic, subscriber) = (line.word(2)?, line.word(3)?, line.word(4)?);
         let qos = line.option("qos")?.unwrap_or(1);
-        self.skips_checks = true;
+        let skipped = std::mem::replace(&mut self.skips_checks, true);
         for _ in 0..line.number(1)? {
             let sent = self.play(&format!("{publisher} PUBLISH {topic} \"\" qos={qos} id=1"))?;
             if qos == 2 {
@@ -276,7 +291,7 @@ impl Stage {
                 self.play(&format!("{subscriber} {step} {id}"))?;
             }
         }
-        self.skips_checks = false;
+        self.skips_checks = skipped;
         Ok(())
     }
 
@@ -315,11 +330,11 @@ impl Stage {
         let (publisher, prefix) = (line.word(2)?.to_owned(), line.word(3)?.to_owned());
         let expiry = line.text("expiry").map_or(String::new(), |seconds| format!("expiry={seconds}"));
         let how = if line.has("unkept") { "qos=0" } else { "qos=1 retain" };
-        self.skips_checks = true;
+        let skipped = std::mem::replace(&mut self.skips_checks, true);
         for number in 0..line.number(1)? {
             self.play(&format!("{publisher} PUBLISH {prefix}{number:04} \"{number}\" {how} {expiry}"))?;
         }
-        self.skips_checks = false;
+        self.skips_checks = skipped;
         Ok(())
     }
 

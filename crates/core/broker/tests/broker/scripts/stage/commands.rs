@@ -26,7 +26,9 @@ impl Stage {
             "NODEDOWN" => Ok(ClusterCommand::NodeDown(NodeDown { origin: boot(line)? }).into()),
             "wait" => Ok(ClusterCommand::AdvanceTime(AdvanceTime).into()),
             "upgrade" => {
-                Ok(ClusterCommand::Upgrade(Upgrade { cluster_version: small(line.number(1)?)? }).into())
+                let is_named = line.words.len() > 1;
+                let cluster_version = if is_named { small(line.number(1)?)? } else { NEWEST_CLUSTER_VERSION };
+                Ok(ClusterCommand::Upgrade(Upgrade { cluster_version }).into())
             }
             "vote" => Ok(ClusterCommand::VoteDigest(VoteDigest {
                 node: node(line.word(1)?)?,
