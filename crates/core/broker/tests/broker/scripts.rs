@@ -7,6 +7,7 @@
 //! `REWRITE_SCRIPTS=1 cargo test --test broker scripts::` regenerates the expected output. Review the diff afterwards.
 
 mod line;
+mod released;
 mod show;
 mod stage;
 
