@@ -41,6 +41,8 @@ choose_tests() {
   needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with|skipped_release::)/)" \
     "a build of 0.3.0, as in \`make test-all\`" is_whole
   needs "test(/^upgrade::faults_of_0_4::/)" "a build of 0.4.0, as in \`make test-all\`" is_whole
+  needs "test(/^upgrade::(keys|sparkplug|tenants|tokens)::/) | test(old_nodes_report_unsupported)" \
+    "a build of 0.5.0, as in \`make test-all\`" is_whole
 }
 
 no_node_has_planted_bugs() {
@@ -109,7 +111,7 @@ required_step "the program" cargo build --locked --bin quartet
 required_step "the test programs" cargo test --locked --no-run --test protocol "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
 if is_whole; then
-  for version in 0.3.0 0.4.0; do step "release $version" tests/upgrade/setup.sh $version; done
+  for version in 0.3.0 0.4.0 0.5.0; do step "release $version" tests/upgrade/setup.sh $version; done
 fi
 wait $set_up
 [[ ! -s $steps/failed ]] || report

@@ -25,7 +25,7 @@ fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_need_their_setting() 
         let order = |payload: &str| json!({ "topic": "orders/1", "payload": payload });
         Client::connect(cluster.address(0), &asking("books")).await?.subscribe(1, &[("orders/#", 1)]).await?;
         for node in 0..3 {
-            // The first message is published through 0.5.0, and the others through 0.6.0 in a mixed-version cluster.
+            // The first message is published through 0.5.0, and the others through this release in a mixed-version cluster.
             ensure!(post(&cluster, &login, Some(&node.to_string()), order("old")).await? == POSTED);
             stop(&mut cluster, node).await?;
             start(&mut cluster, node, None)?;

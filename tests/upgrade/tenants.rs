@@ -3,12 +3,12 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
 
-use super::{last_release, start, stop, upgrade};
+use super::{release, start, stop, upgrade};
 
 #[test]
 fn tenants_need_the_cluster_upgrade_and_cannot_claim_a_prefix_already_in_use() -> Result<()> {
     story(LIMIT, async {
-        let (mut cluster, (_, old)) = (Cluster::prepare(&ClusterOptions::patient())?, last_release()?);
+        let (mut cluster, old) = (Cluster::prepare(&ClusterOptions::patient())?, release("0.5.0")?);
         (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
         cluster.healthy().await?;
         let run =

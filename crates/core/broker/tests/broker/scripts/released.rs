@@ -13,7 +13,7 @@ use super::{all_scripts, commands, first_cluster_version, rewrites};
 const RECORD: &str = "scripts/released.digests";
 
 /// The cluster version of the last release.
-const LAST_RELEASED: u16 = NEWEST_CLUSTER_VERSION;
+const LAST_RELEASED: u16 = NEWEST_CLUSTER_VERSION - 1;
 
 #[test]
 fn released_cluster_versions_apply_every_script_as_recorded() {
