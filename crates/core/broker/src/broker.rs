@@ -358,28 +358,46 @@ impl Broker {
 
 impl PartialEq for Broker {
     fn eq(&self, other: &Self) -> bool {
-        self.cluster == other.cluster
-            && self.receivers.ends == other.receivers.ends
-            && self.receivers.broadcasts == other.receivers.broadcasts
-            && self.counts.counters == other.counts.counters
-            && self.store.messages.next() == other.store.messages.next()
-            && self.store.retained == other.store.retained
-            && self.system == other.system
-            && self.acl.access == other.acl.access
-            && self.acl.recheck_from == other.acl.recheck_from
-            && self.receivers.full_queues == other.receivers.full_queues
-            && self.store.budget == other.store.budget
-            && self.receivers.queue_rules == other.receivers.queue_rules
-            && self.receivers.notes.all() == other.receivers.notes.all()
-            && self.store.publish_keys == other.store.publish_keys
-            && self.receivers.subscriptions.crowds.missed == other.receivers.subscriptions.crowds.missed
-            && self.registry == other.registry
-            && self.receivers.collectors.iter().eq(other.receivers.collectors.iter())
-            && self.receivers.collectors.used_positions == other.receivers.collectors.used_positions
-            && self.store.delayed.iter().eq(other.store.delayed.iter())
-            && self.receivers.groups.next() == other.receivers.groups.next()
-            && self.receivers.groups.iter().eq(other.receivers.groups.iter())
-            && self.receivers.sessions.iter().eq(other.receivers.sessions.iter())
+        // The ignored fields are derived from the others, or are not replicated.
+        let Self { cluster, receivers, store, acl, registry, system, counts } = self;
+        let Receivers {
+            sessions,
+            groups,
+            collectors,
+            ends,
+            broadcasts,
+            full_queues,
+            queue_rules,
+            queue_rules_changed: _,
+            links: _,
+            notes,
+            subscriptions,
+        } = receivers;
+        let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
+        let Acl { access, text_hash: _, access_changed: _, recheck_from } = acl;
+        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _ } = counts;
+        *cluster == other.cluster
+            && *ends == other.receivers.ends
+            && *broadcasts == other.receivers.broadcasts
+            && *counters == other.counts.counters
+            && messages.next() == other.store.messages.next()
+            && *retained == other.store.retained
+            && *system == other.system
+            && *access == other.acl.access
+            && *recheck_from == other.acl.recheck_from
+            && *full_queues == other.receivers.full_queues
+            && *budget == other.store.budget
+            && *queue_rules == other.receivers.queue_rules
+            && notes.all() == other.receivers.notes.all()
+            && *publish_keys == other.store.publish_keys
+            && subscriptions.crowds.missed == other.receivers.subscriptions.crowds.missed
+            && *registry == other.registry
+            && collectors.iter().eq(other.receivers.collectors.iter())
+            && collectors.used_positions == other.receivers.collectors.used_positions
+            && delayed.iter().eq(other.store.delayed.iter())
+            && groups.next() == other.receivers.groups.next()
+            && groups.iter().eq(other.receivers.groups.iter())
+            && sessions.iter().eq(other.receivers.sessions.iter())
     }
 }
 

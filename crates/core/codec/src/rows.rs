@@ -86,11 +86,12 @@ pub struct HeadRow {
 
 /// Appends an encoded `HeadRow`, the first row of a stored state, to `out`.
 pub fn put_head(head: &HeadRow, out: &mut BytesMut) {
+    let HeadRow { cluster_id, last_log_id, membership } = head;
     let out = &mut Writer::new(out);
     out.u8(VERSION);
-    out.raw(&head.cluster_id.to_be_bytes());
-    out.bytes(&head.last_log_id);
-    out.bytes(&head.membership);
+    out.raw(&cluster_id.to_be_bytes());
+    out.bytes(last_log_id);
+    out.bytes(membership);
 }
 
 /// Decodes a `HeadRow`, the first row of a stored state.

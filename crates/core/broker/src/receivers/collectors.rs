@@ -297,7 +297,9 @@ impl Collectors {
     /// The digest of all streams and work queues. It is 0 if there are none, so that older releases get the same digest. Recomputing it on
     /// each call is affordable, because their in-memory state is bounded.
     pub(crate) fn digest(&self) -> u64 {
-        self.iter().fold(0, |digest, (slot, collector)| {
+        // The used positions have a digest of their own.
+        let Self { used_positions: _, rosters: _, by_slot, changed: _ } = self;
+        by_slot.iter().fold(0, |digest, (slot, collector)| {
             let mixer = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
             digest
                 ^ match &**collector {

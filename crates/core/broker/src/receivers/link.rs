@@ -81,10 +81,11 @@ impl LinkMarks {
     }
 
     fn mix(&self, hasher: DigestHasher) -> DigestHasher {
-        let hasher = hasher.word(self.skipped).word(length(self.dead_letters.len()));
-        let hasher = self.dead_letters.iter().copied().fold(hasher, DigestHasher::word);
-        self.offsets.iter().fold(hasher, |hasher, (partition, next)| {
-            hasher.bytes(partition.topic.as_bytes()).word(partition.number.into()).word(*next)
+        let Self { skipped, dead_letters, offsets } = self;
+        let hasher = hasher.word(*skipped).word(length(dead_letters.len()));
+        let hasher = dead_letters.iter().copied().fold(hasher, DigestHasher::word);
+        offsets.iter().fold(hasher, |hasher, (Partition { topic, number }, next)| {
+            hasher.bytes(topic.as_bytes()).word((*number).into()).word(*next)
         })
     }
 }
@@ -92,10 +93,10 @@ impl LinkMarks {
 impl Link {
     /// The link's hash in the digest. Sessions are hashed often, so `changed_at` is hashed instead of the long text of the definition.
     pub(crate) fn element(&self) -> u64 {
-        let hasher =
-            DigestHasher::new(DigestKind::Link).word(length(self.definition.len())).flag(self.paused);
-        let hasher = hasher.word(self.added_at.0).word(self.changed_at.0);
+        let Self { definition, paused, added_at, changed_at, marks } = self;
+        let hasher = DigestHasher::new(DigestKind::Link).word(length(definition.len())).flag(*paused);
+        let hasher = hasher.word(added_at.0).word(changed_at.0);
         // The link's progress is hashed only if any is recorded, so that older releases get the same digest.
-        if self.marks.is_empty() { hasher } else { self.marks.mix(hasher) }.finish()
+        if marks.is_empty() { hasher } else { marks.mix(hasher) }.finish()
     }
 }

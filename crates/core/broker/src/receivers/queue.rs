@@ -292,7 +292,9 @@ impl Queue {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.content.digest ^ self.backlog().map_or(0, Backlog::digest)
+        let QueueContent { chunks: _, len: _, bytes: _, qos0: _, digest, backlog, expiries: _ } =
+            &*self.content;
+        *digest ^ backlog.as_deref().map_or(0, Backlog::digest)
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
@@ -306,9 +308,12 @@ impl Queue {
 /// Queues with the same items are equal, however the items are divided into chunks.
 impl PartialEq for Queue {
     fn eq(&self, other: &Self) -> bool {
-        self.head_position == other.head_position
-            && self.content.len == other.content.len
-            && self.content.backlog == other.content.backlog
+        // The items are compared one by one, because equal queues may be cut into different chunks.
+        let Self { head_position, content } = self;
+        let QueueContent { chunks: _, len, bytes: _, qos0: _, digest: _, backlog, expiries: _ } = &**content;
+        *head_position == other.head_position
+            && *len == other.content.len
+            && *backlog == other.content.backlog
             && self.items_at(0).eq(other.items_at(0))
     }
 }

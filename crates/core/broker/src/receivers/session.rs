@@ -86,7 +86,7 @@ pub(crate) struct Session {
     /// (`subscriptions/crowds.rs`). This is the sum of those counters when the client left, so any later growth is the session's loss.
     pub(crate) missed_before: u64,
     /// The Maximum Packet Size of the session's last connection, in bytes. `None` means no limit.
-    maximum_packet_size: Option<NonZeroU32>,
+    pub(crate) maximum_packet_size: Option<NonZeroU32>,
     /// How the session's last connection logged in. For a tenant's stream or work queue, only the tenant is set.
     pub(crate) login: Login,
     /// The topic rights from the token of the connected client. `None` if there is no token that lists topics.
@@ -103,11 +103,11 @@ pub(crate) struct Session {
     /// Set if the session belongs to a link, a stream or a work queue instead of an MQTT client.
     pub(crate) link: Option<Box<Link>>,
     /// The kind and name under which operators see the session, if `link` is set. Derived from the client id.
-    linked: Option<Box<Receiver>>,
+    pub(crate) linked: Option<Box<Receiver>>,
     /// Hash of the principal, for the limits of one user ([`Users`](crate::stores::user_usage::Users)).
     pub(crate) user: u64,
     /// The cached hash of the client id and the user, for the session's digest.
-    identity: u64,
+    pub(crate) identity: u64,
 }
 
 impl Session {
@@ -303,36 +303,71 @@ impl Session {
         )
     }
 
-    fn combine_digests(&self, identity: u64, inbound: u64, outbound: u64, filters: u64) -> u64 {
+    fn combine_digests(
+        &self,
+        identity: u64,
+        inbound_digest: u64,
+        outbound_digest: u64,
+        filters_digest: u64,
+    ) -> u64 {
+        // The ignored fields come as arguments, are derived, or are not replicated.
+        let Self {
+            client_id: _,
+            principal: _,
+            version,
+            connection,
+            last_connect,
+            session_expiry,
+            expires_at,
+            left_at,
+            ending,
+            unpumped,
+            overflowed,
+            undelivered,
+            missed_before,
+            maximum_packet_size,
+            login,
+            grants,
+            had_grants,
+            deferred,
+            inbound: _,
+            outbound,
+            filters,
+            will,
+            link,
+            linked: _,
+            user: _,
+            identity: _,
+        } = self;
         let mixer = DigestHasher::new(DigestKind::Session)
             .word(identity)
-            .word(u64::from(self.version.level()))
-            .word(self.last_connect.0)
-            .word(u64::from(self.session_expiry))
-            .optional(self.expires_at.map(|at| at.0))
-            .flag(self.ending)
-            .flag(self.unpumped)
-            .word(self.overflowed)
-            .word(inbound)
-            .word(outbound)
-            .word(filters)
-            .word(length(self.filters.len()))
-            .optional(self.will.as_ref().map(|will| will.element()));
+            .word(u64::from(version.level()))
+            .word(last_connect.0)
+            .word(u64::from(*session_expiry))
+            .optional(expires_at.map(|at| at.0))
+            .flag(*ending)
+            .flag(*unpumped)
+            .word(*overflowed)
+            .word(inbound_digest)
+            .word(outbound_digest)
+            .word(filters_digest)
+            .word(length(filters.len()))
+            .optional(will.as_ref().map(|will| will.element()));
         // The following fields are hashed only when they are set, so that older releases get the same digest.
-        let mixer = self.left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
-        let mixer = self.link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
-        let mixer = self.maximum_packet_size().into_iter().map(u64::from).fold(mixer, DigestHasher::word);
-        let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
-        let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
-        let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
-        let mixer = if self.missed_before > 0 { mixer.word(self.missed_before) } else { mixer };
-        let mixer = if self.had_grants { mixer.flag(true) } else { mixer };
-        let mixer = if self.outbound.resumed_handshakes > 0 {
-            mixer.word(self.outbound.resumed_handshakes.into())
+        let mixer = left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
+        let mixer = link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
+        let mixer = maximum_packet_size.iter().map(|size| size.get().into()).fold(mixer, DigestHasher::word);
+        let mixer = deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
+        let mixer = login.mix(mix_counts(undelivered.as_deref(), mixer));
+        let mixer = grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
+        let mixer = if *missed_before > 0 { mixer.word(*missed_before) } else { mixer };
+        let mixer = if *had_grants { mixer.flag(true) } else { mixer };
+        let mixer = if outbound.resumed_handshakes > 0 {
+            mixer.word(outbound.resumed_handshakes.into())
         } else {
             mixer
         };
-        match self.connection {
+        match *connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()
             }

@@ -143,10 +143,24 @@ impl Sessions {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        let mut stale_hashes = self.stale_hashes.clone();
+        // The ignored fields are derived from the others, or are not replicated.
+        let Self {
+            slots,
+            free: _,
+            by_client: _,
+            expiries: _,
+            consumers: _,
+            indexes: _,
+            digest,
+            stale_hashes,
+            changed_workers: _,
+            marks: _,
+            faults: _,
+        } = self;
+        let mut stale_hashes = stale_hashes.clone();
         stale_hashes.sort_unstable();
         stale_hashes.dedup();
-        stale_hashes.into_iter().fold(self.digest, |digest, slot| match self.slots.get(slot.index()) {
+        stale_hashes.into_iter().fold(*digest, |digest, slot| match slots.get(slot.index()) {
             Some(Some(entry)) => digest ^ entry.element ^ element(slot, entry.session.digest()),
             Some(None) | None => digest,
         })

@@ -180,16 +180,14 @@ impl MessageStream {
     }
 
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = self
-            .rules
-            .filters
-            .iter()
-            .fold(mixer.bytes(self.name.as_bytes()), |mixer, filter| mixer.bytes(filter.as_bytes()));
-        let words =
-            [self.rules.keep.into(), self.rules.maximum, self.items.digest(), self.last_time.0, self.evicted];
+        let Self { name, rules, items, last_time, evicted, gaps } = self;
+        let StreamRules { filters, keep, maximum } = rules;
+        let mixer =
+            filters.iter().fold(mixer.bytes(name.as_bytes()), |mixer, filter| mixer.bytes(filter.as_bytes()));
+        let words = [(*keep).into(), *maximum, items.digest(), last_time.0, *evicted];
         words
             .into_iter()
-            .chain(self.gaps.iter().flat_map(|gap| [gap.start, gap.end]))
+            .chain(gaps.iter().flat_map(|gap| [gap.start, gap.end]))
             .fold(mixer, DigestHasher::word)
     }
 }

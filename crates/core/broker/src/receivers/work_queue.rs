@@ -293,26 +293,39 @@ impl WorkQueue {
     }
 
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } = self.progress;
-        let mixer = self
-            .rules
-            .mix(mixer.bytes(self.name.as_bytes()))
+        let Self {
+            name,
+            rules,
+            progress,
+            failed,
+            in_doubt,
+            former_filters,
+            unanswered,
+            answered,
+            letters,
+            barriers,
+            key_queues,
+            indexes: _,
+        } = self;
+        let WorkProgress { done, failed: failures, is_behind, last_worker, served_at, last_request } =
+            *progress;
+        let mixer = rules
+            .mix(mixer.bytes(name.as_bytes()))
             .word(done)
-            .word(failed)
+            .word(failures)
             .flag(is_behind)
             .word(last_worker.into());
         let mixer =
             [served_at, last_request].into_iter().filter(|word| *word > 0).fold(mixer, DigestHasher::word);
-        let mixer =
-            self.failed.iter().chain(&self.in_doubt).fold(mixer, |mixer, kept| mixer.word(kept.digest()));
-        let mixer = self.former_filters.iter().fold(mixer, |mixer, filter| mixer.bytes(filter.as_bytes()));
-        let mixer = self.unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
+        let mixer = failed.iter().chain(in_doubt).fold(mixer, |mixer, kept| mixer.word(kept.digest()));
+        let mixer = former_filters.iter().fold(mixer, |mixer, filter| mixer.bytes(filter.as_bytes()));
+        let mixer = unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
             mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.position))
         });
-        let answered = self.answered.iter().flat_map(|(worker, sequence)| [worker.0.into(), *sequence]);
-        let barriers = self.barriers.iter().flat_map(|barrier| [barrier.position, barrier.number]);
-        let mixer = answered.chain(barriers).fold(self.letters.mix(mixer), DigestHasher::word);
-        self.key_queues().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(key)))
+        let answered = answered.iter().flat_map(|(worker, sequence)| [worker.0.into(), *sequence]);
+        let barriers = barriers.iter().flat_map(|&Barrier { position, number }| [position, number]);
+        let mixer = answered.chain(barriers).fold(letters.mix(mixer), DigestHasher::word);
+        key_queues.iter().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(*key)))
     }
 
     /// The work queue's name without the tenant prefix, as the tenant's clients see it.
@@ -356,7 +369,8 @@ impl WorkQueue {
 impl AwaitedLetters {
     /// Adds the awaited dead letters to a digest. The default value adds nothing, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let jobs = self.jobs.iter().flat_map(|(number, job)| [*number, job.position]);
-        jobs.chain((self.acknowledged > 0).then_some(self.acknowledged)).fold(mixer, DigestHasher::word)
+        let Self { jobs, acknowledged } = self;
+        let jobs = jobs.iter().flat_map(|(number, FailedJob { position, size: _ })| [*number, *position]);
+        jobs.chain((*acknowledged > 0).then_some(*acknowledged)).fold(mixer, DigestHasher::word)
     }
 }

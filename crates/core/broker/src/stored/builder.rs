@@ -51,35 +51,61 @@ impl BrokerBuilder {
     /// # Errors
     /// [`Error::NodeTwice`] if the header lists a node twice.
     pub fn new(header: StateHeader) -> Result<Self, Error> {
-        let expected = header.digest;
-        let mut broker = Broker::new(header.seed, header.settings);
-        broker.cluster.cluster_version = header.cluster_version;
-        broker.cluster.index = header.index;
-        broker.cluster.time = header.time;
-        broker.cluster.calendar = header.calendar;
-        broker.cluster.era = header.era;
-        broker.cluster.sites = *header.sites;
-        broker.store.publish_keys.counts = header.key_counts;
-        broker.receivers.subscriptions.crowds.missed = header.missed_by_crowds;
-        broker.receivers.collectors.used_positions = header.used_positions;
-        broker.store.messages = Messages::new(header.next_message);
-        broker.receivers.groups = Groups::new(header.next_group);
-        broker.store.retained = RetainedMessages::with_next_number(header.next_retained);
-        broker.counts.counters = header.counters;
-        broker.system = *header.system;
-        broker.acl.recheck_from = header.recheck_from;
-        broker.receivers.full_queues = FullQueues::restored(header.full_queues);
-        broker.store.budget = header.budget;
-        broker.receivers.broadcasts = header.broadcasts;
-        broker.cluster.ended_boots = header.ended_boots.into_iter().collect();
-        for (node, stream) in header.streams {
+        let StateHeader {
+            seed,
+            cluster_version,
+            settings,
+            index,
+            time,
+            next_message,
+            next_group,
+            next_retained,
+            horizon,
+            counters,
+            streams,
+            ended_boots,
+            votes,
+            system,
+            recheck_from,
+            full_queues,
+            budget,
+            calendar,
+            broadcasts,
+            era,
+            sites,
+            used_positions,
+            key_counts,
+            missed_by_crowds,
+            digest: expected,
+        } = header;
+        let mut broker = Broker::new(seed, settings);
+        broker.cluster.cluster_version = cluster_version;
+        broker.cluster.index = index;
+        broker.cluster.time = time;
+        broker.cluster.calendar = calendar;
+        broker.cluster.era = era;
+        broker.cluster.sites = *sites;
+        broker.store.publish_keys.counts = key_counts;
+        broker.receivers.subscriptions.crowds.missed = missed_by_crowds;
+        broker.receivers.collectors.used_positions = used_positions;
+        broker.store.messages = Messages::new(next_message);
+        broker.receivers.groups = Groups::new(next_group);
+        broker.store.retained = RetainedMessages::with_next_number(next_retained);
+        broker.counts.counters = counters;
+        broker.system = *system;
+        broker.acl.recheck_from = recheck_from;
+        broker.receivers.full_queues = FullQueues::restored(full_queues);
+        broker.store.budget = budget;
+        broker.receivers.broadcasts = broadcasts;
+        broker.cluster.ended_boots = ended_boots.into_iter().collect();
+        for (node, stream) in streams {
             let boot = stream.boot;
             if !broker.cluster.proposal_cursors.restore(node, stream) {
                 return Err(Error::NodeTwice { node, boot });
             }
         }
-        broker.receivers.ends = EndedSessions::with_horizon(header.horizon);
-        for (index, node, digest) in header.votes {
+        broker.receivers.ends = EndedSessions::with_horizon(horizon);
+        for (index, node, digest) in votes {
             broker.cluster.votes.record(node, index, digest);
         }
         Ok(Self { broker, expected, sessions: BTreeMap::new(), groups: BTreeMap::new() })
@@ -170,17 +196,29 @@ impl BrokerBuilder {
     /// # Errors
     /// [`Error::GroupTwice`] if the group's id is taken.
     pub fn group(&mut self, part: GroupPart) -> Result<(), Error> {
-        let id = part.id;
-        for delivery in part.queue.iter().filter_map(|(_, item)| item.delivery()).chain(&part.returned) {
+        let GroupPart {
+            id,
+            filter,
+            abandoned,
+            unpumped,
+            cursor,
+            overflowed,
+            undelivered,
+            head_position,
+            queue,
+            backlog,
+            returned,
+        } = part;
+        for delivery in queue.iter().filter_map(|(_, item)| item.delivery()).chain(&returned) {
             self.broker.store.messages.add_references(delivery.handle, delivery.size, 1);
         }
-        let queue = Queue::restored(part.head_position, part.queue, part.backlog);
-        let mut group = Group::restored(part.filter, queue, part.returned);
-        group.abandoned = part.abandoned;
-        group.unpumped = part.unpumped;
-        group.cursor = part.cursor;
-        group.overflowed = part.overflowed;
-        group.undelivered = part.undelivered;
+        let queue = Queue::restored(head_position, queue, backlog);
+        let mut group = Group::restored(filter, queue, returned);
+        group.abandoned = abandoned;
+        group.unpumped = unpumped;
+        group.cursor = cursor;
+        group.overflowed = overflowed;
+        group.undelivered = undelivered;
         match self.groups.insert(id, group) {
             None => Ok(()),
             Some(_) => Err(Error::GroupTwice { id }),
@@ -220,62 +258,102 @@ impl BrokerBuilder {
     /// # Errors
     /// [`Error::SessionTwice`] if the session's slot is taken.
     pub fn session(&mut self, part: SessionPart) -> Result<(), Error> {
-        let slot = part.slot;
-        let mut session =
-            Session::new(self.broker.cluster.seed, part.client_id, part.principal, part.version, part.window);
-        session.connection = part.connection;
-        session.last_connect = part.last_connect;
-        session.session_expiry = part.session_expiry;
-        session.expires_at = part.expires_at;
-        session.left_at = part.left_at;
-        session.ending = part.ending;
-        session.unpumped = part.unpumped;
-        session.overflowed = part.overflowed;
-        session.undelivered = part.undelivered;
-        session.set_maximum_packet_size(part.maximum_packet_size);
-        session.set_tenant(part.login.tenant);
-        session.login = part.login;
-        (session.grants, session.had_grants) = (Grants::new(part.grants), part.had_grants);
-        session.deferred = part.deferred;
+        let SessionPart {
+            slot,
+            client_id,
+            principal,
+            version,
+            connection,
+            last_connect,
+            session_expiry,
+            expires_at,
+            ending,
+            unpumped,
+            overflowed,
+            undelivered,
+            maximum_packet_size,
+            login,
+            grants,
+            had_grants,
+            missed_before,
+            unreleased,
+            window,
+            window_limits,
+            resumed_handshakes,
+            outcomes,
+            next_packet_id,
+            next_sequence,
+            inflight,
+            head_position,
+            queue,
+            backlog,
+            deferred,
+            cursors,
+            unfreed_ids,
+            freeing_answers,
+            replays,
+            replay_writing,
+            subscriptions,
+            will,
+            repetitions,
+            deduplication,
+            left_at,
+            link,
+        } = part;
+        let mut session = Session::new(self.broker.cluster.seed, client_id, principal, version, window);
+        session.connection = connection;
+        session.last_connect = last_connect;
+        session.session_expiry = session_expiry;
+        session.expires_at = expires_at;
+        session.left_at = left_at;
+        session.ending = ending;
+        session.unpumped = unpumped;
+        session.overflowed = overflowed;
+        session.undelivered = undelivered;
+        session.set_maximum_packet_size(maximum_packet_size);
+        session.set_tenant(login.tenant);
+        session.login = login;
+        (session.grants, session.had_grants) = (Grants::new(grants), had_grants);
+        session.deferred = deferred;
 
-        for (packet_id, message) in part.unreleased {
+        for (packet_id, message) in unreleased {
             session.inbound.hold(packet_id, message);
         }
-        session.inbound.restore(part.repetitions, part.deduplication);
-        session.inbound.outcomes = part.outcomes;
-        if let Some(will) = part.will {
+        session.inbound.restore(repetitions, deduplication);
+        session.inbound.outcomes = outcomes;
+        if let Some(will) = will {
             self.broker.store.messages.add_references(will.message.handle, will.message.size, 1);
             session.will = Some(Box::new(will));
         }
-        for (_, message) in &part.inflight {
+        for (_, message) in &inflight {
             if let Some(delivery) = message.step.delivery() {
                 self.broker.store.messages.add_references(delivery.handle, delivery.size, 1);
             }
         }
-        for (_, item) in &part.queue {
+        for (_, item) in &queue {
             refer(&mut self.broker.store.messages, item);
         }
         session.outbound = Outbound::restored(
-            part.window,
-            part.next_packet_id,
-            part.next_sequence,
-            Queue::restored(part.head_position, part.queue, part.backlog),
-            Replays::restored(part.replays, part.replay_writing),
-            part.inflight,
+            window,
+            next_packet_id,
+            next_sequence,
+            Queue::restored(head_position, queue, backlog),
+            Replays::restored(replays, replay_writing),
+            inflight,
         );
-        session.outbound.window_limits = part.window_limits;
-        session.outbound.resumed_handshakes = part.resumed_handshakes;
-        session.outbound.cursors.0 = part.cursors.into();
-        session.outbound.freeing_answers = part.freeing_answers;
-        session.outbound.set_unfreed_ids(part.unfreed_ids);
-        if let Some(link) = part.link {
+        session.outbound.window_limits = window_limits;
+        session.outbound.resumed_handshakes = resumed_handshakes;
+        session.outbound.cursors.0 = cursors.into();
+        session.outbound.freeing_answers = freeing_answers;
+        session.outbound.set_unfreed_ids(unfreed_ids);
+        if let Some(link) = link {
             let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());
             self.broker.receivers.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));
             session.set_link(link);
         }
-        session.missed_before = part.missed_before;
+        session.missed_before = missed_before;
         self.broker.receivers.subscriptions.set_offline(slot, session.is_offline());
-        for (filter, subscription) in part.subscriptions {
+        for (filter, subscription) in subscriptions {
             self.broker.receivers.subscriptions.insert(&filter, slot, subscription);
             session.filters.insert(filter, subscription);
         }
@@ -320,26 +398,38 @@ impl Broker {
     /// # Errors
     /// Fails if the snapshot is inconsistent, or does not match the digest that was stored with it.
     pub fn thaw(parts: BrokerParts) -> Result<Self, Error> {
-        let mut builder = BrokerBuilder::new(parts.header)?;
-        builder.access(parts.access);
-        builder.row(Row::QueueRules(parts.queue_rules))?;
-        for group in parts.groups {
+        let BrokerParts {
+            header,
+            access,
+            queue_rules,
+            groups,
+            retained,
+            sessions,
+            ends,
+            publish_keys,
+            registry,
+            others,
+        } = parts;
+        let mut builder = BrokerBuilder::new(header)?;
+        builder.access(access);
+        builder.row(Row::QueueRules(queue_rules))?;
+        for group in groups {
             builder.group(group)?;
         }
-        for retained in parts.retained {
+        for retained in retained {
             builder.retained(retained)?;
         }
-        for session in parts.sessions {
+        for session in sessions {
             builder.session(session)?;
         }
-        for (client_id, last_connect) in parts.ends {
+        for (client_id, last_connect) in ends {
             builder.ended(client_id, last_connect);
         }
-        for (key, used) in parts.publish_keys {
+        for (key, used) in publish_keys {
             builder.row(Row::UsedKey(key, used))?;
         }
-        parts.registry.into_iter().try_for_each(|row| builder.row(Row::Registry(row)))?;
-        parts.others.into_iter().try_for_each(|row| builder.row(row))?;
+        registry.into_iter().try_for_each(|row| builder.row(Row::Registry(row)))?;
+        others.into_iter().try_for_each(|row| builder.row(row))?;
         builder.finish()
     }
 }

@@ -23,6 +23,7 @@ use quartet_packet::Utf8String;
 
 use crate::broker::Broker;
 use crate::mutant;
+use crate::receivers::all::Receivers;
 use crate::receivers::collectors::CollectorChanges;
 use crate::receivers::groups::table::GroupChange;
 use crate::receivers::link::notes::{LinkNote, NoteTable};
@@ -38,6 +39,7 @@ use crate::stores::publish_keys::KeyChanges;
 use crate::stores::publish_keys::batch::BatchChanges;
 use crate::stores::registry::rows::RegistryChanges;
 use crate::stores::retained::ChangedTopics;
+use crate::stores::store::Store;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
 
@@ -117,38 +119,38 @@ impl Broker {
     /// Returns the whole state as rows to write. This does not affect what the next checkpoint collects.
     #[must_use]
     pub fn all_rows(&self) -> Changes {
+        // The ignored fields are in the header, are derived, or are not replicated.
+        let Self { cluster: _, receivers, store, acl, registry, system: _, counts: _ } = self;
+        let Receivers {
+            sessions,
+            groups,
+            collectors,
+            ends,
+            broadcasts: _,
+            full_queues: _,
+            queue_rules,
+            queue_rules_changed: _,
+            links: _,
+            notes,
+            subscriptions: _,
+        } = receivers;
+        let Store { messages: _, retained, delayed, budget: _, samples: _, publish_keys, tenant_quotas: _ } =
+            store;
         Changes {
             header: Some(self.header()),
-            access: Some(self.acl.access.clone()).filter(|access| *access != AccessState::default()),
-            queue_rules: Some(self.receivers.queue_rules.clone())
-                .filter(|rules| *rules != QueueRules::default()),
-            groups: self.receivers.groups.all(),
+            access: Some(acl.access.clone()).filter(|access| *access != AccessState::default()),
+            queue_rules: Some(queue_rules.clone()).filter(|rules| *rules != QueueRules::default()),
+            groups: groups.all(),
             freed: FreedSlots::new(),
-            sessions: self.receivers.sessions.all(),
-            ended: self.receivers.ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
-            retained: self.store.retained.all(),
-            key_batches: self.store.publish_keys.table.all(),
-            earlier_keys: self
-                .store
-                .publish_keys
-                .earlier
-                .iter()
-                .map(|(key, used)| (key, Some(used)))
-                .collect(),
-            registry: self.registry.rows().map(Ok).collect(),
-            notes: self.receivers.notes.all().clone(),
-            collectors: self
-                .receivers
-                .collectors
-                .iter()
-                .map(|(slot, collector)| (slot, Some(collector.clone())))
-                .collect(),
-            delayed: self
-                .store
-                .delayed
-                .iter()
-                .map(|message| (message.number, Some(message.clone())))
-                .collect(),
+            sessions: sessions.all(),
+            ended: ends.iter().map(|(client_id, at)| (client_id.clone(), Some(at))).collect(),
+            retained: retained.all(),
+            key_batches: publish_keys.table.all(),
+            earlier_keys: publish_keys.earlier.iter().map(|(key, used)| (key, Some(used))).collect(),
+            registry: registry.rows().map(Ok).collect(),
+            notes: notes.all().clone(),
+            collectors: collectors.iter().map(|(slot, collector)| (slot, Some(collector.clone()))).collect(),
+            delayed: delayed.iter().map(|message| (message.number, Some(message.clone()))).collect(),
         }
     }
 }
@@ -156,17 +158,33 @@ impl Broker {
 impl Changes {
     /// Removes the collected changes and calls `each` for every one, in the order in which they must be applied.
     pub fn drain(&mut self, mut each: impl FnMut(RowChange)) {
-        if let Some(header) = self.header.take() {
+        let Self {
+            header,
+            access,
+            queue_rules,
+            groups,
+            freed,
+            sessions,
+            ended,
+            retained,
+            earlier_keys,
+            key_batches,
+            registry,
+            collectors,
+            delayed,
+            notes,
+        } = self;
+        if let Some(header) = header.take() {
             each(RowChange::Put(Row::Header(header)));
         }
-        if let Some(access) = self.access.take() {
+        if let Some(access) = access.take() {
             each(RowChange::Put(Row::Access(access)));
         }
-        if let Some(rules) = self.queue_rules.take() {
+        if let Some(rules) = queue_rules.take() {
             each(RowChange::Put(Row::QueueRules(rules)));
         }
         for GroupChange { id, group, queue: QueueChange { dequeued: passed, expired, from } } in
-            mem::take(&mut self.groups)
+            mem::take(groups)
         {
             each(match &group {
                 Some(group) => RowChange::Put(Row::Group(group_part(id, group))),
@@ -181,12 +199,12 @@ impl Changes {
             }
         }
         // Delete ended sessions before writing the others. Rows are keyed by the index in the session table, which a new session may reuse.
-        for (slot, positions) in mem::take(&mut self.freed) {
+        for (slot, positions) in mem::take(freed) {
             each(RowChange::Delete(RowKey::Session(slot)));
             delete_queued(slot, positions, &mut each);
         }
         for SessionChange { slot, session, queue: QueueChange { dequeued: passed, expired, from } } in
-            mem::take(&mut self.sessions)
+            mem::take(sessions)
         {
             each(RowChange::Put(Row::Session(session_part(slot, &session))));
             delete_queued(slot, passed, &mut each);
@@ -195,47 +213,47 @@ impl Changes {
                 each(RowChange::Put(Row::Queued { session: slot, position, item: item.clone() }));
             }
         }
-        for (client_id, ended) in mem::take(&mut self.ended) {
+        for (client_id, ended) in mem::take(ended) {
             each(match ended {
                 Some(last_connect) => RowChange::Put(Row::Ended { client_id, last_connect }),
                 None => RowChange::Delete(RowKey::Ended(client_id)),
             });
         }
-        for (topic, retained) in self.retained.drain() {
+        for (topic, retained) in retained.drain() {
             each(match retained {
                 Some(retained) => RowChange::Put(Row::Retained(RetainedPart { topic, retained })),
                 None => RowChange::Delete(RowKey::Retained(topic)),
             });
         }
-        for (id, batch) in mem::take(&mut self.key_batches).0 {
+        for (id, batch) in mem::take(key_batches).0 {
             each(match batch {
                 Some(batch) => RowChange::Put(Row::KeyBatch(batch)),
                 None => RowChange::Delete(RowKey::KeyBatch(id)),
             });
         }
-        for (key, used) in mem::take(&mut self.earlier_keys) {
+        for (key, used) in mem::take(earlier_keys) {
             each(match used {
                 Some(used) => RowChange::Put(Row::UsedKey(key, used)),
                 None => RowChange::Delete(RowKey::UsedKey(key)),
             });
         }
-        for change in mem::take(&mut self.registry) {
+        for change in mem::take(registry) {
             each(match change {
                 Ok(row) => RowChange::Put(Row::Registry(row)),
                 Err(key) => RowChange::Delete(RowKey::Registry(key)),
             });
         }
-        for (slot, collector) in mem::take(&mut self.collectors) {
+        for (slot, collector) in mem::take(collectors) {
             each(collector.map_or(RowChange::Delete(RowKey::Collector(slot)), |collector| {
                 RowChange::Put(Row::Collector(slot, collector))
             }));
         }
-        for (number, message) in mem::take(&mut self.delayed) {
+        for (number, message) in mem::take(delayed) {
             each(message.map_or(RowChange::Delete(RowKey::Delayed(number)), |message| {
                 RowChange::Put(Row::Delayed(message))
             }));
         }
-        for ((link, key), value) in mem::take(&mut self.notes) {
+        for ((link, key), value) in mem::take(notes) {
             each(match value.is_empty() {
                 true => RowChange::Delete(RowKey::LinkNote(link, key)),
                 false => RowChange::Put(Row::LinkNote(link, LinkNote { key, value })),

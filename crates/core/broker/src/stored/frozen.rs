@@ -10,17 +10,23 @@ use alloc::vec::Vec;
 use quartet_packet::{Topic, Utf8String};
 
 use crate::broker::Broker;
+use crate::receivers::all::Receivers;
 use crate::receivers::groups::group::Group;
 use crate::receivers::link::notes::LinkNote;
 use crate::receivers::queue::rules::QueueRules;
 use crate::receivers::queue::{Queue, QueueItem};
 use crate::receivers::session::Session;
+use crate::receivers::session::inbound::Inbound;
+use crate::receivers::session::outbound::Outbound;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::stored::rows::Row;
-use crate::stores::acl::AccessState;
+use crate::stores::acl::{AccessState, Acl};
+use crate::stores::cluster::ClusterState;
+use crate::stores::counts::Counts;
 use crate::stores::publish_keys::UsedKey;
 use crate::stores::registry::rows::RegistryRow;
 use crate::stores::retained::RetainedMessage;
+use crate::stores::store::Store;
 use crate::values::message::key::PublishKey;
 use crate::values::receiver::{GroupId, SessionSlot};
 use crate::values::timestamp::LogIndex;
@@ -78,31 +84,64 @@ impl Broker {
 
     /// Builds the header row: the fields that are small or change with every log entry.
     pub(crate) fn header(&self) -> StateHeader {
+        // The ignored fields have rows of their own, are derived, or are not replicated.
+        let Self { cluster, receivers, store, acl, registry: _, system, counts } = self;
+        let Receivers {
+            sessions: _,
+            groups,
+            collectors,
+            ends,
+            broadcasts,
+            full_queues,
+            queue_rules: _,
+            queue_rules_changed: _,
+            links: _,
+            notes: _,
+            subscriptions,
+        } = receivers;
+        let Store { messages, retained, delayed: _, budget, samples: _, publish_keys, tenant_quotas: _ } =
+            store;
+        let Acl { access: _, text_hash: _, access_changed: _, recheck_from } = acl;
+        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _ } = counts;
+        let ClusterState {
+            seed,
+            cluster_version,
+            settings,
+            index,
+            time,
+            calendar,
+            era,
+            proposal_cursors,
+            ended_boots,
+            votes,
+            sites,
+            mutants: _,
+        } = cluster;
         StateHeader {
-            seed: self.cluster.seed,
-            cluster_version: self.cluster.cluster_version,
-            settings: self.cluster.settings.clone(),
-            index: self.cluster.index,
-            time: self.cluster.time,
-            next_message: self.store.messages.next(),
-            next_group: self.receivers.groups.next(),
-            next_retained: self.store.retained.next_number(),
-            horizon: self.receivers.ends.horizon(),
-            counters: self.counts.counters,
-            streams: self.cluster.proposal_cursors.iter().collect(),
-            ended_boots: self.cluster.ended_boots.iter().map(|(k, v)| (*k, *v)).collect(),
-            votes: self.cluster.votes.iter().collect(),
-            system: Box::new(self.system.clone()),
-            recheck_from: self.acl.recheck_from,
-            full_queues: self.receivers.full_queues.iter().collect(),
-            budget: self.store.budget.clone(),
-            calendar: self.cluster.calendar.clone(),
-            broadcasts: self.receivers.broadcasts.clone(),
-            era: self.cluster.era,
-            sites: self.cluster.sites.clone().into(),
-            used_positions: self.receivers.collectors.used_positions.clone(),
-            key_counts: self.store.publish_keys.counts,
-            missed_by_crowds: self.receivers.subscriptions.crowds.missed.clone(),
+            seed: *seed,
+            cluster_version: *cluster_version,
+            settings: settings.clone(),
+            index: *index,
+            time: *time,
+            next_message: messages.next(),
+            next_group: groups.next(),
+            next_retained: retained.next_number(),
+            horizon: ends.horizon(),
+            counters: *counters,
+            streams: proposal_cursors.iter().collect(),
+            ended_boots: ended_boots.iter().map(|(k, v)| (*k, *v)).collect(),
+            votes: votes.iter().collect(),
+            system: Box::new(system.clone()),
+            recheck_from: *recheck_from,
+            full_queues: full_queues.iter().collect(),
+            budget: budget.clone(),
+            calendar: calendar.clone(),
+            broadcasts: broadcasts.clone(),
+            era: *era,
+            sites: sites.clone().into(),
+            used_positions: collectors.used_positions.clone(),
+            key_counts: publish_keys.counts,
+            missed_by_crowds: subscriptions.crowds.missed.clone(),
             digest: self.digest(),
         }
     }
@@ -168,18 +207,33 @@ fn items_with_positions(queue: &Queue) -> Vec<(u64, QueueItem)> {
 
 /// Converts a shared subscription to its stored form. The queue is left empty, because its items have separate rows.
 pub(crate) fn group_part(id: GroupId, group: &Group) -> GroupPart {
+    // The ignored fields are derived from the others, or are not replicated.
+    let Group {
+        filter,
+        abandoned,
+        unpumped,
+        cursor,
+        overflowed,
+        undelivered,
+        queue,
+        returned,
+        returned_bytes: _,
+        returned_digest: _,
+        returned_expiries: _,
+        identity: _,
+    } = group;
     GroupPart {
         id,
-        filter: group.filter.clone(),
-        abandoned: group.abandoned,
-        unpumped: group.unpumped,
-        cursor: group.cursor,
-        overflowed: group.overflowed,
-        undelivered: group.undelivered.clone(),
-        head_position: group.queue().head_position(),
+        filter: filter.clone(),
+        abandoned: *abandoned,
+        unpumped: *unpumped,
+        cursor: *cursor,
+        overflowed: *overflowed,
+        undelivered: undelivered.clone(),
+        head_position: queue.head_position(),
         queue: Vec::new(),
-        backlog: group.queue().backlog().cloned().map(Box::new),
-        returned: group.returned().cloned().collect(),
+        backlog: queue.backlog().cloned().map(Box::new),
+        returned: returned.values().cloned().collect(),
     }
 }
 
@@ -189,49 +243,93 @@ pub(crate) fn retained_part((topic, retained): (Topic, &RetainedMessage)) -> Ret
 
 /// Converts a session to its stored form. The queue is left empty, because its items have separate rows.
 pub(crate) fn session_part(slot: SessionSlot, session: &Session) -> SessionPart {
-    let outbound = &session.outbound;
+    // `unfreed` and `sent` are read through methods. The other ignored fields are derived, or are not replicated.
+    let Session {
+        client_id,
+        principal,
+        version,
+        connection,
+        last_connect,
+        session_expiry,
+        expires_at,
+        left_at,
+        ending,
+        unpumped,
+        overflowed,
+        undelivered,
+        missed_before,
+        maximum_packet_size,
+        login,
+        grants,
+        had_grants,
+        deferred,
+        inbound,
+        outbound,
+        filters,
+        will,
+        link,
+        linked: _,
+        user: _,
+        identity: _,
+    } = session;
+    let Inbound { unreleased, digest: _, repetitions, deduplication, outcomes } = &**inbound;
+    let Outbound {
+        window,
+        window_limits,
+        resumed_handshakes,
+        next_packet_id,
+        unfreed: _,
+        freeing_answers,
+        next_sequence,
+        queue,
+        replays,
+        cursors,
+        sent: _,
+        is_link: _,
+        faults: _,
+    } = outbound;
     let inflight = outbound.inflight().iter();
-    let subscriptions = session.filters.iter();
+    let subscriptions = filters.iter();
     SessionPart {
         slot,
-        client_id: session.client_id.clone(),
-        principal: session.principal.clone(),
-        version: session.version,
-        connection: session.connection,
-        last_connect: session.last_connect,
-        session_expiry: session.session_expiry,
-        expires_at: session.expires_at,
-        ending: session.ending,
-        unpumped: session.unpumped,
-        overflowed: session.overflowed,
-        undelivered: session.undelivered.clone(),
-        maximum_packet_size: session.maximum_packet_size(),
-        unreleased: session.inbound.messages().collect(),
-        window: outbound.window(),
-        window_limits: outbound.window_limits,
-        had_grants: session.had_grants,
-        missed_before: session.missed_before,
-        outcomes: session.inbound.outcomes.clone(),
-        resumed_handshakes: session.outbound.resumed_handshakes,
-        next_packet_id: outbound.next_packet_id(),
-        next_sequence: outbound.next_sequence(),
+        client_id: client_id.clone(),
+        principal: principal.clone(),
+        version: *version,
+        connection: *connection,
+        last_connect: *last_connect,
+        session_expiry: *session_expiry,
+        expires_at: *expires_at,
+        ending: *ending,
+        unpumped: *unpumped,
+        overflowed: *overflowed,
+        undelivered: undelivered.clone(),
+        maximum_packet_size: maximum_packet_size.map(Into::into),
+        unreleased: unreleased.iter().map(|(id, message)| (*id, *message)).collect(),
+        window: *window,
+        window_limits: *window_limits,
+        had_grants: *had_grants,
+        missed_before: *missed_before,
+        outcomes: outcomes.clone(),
+        resumed_handshakes: *resumed_handshakes,
+        next_packet_id: *next_packet_id,
+        next_sequence: *next_sequence,
         inflight: inflight.map(|(id, message)| (*id, message.clone())).collect(),
-        head_position: outbound.queue().head_position(),
+        head_position: queue.head_position(),
         queue: Vec::new(),
-        backlog: outbound.queue().backlog().cloned().map(Box::new),
-        login: session.login,
-        grants: session.grants.as_ref().map(|grants| grants.list.clone()).unwrap_or_default(),
-        deferred: session.deferred,
-        freeing_answers: outbound.freeing_answers,
+        backlog: queue.backlog().cloned().map(Box::new),
+        login: *login,
+        grants: grants.as_ref().map(|grants| grants.list.clone()).unwrap_or_default(),
+        deferred: *deferred,
+        freeing_answers: *freeing_answers,
         unfreed_ids: outbound.unfreed_ids(),
-        cursors: outbound.cursors.0.to_vec(),
-        replays: outbound.replays().iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),
-        replay_writing: outbound.replays().is_writing(),
+        cursors: cursors.0.to_vec(),
+        replays: replays.iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),
+        replay_writing: replays.is_writing(),
         subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),
-        will: session.will.as_deref().cloned(),
-        repetitions: session.inbound.repetitions().cloned().map(Into::into),
-        deduplication: session.inbound.deduplication().cloned(),
-        left_at: session.left_at,
-        link: session.link.clone(),
+        will: will.as_deref().cloned(),
+        repetitions: repetitions.clone(),
+        deduplication: deduplication.as_deref().cloned(),
+        left_at: *left_at,
+        link: link.clone(),
     }
 }

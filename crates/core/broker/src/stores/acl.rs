@@ -97,12 +97,13 @@ pub(crate) struct Acl {
 impl AccessState {
     /// The ACL's contribution to the hash by which replicas compare their states. `text` is the hash of the ACL's text.
     pub(crate) fn element(&self, text: u64) -> u64 {
-        self.history
+        let Self { list: _, loaded_at, checked_from, file, history } = self;
+        history
             .mix(DigestHasher::new(DigestKind::Access))
             .word(text)
-            .word(self.loaded_at.0)
-            .word(self.checked_from.0)
-            .optional(self.file)
+            .word(loaded_at.0)
+            .word(checked_from.0)
+            .optional(*file)
             .finish()
     }
 

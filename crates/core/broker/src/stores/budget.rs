@@ -128,28 +128,29 @@ impl BudgetState {
 
     /// This value's part of the hash by which replicas compare their states. It is 0 while nothing is recorded, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
+        let Self { backlogs, balance, measure, nodes, basis, search_pause, tenant_pauses } = self;
         if *self == Self::default() {
             return 0;
         }
-        let BacklogMeasure { index, live, balance } = self.measure;
-        let nodes = self
-            .nodes
-            .iter()
-            .flat_map(|(node, capacity)| [node.0, capacity.disk, capacity.short_of_memory.into()]);
-        let nodes =
-            nodes.chain(self.nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0));
-        let basis = self.basis.into_iter().flat_map(|basis| [basis.disk, basis.node.0]);
-        let pause = self
-            .search_pause
-            .iter()
-            .chain(self.tenant_pauses.values())
-            .flat_map(|pause| [pause.until.0, pause.from_weight, pause.applies_to_lossless.into()]);
-        let words = [self.backlogs, self.balance, index.0, live, balance]
+        let BacklogMeasure { index, live, balance: measured } = *measure;
+        let capacities =
+            nodes.iter().flat_map(|(node, &NodeCapacity { disk, short_of_memory, memory: _ })| {
+                [node.0, disk, short_of_memory.into()]
+            });
+        let capacities =
+            capacities.chain(nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0));
+        let basis = (*basis).into_iter().flat_map(|BudgetBasis { disk, node }| [disk, node.0]);
+        let pause = search_pause.iter().chain(tenant_pauses.values()).flat_map(
+            |&SearchPause { until, from_weight, applies_to_lossless }| {
+                [until.0, from_weight, applies_to_lossless.into()]
+            },
+        );
+        let words = [*backlogs, *balance, index.0, live, measured]
             .into_iter()
-            .chain(nodes)
+            .chain(capacities)
             .chain(basis)
             .chain(pause)
-            .chain(self.tenant_pauses.keys().map(|tenant| tenant.0.get().into()));
+            .chain(tenant_pauses.keys().map(|tenant| tenant.0.get().into()));
         words.fold(DigestHasher::new(DigestKind::Room), DigestHasher::word).finish()
     }
 }

@@ -62,38 +62,54 @@ pub struct EventCounters {
 impl EventCounters {
     /// The counters' contribution to the hash by which replicas compare their states.
     pub(crate) fn element(&self) -> u64 {
+        let Self {
+            overflowed,
+            expired,
+            unsent,
+            poisoned,
+            superseded,
+            refused,
+            fenced,
+            sessions_expired,
+            wills_published,
+            wills_denied,
+            abandoned,
+            retained_refused,
+            retained_expired,
+            reached,
+            newer,
+            held_identifiers_reused,
+            accounts,
+        } = self;
         let mixer = DigestHasher::new(DigestKind::Header)
-            .word(self.overflowed)
-            .word(self.expired)
-            .word(self.unsent)
-            .word(self.poisoned)
-            .word(self.superseded)
-            .word(self.refused)
-            .word(self.fenced)
-            .word(self.sessions_expired)
-            .word(self.wills_published)
-            .word(self.wills_denied)
-            .word(self.abandoned)
-            .word(self.retained_refused)
-            .word(self.retained_expired);
-        let mixer = self.reached.values().into_iter().fold(mixer, DigestHasher::word);
-        let mixer = match self.held_identifiers_reused {
+            .word(*overflowed)
+            .word(*expired)
+            .word(*unsent)
+            .word(*poisoned)
+            .word(*superseded)
+            .word(*refused)
+            .word(*fenced)
+            .word(*sessions_expired)
+            .word(*wills_published)
+            .word(*wills_denied)
+            .word(*abandoned)
+            .word(*retained_refused)
+            .word(*retained_expired);
+        let mixer = reached.values().into_iter().fold(mixer, DigestHasher::word);
+        let mixer = match *held_identifiers_reused {
             0 => mixer,
             reused => mixer.word(reused),
         };
-        let mixer = Some(self.reached.of_budget())
-            .filter(|count| *count > 0)
-            .into_iter()
-            .fold(mixer, DigestHasher::word);
-        let of_tenants =
-            Some(self.reached.of_tenants()).filter(|counts| counts.iter().any(|count| *count > 0));
+        let mixer =
+            Some(reached.of_budget()).filter(|count| *count > 0).into_iter().fold(mixer, DigestHasher::word);
+        let of_tenants = Some(reached.of_tenants()).filter(|counts| counts.iter().any(|count| *count > 0));
         let mixer = of_tenants.into_iter().flatten().copied().fold(mixer, DigestHasher::word);
-        let mixer = self.accounts.mix(mixer);
+        let mixer = accounts.mix(mixer);
         // The newer counters are left out while all are 0, so that older releases get the same digest.
-        if self.newer == NewerCounters::default() {
+        if *newer == NewerCounters::default() {
             return mixer.finish();
         }
-        self.newer.values().into_iter().fold(mixer, DigestHasher::word).finish()
+        newer.values().into_iter().fold(mixer, DigestHasher::word).finish()
     }
 }
 
@@ -112,7 +128,8 @@ impl NewerCounters {
     /// The counters in the order in which they are stored.
     #[must_use]
     pub fn values(&self) -> [u64; 3] {
-        [self.repetitions, self.publishes_denied, self.refused_for_full_queue]
+        let Self { repetitions, publishes_denied, refused_for_full_queue } = *self;
+        [repetitions, publishes_denied, refused_for_full_queue]
     }
 
     /// The inverse of [`values`](Self::values).
@@ -144,9 +161,10 @@ impl Accounts {
 
     /// Hashes the totals. Adds nothing while they are 0, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        match self.matched {
+        let Self { matched, delivered, undelivered } = self;
+        match *matched {
             0 => mixer,
-            matched => mix_counts(Some(&self.undelivered), mixer.word(matched).word(self.delivered)),
+            matched => mix_counts(Some(undelivered), mixer.word(matched).word(*delivered)),
         }
     }
 }

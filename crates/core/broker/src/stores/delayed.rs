@@ -97,13 +97,14 @@ impl DelayedMessage {
     }
 
     fn element(&self) -> u64 {
+        let Self { number, due, is_date, size, key, by } = self;
+        let mixer = DigestHasher::new(DigestKind::Delayed).word(*number).word(due.0).word((*size).into());
         let mixer =
-            DigestHasher::new(DigestKind::Delayed).word(self.number).word(self.due.0).word(self.size.into());
-        let mixer = self.by.iter().fold(mixer, |mixer, by| {
-            let mixer = mixer.flag(self.is_date).bytes(by.user.as_bytes()).optional(by.added.map(u64::from));
-            by.address.into_iter().fold(TenantId::mix(by.tenant, mixer), DigestHasher::address)
-        });
-        self.key.into_iter().flatten().fold(mixer, DigestHasher::word).finish()
+            by.as_deref().into_iter().fold(mixer, |mixer, DelayedBy { user, added, address, tenant }| {
+                let mixer = mixer.flag(*is_date).bytes(user.as_bytes()).optional(added.map(u64::from));
+                address.iter().copied().fold(TenantId::mix(*tenant, mixer), DigestHasher::address)
+            });
+        (*key).into_iter().flatten().fold(mixer, DigestHasher::word).finish()
     }
 }
 
@@ -238,7 +239,18 @@ impl DelayedMessages {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.digest
+        let Self {
+            by_number: _,
+            by_time: _,
+            by_key: _,
+            by_user: _,
+            by_size: _,
+            size: _,
+            tenants: _,
+            digest,
+            changed: _,
+        } = self;
+        *digest
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {

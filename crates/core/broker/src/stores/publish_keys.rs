@@ -61,17 +61,18 @@ impl UsedKey {
     /// The idempotency key's contribution to the hash by which replicas compare their states. `holder` identifies the client that used the
     /// key, and is `None` for a key from before cluster version 6.
     pub(crate) fn element(self, key: PublishKey, holder: Option<NonZeroU64>) -> u64 {
-        let mixer =
-            DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(self.content).word(self.at.0);
-        self.user.into_iter().chain(holder).map(NonZeroU64::get).fold(mixer, DigestHasher::word).finish()
+        let Self { content, at, user } = self;
+        let mixer = DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(content).word(at.0);
+        user.into_iter().chain(holder).map(NonZeroU64::get).fold(mixer, DigestHasher::word).finish()
     }
 }
 
 impl PartialEq for PublishKeys {
     fn eq(&self, other: &Self) -> bool {
-        self.table.iter().eq(other.table.iter())
-            && self.earlier.iter().eq(other.earlier.iter())
-            && self.counts == other.counts
+        let Self { table, earlier, counts } = self;
+        table.iter().eq(other.table.iter())
+            && earlier.iter().eq(other.earlier.iter())
+            && *counts == other.counts
     }
 }
 
@@ -83,7 +84,8 @@ impl PublishKeys {
 
     /// The keys' part of the hash by which replicas compare their states. It is 0 without keys and counts, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
-        self.table.digest() ^ self.earlier.digest() ^ self.digest_of_counts()
+        let Self { table, earlier, counts: _ } = self;
+        table.digest() ^ earlier.digest() ^ self.digest_of_counts()
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {

@@ -154,7 +154,8 @@ impl PartialEq for Registry {
 
 impl Sweep {
     pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.next.node.0).word(self.next.boot.0).word(self.next.serial);
-        mixer.word(self.since.0).optional(self.again.map(|index| index.0))
+        let Self { next, since, again } = self;
+        let mixer = mixer.word(next.node.0).word(next.boot.0).word(next.serial);
+        mixer.word(since.0).optional(again.map(|index| index.0))
     }
 }

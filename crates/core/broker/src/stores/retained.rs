@@ -84,17 +84,18 @@ impl RetainedMessage {
     }
 
     fn element(&self, key: &[u8]) -> u64 {
+        let Self { handle, qos, expires_at, size, number, publisher, user, set_at } = self;
         let hasher = DigestHasher::new(DigestKind::Retained)
             .bytes(key)
-            .word(self.handle.0)
-            .word(u64::from(self.qos.value()))
-            .optional(self.expires_at.map(|at| at.0))
-            .word(u64::from(self.size))
-            .word(self.number)
-            .word(self.publisher)
-            .word(self.user);
+            .word(handle.0)
+            .word(u64::from(qos.value()))
+            .optional(expires_at.map(|at| at.0))
+            .word(u64::from(*size))
+            .word(*number)
+            .word(*publisher)
+            .word(*user);
         // A missing date adds nothing, so that older releases compute the same digest.
-        self.set_at.iter().fold(hasher, |hasher, date| hasher.word(date.get())).finish()
+        set_at.iter().fold(hasher, |hasher, date| hasher.word(date.get())).finish()
     }
 
     fn amount(&self) -> Amount {
@@ -132,7 +133,22 @@ pub(crate) struct RetainedMessages {
 /// Equality ignores the derived indexes, and which changes a checkpoint has written.
 impl PartialEq for RetainedMessages {
     fn eq(&self, other: &Self) -> bool {
-        self.by_topic == other.by_topic && self.next_number == other.next_number
+        // The ignored fields are derived from the others, or are not replicated.
+        let Self {
+            by_topic,
+            by_last_level: _,
+            deadlines: _,
+            bytes: _,
+            system: _,
+            system_bytes: _,
+            users: _,
+            tenants: _,
+            next_number,
+            digest: _,
+            changed: _,
+            faults: _,
+        } = self;
+        *by_topic == other.by_topic && *next_number == other.next_number
     }
 }
 

@@ -62,18 +62,31 @@ impl NodeCounts {
     /// The counters in the order of the fields.
     #[must_use]
     pub fn values(&self) -> [u64; 11] {
+        let Self {
+            packets_received,
+            packets_sent,
+            bytes_received,
+            bytes_sent,
+            publishes_received,
+            publishes_sent,
+            payload_received,
+            payload_sent,
+            publishes_dropped,
+            sockets,
+            connects,
+        } = *self;
         [
-            self.packets_received,
-            self.packets_sent,
-            self.bytes_received,
-            self.bytes_sent,
-            self.publishes_received,
-            self.publishes_sent,
-            self.payload_received,
-            self.payload_sent,
-            self.publishes_dropped,
-            self.sockets,
-            self.connects,
+            packets_received,
+            packets_sent,
+            bytes_received,
+            bytes_sent,
+            publishes_received,
+            publishes_sent,
+            payload_received,
+            payload_sent,
+            publishes_dropped,
+            sockets,
+            connects,
         ]
     }
 
@@ -179,22 +192,33 @@ pub struct SysState {
 impl SysState {
     /// The `$SYS` state's contribution to the hash by which replicas compare their states.
     pub(crate) fn element(&self) -> u64 {
+        let Self {
+            term,
+            leader,
+            interval,
+            online_since,
+            clients_maximum,
+            totals,
+            nodes,
+            loads,
+            published,
+            due,
+        } = self;
         let mut mixer = DigestHasher::new(DigestKind::System)
-            .word(self.term)
-            .word(self.leader.0)
-            .word(u64::from(self.interval))
-            .word(self.online_since.0)
-            .word(self.clients_maximum);
-        mixer = self.totals.values().into_iter().fold(mixer, DigestHasher::word);
-        mixer = self.loads.mix(mixer.word(length(self.nodes.len())));
-        for (node, newest) in &self.nodes {
-            let NodeGauges { uptime, clients, heap, heap_maximum } = newest.gauges;
-            let words =
-                [node.0, newest.boot.0, newest.since.0, newest.number, uptime, clients, heap, heap_maximum];
-            mixer = words.into_iter().chain(newest.counts.values()).fold(mixer, DigestHasher::word);
-            mixer = mixer.bytes(newest.name.as_bytes()).bytes(newest.version.as_bytes());
+            .word(*term)
+            .word(leader.0)
+            .word(u64::from(*interval))
+            .word(online_since.0)
+            .word(*clients_maximum);
+        mixer = totals.values().into_iter().fold(mixer, DigestHasher::word);
+        mixer = loads.mix(mixer.word(length(nodes.len())));
+        for (node, NodeReport { boot, since, number, name, version, counts, gauges }) in nodes {
+            let NodeGauges { uptime, clients, heap, heap_maximum } = *gauges;
+            let words = [node.0, boot.0, since.0, *number, uptime, clients, heap, heap_maximum];
+            mixer = words.into_iter().chain(counts.values()).fold(mixer, DigestHasher::word);
+            mixer = mixer.bytes(name.as_bytes()).bytes(version.as_bytes());
         }
-        for values in [&self.published, &self.due] {
+        for values in [published, due] {
             mixer = mixer.word(length(values.len()));
             for (topic, payload) in values {
                 mixer = mixer.bytes(topic.as_bytes()).bytes(payload);

@@ -122,14 +122,13 @@ impl BacklogRun {
 
     /// This range's contribution to the hash by which replicas compare their states.
     fn element(&self) -> u64 {
-        let hasher =
-            DigestHasher::new(DigestKind::Backlog).word(self.first).word(self.count).word(self.bytes);
-        let hasher = if self.shared > 0 { hasher.word(self.shared) } else { hasher };
-        let hasher = self
-            .sample
+        let Self { first, count, bytes, since, expires_by, shared, sample } = self;
+        let hasher = DigestHasher::new(DigestKind::Backlog).word(*first).word(*count).word(*bytes);
+        let hasher = if *shared > 0 { hasher.word(*shared) } else { hasher };
+        let hasher = sample
             .iter()
-            .fold(hasher, |hasher, sample| hasher.word(sample.number).word(sample.bytes.get()));
-        hasher.word(self.since.0).optional(self.expires_by.map(|at| at.0)).finish()
+            .fold(hasher, |hasher, Sample { number, bytes }| hasher.word(*number).word(bytes.get()));
+        hasher.word(since.0).optional(expires_by.map(|at| at.0)).finish()
     }
 }
 
@@ -406,20 +405,28 @@ impl Backlog {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        let hasher =
-            DigestHasher::new(DigestKind::Backlog).word(self.id.0).word(self.end).word(self.qos0_below);
-        let hasher = hasher.word(self.chain).flag(self.is_pulled).word(self.digest);
-        let hasher = if self.unsampled > 0 { hasher.word(self.unsampled) } else { hasher };
-        hasher
-            .word(self.size.messages)
-            .word(self.size.bytes)
-            .optional(self.expires_at.map(|at| at.0))
-            .finish()
+        let Self { id, end, qos0_below, chain, is_pulled, unsampled, runs: _, size, expires_at, digest } =
+            self;
+        let hasher = DigestHasher::new(DigestKind::Backlog).word(id.0).word(*end).word(*qos0_below);
+        let hasher = hasher.word(*chain).flag(*is_pulled).word(*digest);
+        let hasher = if *unsampled > 0 { hasher.word(*unsampled) } else { hasher };
+        hasher.word(size.messages).word(size.bytes).optional(expires_at.map(|at| at.0)).finish()
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let Self { id, end, qos0_below, chain, is_pulled, unsampled, .. } = *self;
-        Self { end, qos0_below, chain, is_pulled, unsampled, ..Self::of_runs(id, self.runs.clone()) }.digest()
+        let Self {
+            id,
+            end,
+            qos0_below,
+            chain,
+            is_pulled,
+            unsampled,
+            ref runs,
+            size: _,
+            expires_at: _,
+            digest: _,
+        } = *self;
+        Self { end, qos0_below, chain, is_pulled, unsampled, ..Self::of_runs(id, runs.clone()) }.digest()
     }
 }
 

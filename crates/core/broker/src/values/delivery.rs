@@ -98,25 +98,34 @@ impl Delivery {
 
     /// Adds the delivery to a hash for the state digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let Self {
+            handle,
+            qos,
+            retain,
+            expires_at,
+            size,
+            subscription_identifiers,
+            link_time,
+            passed_on,
+            extra_lifetime,
+            mark,
+        } = self;
         let mut mixer = mixer
-            .word(self.handle.0)
-            .word(u64::from(self.qos.value()))
-            .flag(self.retain)
-            .optional(self.expires_at.map(|at| at.0))
-            .word(u64::from(self.size))
-            .word(length(self.subscription_identifiers.len()));
-        for identifier in &self.subscription_identifiers {
+            .word(handle.0)
+            .word(u64::from(qos.value()))
+            .flag(*retain)
+            .optional(expires_at.map(|at| at.0))
+            .word(u64::from(*size))
+            .word(length(subscription_identifiers.len()));
+        for identifier in subscription_identifiers {
             mixer = mixer.word(u64::from(*identifier));
         }
-        let mixer = self.mark.mix(mixer);
-        let mixer = if self.passed_on { mixer.flag(true) } else { mixer };
-        let mixer = if self.extra_lifetime != ExtraLifetime::NONE {
-            mixer.word(self.extra_lifetime.0.into())
-        } else {
-            mixer
-        };
+        let mixer = mark.mix(mixer);
+        let mixer = if *passed_on { mixer.flag(true) } else { mixer };
+        let mixer =
+            if *extra_lifetime != ExtraLifetime::NONE { mixer.word(extra_lifetime.0.into()) } else { mixer };
         // Hash the arrival time only if it is set, so that older releases without this field compute the same state digest.
-        if self.link_time == Timestamp(0) { mixer } else { mixer.word(self.link_time.0) }
+        if *link_time == Timestamp(0) { mixer } else { mixer.word(link_time.0) }
     }
 
     /// The metadata that the subscriber gets with the message: its position in a stream, or its attempt number in a work queue.

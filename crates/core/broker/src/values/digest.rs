@@ -4,6 +4,8 @@
 //! element's hash and adds the new one, so it costs the same however large the state is. The order of the elements does not matter. Fields
 //! are hashed by hand in a fixed order, because a derived `Hash` may differ between compilers.
 //!
+//! A function that hashes, compares or stores a value destructures it without `..`, so that the compiler finds a forgotten field.
+//!
 //! The hash detects accidental divergence, not attacks. Payloads are not hashed: checksums in the log and in checkpoints protect them.
 
 use alloc::boxed::Box;

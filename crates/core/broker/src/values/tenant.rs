@@ -93,12 +93,12 @@ impl Tenant {
     }
 
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let texts = [&*self.name, self.state.name(), &self.note].map(str::as_bytes);
-        let mixer = texts.into_iter().fold(TenantId::mix(Some(self.id), mixer), DigestHasher::bytes);
-        let quotas = self.quotas.iter();
-        quotas.fold(mixer.word(self.added.0), |mixer, (quota, max)| {
-            mixer.bytes(quota.name().as_bytes()).word(*max)
-        })
+        let Self { id, name, state, quotas, note, added } = self;
+        let texts = [&**name, state.name(), note].map(str::as_bytes);
+        let mixer = texts.into_iter().fold(TenantId::mix(Some(*id), mixer), DigestHasher::bytes);
+        let quotas = quotas.iter();
+        quotas
+            .fold(mixer.word(added.0), |mixer, (quota, max)| mixer.bytes(quota.name().as_bytes()).word(*max))
     }
 }
 

@@ -25,7 +25,7 @@ const COUNTED: u64 = 1 << 53;
 pub(super) fn put_backlog(out: &mut Writer<'_>, backlog: &Backlog) {
     out.u64(backlog.id.0);
     out.length(backlog.runs().len());
-    for BacklogRun { first, count, bytes, since, expires_by, .. } in backlog.runs() {
+    for BacklogRun { first, count, bytes, since, expires_by, shared: _, sample: _ } in backlog.runs() {
         [*first, *count, *bytes, since.0].into_iter().for_each(|number| out.u64(number));
         out.option(*expires_by, |out, at| out.u64(at.0));
     }

@@ -7,9 +7,10 @@ use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
 pub(super) fn put_full_queue(name: QueueName, full: FullQueue, out: &mut Writer<'_>) {
+    let FullQueue { since, taken } = full;
     put_queue_name(out, name);
-    out.u64(full.since.0);
-    out.u64(full.taken);
+    out.u64(since.0);
+    out.u64(taken);
 }
 
 pub(super) fn full_queue(reader: &mut Reader) -> Result<(QueueName, FullQueue), Malformed> {

@@ -9,10 +9,11 @@ use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
 pub(super) fn put_earlier(used: &UsedKey, out: &mut BytesMut) {
+    let UsedKey { content, at, user } = used;
     let out = &mut Writer::new(out);
-    out.raw(&used.content.to_be_bytes());
-    out.u64(used.at.0);
-    used.user.iter().for_each(|user| out.u64(user.get()));
+    out.raw(&content.to_be_bytes());
+    out.u64(at.0);
+    user.iter().for_each(|user| out.u64(user.get()));
 }
 
 pub(super) fn earlier(value: Bytes) -> Result<UsedKey, Malformed> {
@@ -26,10 +27,11 @@ pub(super) fn earlier(value: Bytes) -> Result<UsedKey, Malformed> {
 }
 
 pub(super) fn put_batch(batch: &KeyBatch, out: &mut BytesMut) {
+    let KeyBatch { id: _, user, keys } = batch;
     let out = &mut Writer::new(out);
-    out.u64(batch.user.map_or(0, NonZeroU64::get));
-    out.length(batch.keys.len());
-    for (key, content) in &batch.keys {
+    out.u64(user.map_or(0, NonZeroU64::get));
+    out.length(keys.len());
+    for (key, content) in keys {
         out.raw(&key.0);
         out.raw(&content.to_be_bytes());
     }

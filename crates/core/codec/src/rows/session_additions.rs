@@ -181,7 +181,8 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
 }
 
 fn put_outcomes(out: &mut Writer<'_>, outcomes: &Outcomes) {
-    out.option(outcomes.accepted, |out, (lowest, highest)| {
+    let Outcomes { accepted, refused: _ } = outcomes;
+    out.option(*accepted, |out, (lowest, highest)| {
         [lowest, highest].into_iter().for_each(|id| out.packet_id(id))
     });
     out.length(outcomes.refused_words().count());

@@ -59,15 +59,15 @@ pub(crate) struct Group {
     pub(crate) overflowed: u64,
     /// Counts the messages that no consumer will ever get, by reason.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
-    queue: Queue,
+    pub(crate) queue: Queue,
     /// Messages that came back unacknowledged from a consumer, in publishing order. They are sent before the queue.
-    returned: BTreeMap<MessageHandle, Delivery>,
-    returned_bytes: u64,
-    returned_digest: u64,
+    pub(crate) returned: BTreeMap<MessageHandle, Delivery>,
+    pub(crate) returned_bytes: u64,
+    pub(crate) returned_digest: u64,
     /// The expiry times added or removed as consumers' unacknowledged messages came back or left again.
     /// [`take_expiries`](Self::take_expiries) hands them to the index of expiry times.
-    returned_expiries: Vec<ExpiryChange<GroupPosition>>,
-    identity: u64,
+    pub(crate) returned_expiries: Vec<ExpiryChange<GroupPosition>>,
+    pub(crate) identity: u64,
 }
 
 /// Where a message waits in a shared subscription.
@@ -238,17 +238,32 @@ impl Group {
         self.combine_digests(identity(&self.filter), self.queue.recompute_digest(), returned)
     }
 
-    fn combine_digests(&self, identity: u64, queue: u64, returned: u64) -> u64 {
+    fn combine_digests(&self, identity: u64, queue_digest: u64, returned: u64) -> u64 {
+        // The ignored fields come as arguments, are derived, or are not replicated.
+        let Self {
+            filter: _,
+            abandoned,
+            unpumped,
+            cursor,
+            overflowed,
+            undelivered,
+            queue,
+            returned: _,
+            returned_bytes: _,
+            returned_digest: _,
+            returned_expiries: _,
+            identity: _,
+        } = self;
         let mixer = DigestHasher::new(DigestKind::Group)
             .word(identity)
-            .flag(self.abandoned)
-            .flag(self.unpumped)
-            .word(u64::from(self.cursor.0))
-            .word(self.overflowed)
-            .word(queue)
-            .word(self.queue.head_position())
+            .flag(*abandoned)
+            .flag(*unpumped)
+            .word(u64::from(cursor.0))
+            .word(*overflowed)
+            .word(queue_digest)
+            .word(queue.head_position())
             .word(returned);
-        mix_counts(self.undelivered.as_deref(), mixer).finish()
+        mix_counts(undelivered.as_deref(), mixer).finish()
     }
 }
 

@@ -466,11 +466,29 @@ impl Groups {
     }
 
     fn combine_digests(&self, groups: u64) -> u64 {
-        DigestHasher::new(DigestKind::Group)
-            .word(self.next.0)
-            .word(length(self.by_id.len()))
-            .word(groups)
-            .finish()
+        // The ignored fields are derived from the others, or are not replicated.
+        let Self {
+            next,
+            by_id,
+            by_filter: _,
+            abandoned: _,
+            unpumped: _,
+            needing_refill: _,
+            fronts: _,
+            unpulled: _,
+            by_size: _,
+            with_returned: _,
+            abandoned_bytes: _,
+            tenants: _,
+            expiries: _,
+            waiting: _,
+            on_disk: _,
+            digest: _,
+            changed: _,
+            freed: _,
+            faults: _,
+        } = self;
+        DigestHasher::new(DigestKind::Group).word(next.0).word(length(by_id.len())).word(groups).finish()
     }
 
     fn update_indexes(

@@ -102,7 +102,8 @@ impl LinkNotes {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.all.iter().fold(0, |digest, (key, value)| digest ^ element(key, value))
+        let Self { all, digest: _, changed: _ } = self;
+        all.iter().fold(0, |digest, (key, value)| digest ^ element(key, value))
     }
 }
 

@@ -54,13 +54,13 @@ impl FullQueues {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.iter().fold(0, |digest, (name, full)| {
+        self.iter().fold(0, |digest, (name, FullQueue { since, taken })| {
             let mixer = DigestHasher::new(DigestKind::FullQueue);
             let mixer = match name {
                 QueueName::Session(slot) => mixer.word(1).word(u64::from(slot.0)),
                 QueueName::Group(id) => mixer.word(2).word(id.0),
             };
-            digest ^ mixer.word(full.since.0).word(full.taken).finish()
+            digest ^ mixer.word(since.0).word(taken).finish()
         })
     }
 }

@@ -58,7 +58,8 @@ pub struct KnownMessage {
 
 impl KnownMessage {
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        mixer.word(self.content.map_or(0, NonZeroU64::get)).word(self.begun).word(self.answered)
+        let Self { content, begun, answered } = self;
+        mixer.word(content.map_or(0, NonZeroU64::get)).word(begun).word(answered)
     }
 }
 
@@ -245,13 +246,14 @@ impl Deduplication {
 
     /// The hash of this deduplication state in the digest.
     pub(super) fn element(&self) -> u64 {
+        let Self { times, count, released, unconfirmed: _ } = self;
         let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } =
-            self.times;
+            *times;
         let words =
-            [now, connected, fresh, count_connected, given_up, given_up_earlier, length(self.released.len())];
+            [now, connected, fresh, count_connected, given_up, given_up_earlier, length(released.len())];
         let mixer = words.into_iter().fold(DigestHasher::new(DigestKind::Deduplication), DigestHasher::word);
-        let released = self.released.iter();
+        let released = released.iter();
         let mixer = released.fold(mixer, |mixer, (id, message)| message.mix(mixer.word(id.get().into())));
-        self.count.mix(mixer).finish()
+        count.mix(mixer).finish()
     }
 }

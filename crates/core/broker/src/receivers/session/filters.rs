@@ -2,7 +2,7 @@
 
 use core::ops::Bound::{Excluded, Included, Unbounded};
 
-use quartet_packet::TopicFilter;
+use quartet_packet::{SubscriptionOptions, TopicFilter};
 
 use crate::values::collections::small_map::SmallMap;
 use crate::values::digest::{DigestHasher, DigestKind, length};
@@ -107,19 +107,21 @@ impl Filters {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let elements = self.iter();
+        let Self { by_filter, shared: _, cost: _, digest: _ } = self;
+        let elements = by_filter.iter();
         elements.fold(0, |digest, (filter, subscription)| digest ^ element(filter, subscription))
     }
 }
 
 fn element(filter: &TopicFilter, subscription: &Subscription) -> u64 {
-    let options = &subscription.options;
+    let Subscription { options, identifier } = subscription;
+    let SubscriptionOptions { qos, no_local, retain_as_published, retain_handling } = options;
     DigestHasher::new(DigestKind::Subscription)
         .bytes(filter.as_bytes())
-        .word(u64::from(options.qos.value()))
-        .flag(options.no_local)
-        .flag(options.retain_as_published)
-        .word(u64::from(options.retain_handling.value()))
-        .optional(subscription.identifier.map(|id| u64::from(id.get())))
+        .word(u64::from(qos.value()))
+        .flag(*no_local)
+        .flag(*retain_as_published)
+        .word(u64::from(retain_handling.value()))
+        .optional(identifier.map(|id| u64::from(id.get())))
         .finish()
 }

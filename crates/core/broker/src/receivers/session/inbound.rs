@@ -36,8 +36,8 @@ use crate::values::timestamp::LogIndex;
 /// A client's incoming QoS 2 messages that wait for PUBREL, at most 65,535. The connection layer enforces the broker's Receive Maximum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inbound {
-    unreleased: PagedMap<PacketId, KnownMessage>,
-    digest: u64,
+    pub(crate) unreleased: PagedMap<PacketId, KnownMessage>,
+    pub(crate) digest: u64,
     /// The deduplication state of cluster version 3. The first QoS 2 message under a later version deletes it.
     pub(crate) repetitions: Option<Box<Repetitions>>,
     /// The state that recognises repeated messages. `None` before the first QoS 2 message, and for sessions that end with their connection.
@@ -214,9 +214,10 @@ impl Inbound {
 
     /// The deduplication state is hashed on demand, since it changes with each packet.
     fn deduplication_digest(&self) -> u64 {
-        self.repetitions().map_or(0, Repetitions::element)
-            ^ self.deduplication().map_or(0, Deduplication::element)
-            ^ self.outcomes.element()
+        let Self { unreleased: _, digest: _, repetitions, deduplication, outcomes } = self;
+        repetitions.as_deref().map_or(0, Repetitions::element)
+            ^ deduplication.as_deref().map_or(0, Deduplication::element)
+            ^ outcomes.element()
     }
 }
 

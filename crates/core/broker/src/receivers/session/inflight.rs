@@ -128,19 +128,20 @@ impl InflightMessage {
     }
 
     pub(crate) fn element(&self, packet_id: PacketId) -> u64 {
+        let Self { sequence, owed, from, step, is_resumed } = self;
         let mixer = DigestHasher::new(DigestKind::Inflight)
             .word(u64::from(packet_id.get()))
-            .word(self.sequence)
-            .flag(self.owed);
-        let mixer = match self.from {
+            .word(*sequence)
+            .flag(*owed);
+        let mixer = match *from {
             Some(GroupSource { group, qos, retain }) => {
                 mixer.optional(Some(group.0)).word(u64::from(qos.value())).flag(retain)
             }
             None => mixer.optional(None),
         };
         // The flag is hashed only when it is set, so that older releases get the same digest.
-        let mixer = if self.is_resumed { mixer.flag(true) } else { mixer };
-        match &self.step {
+        let mixer = if *is_resumed { mixer.flag(true) } else { mixer };
+        match step {
             Inflight::AwaitingPubAck(delivery) => delivery.mix(mixer.word(1)).finish(),
             Inflight::AwaitingPubRec(delivery) => delivery.mix(mixer.word(2)).finish(),
             Inflight::AwaitingPubComp => mixer.word(3).finish(),

@@ -70,30 +70,30 @@ use crate::values::timestamp::Timestamp;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Outbound {
     /// The size of the send window: the maximum number of unacknowledged messages on the current connection.
-    window: u16,
+    pub(crate) window: u16,
     pub(crate) window_limits: WindowLimits,
     /// The number of QoS 2 handshakes whose PUBCOMP arrived on a later connection than their PUBREC.
     pub(crate) resumed_handshakes: u32,
     /// The identifier to try next.
-    next_packet_id: PacketId,
+    pub(crate) next_packet_id: PacketId,
     /// After a restore from a backup or a similar loss of state, the client may hold packet identifiers that we do not know of. This is how
     /// many identifiers must still be cleared with a PUBREL before their next use (`outbound/freeing.rs`).
-    unfreed: u16,
+    pub(crate) unfreed: u16,
     pub(crate) freeing_answers: FreeingAnswers,
-    next_sequence: u64,
-    queue: Queue,
-    replays: LazyBox<Replays>,
+    pub(crate) next_sequence: u64,
+    pub(crate) queue: Queue,
+    pub(crate) replays: LazyBox<Replays>,
     pub(crate) cursors: Cursors,
-    sent: LazyBox<SentMessages>,
+    pub(crate) sent: LazyBox<SentMessages>,
     /// Whether the session sends to a link (a bridge to another system) instead of an MQTT client.
-    pub(super) is_link: bool,
+    pub(crate) is_link: bool,
     /// The internal inconsistencies that were detected since `Sessions::change` last collected them.
     pub(crate) faults: Faults,
 }
 
 /// The messages whose handshakes are open.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct SentMessages {
+pub(crate) struct SentMessages {
     inflight: PagedMap<PacketId, InflightMessage>,
     /// Messages that wait to be sent again, in the original order; derived from `inflight`.
     owed: BTreeMap<u64, PacketId>,
@@ -449,10 +449,6 @@ impl Outbound {
         self.window
     }
 
-    pub(crate) fn next_packet_id(&self) -> PacketId {
-        self.next_packet_id
-    }
-
     pub(crate) fn next_sequence(&self) -> u64 {
         self.next_sequence
     }
@@ -462,17 +458,35 @@ impl Outbound {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let elements = self.sent.inflight.iter();
+        // `mix_unfreed` hashes `freeing`. The other ignored fields are derived.
+        let SentMessages { inflight, owed: _, held: _, freeing: _, digest: _ } = &*self.sent;
+        let elements = inflight.iter();
         let inflight = elements.fold(0, |digest, (id, message)| digest ^ message.element(*id));
         self.combine_digests(inflight, self.queue.recompute_digest(), self.replays.recompute_digest())
     }
 
     fn combine_digests(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
-        self.cursors
-            .mix(self.window_limits.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
-            .word(u64::from(self.window))
-            .word(u64::from(self.next_packet_id.get()))
-            .word(self.next_sequence)
+        // The other replicated fields come as arguments, or are hashed by `mix_unfreed` and by the session.
+        let Self {
+            window,
+            window_limits,
+            resumed_handshakes: _,
+            next_packet_id,
+            unfreed: _,
+            freeing_answers: _,
+            next_sequence,
+            queue: _,
+            replays: _,
+            cursors,
+            sent: _,
+            is_link: _,
+            faults: _,
+        } = self;
+        cursors
+            .mix(window_limits.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
+            .word(u64::from(*window))
+            .word(u64::from(next_packet_id.get()))
+            .word(*next_sequence)
             .word(inflight)
             .word(queue)
             .word(replays)

@@ -155,7 +155,8 @@ impl Replays {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        DigestHasher::new(DigestKind::Replay).flag(self.writing).word(self.digest).finish()
+        let Self { due: _, positions: _, writing, digest } = self;
+        DigestHasher::new(DigestKind::Replay).flag(*writing).word(*digest).finish()
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
@@ -166,10 +167,11 @@ impl Replays {
 }
 
 fn element(filter: &TopicFilter, replay: &Replay) -> u64 {
+    let Replay { position, below, from, reading } = replay;
     let mixer = DigestHasher::new(DigestKind::Replay)
         .bytes(filter.as_bytes())
-        .word(replay.position)
-        .word(replay.below)
-        .bytes(&replay.from);
-    replay.reading.iter().fold(mixer, |mixer, reading| reading.mix(mixer)).finish()
+        .word(*position)
+        .word(*below)
+        .bytes(from);
+    reading.iter().fold(mixer, |mixer, reading| reading.mix(mixer)).finish()
 }

@@ -32,14 +32,15 @@ pub struct SessionWill {
 impl SessionWill {
     pub(crate) fn element(&self) -> u64 {
         let Self { message, delay_interval, due_at } = self;
+        let StoredMessage { handle, topic, qos, retain, message_expiry, size, has_payload } = message;
         DigestHasher::new(DigestKind::Will)
-            .word(message.handle.0)
-            .bytes(message.topic.as_bytes())
-            .word(u64::from(message.qos.value()))
-            .flag(message.retain)
-            .optional(message.message_expiry.map(u64::from))
-            .word(u64::from(message.size))
-            .flag(message.has_payload)
+            .word(handle.0)
+            .bytes(topic.as_bytes())
+            .word(u64::from(qos.value()))
+            .flag(*retain)
+            .optional(message_expiry.map(u64::from))
+            .word(u64::from(*size))
+            .flag(*has_payload)
             .word(u64::from(*delay_interval))
             .optional(due_at.map(|at| at.0))
             .finish()

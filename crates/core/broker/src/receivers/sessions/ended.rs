@@ -28,7 +28,8 @@ pub(crate) struct EndedSessions {
 /// Equality ignores which changes still have to be written to a checkpoint.
 impl PartialEq for EndedSessions {
     fn eq(&self, other: &Self) -> bool {
-        self.last_connect == other.last_connect && self.horizon == other.horizon
+        let Self { last_connect, by_index: _, horizon, digest: _, changed: _, faults: _ } = self;
+        *last_connect == other.last_connect && *horizon == other.horizon
     }
 }
 

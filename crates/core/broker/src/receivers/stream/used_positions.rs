@@ -50,11 +50,12 @@ impl UsedPositions {
 
     /// The hash of the remembered positions. It is 0 if there are none, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
+        let Self { by_name, of_others } = self;
         if *self == Self::default() {
             return 0;
         }
-        let words = self.by_name.iter().flat_map(|(name, next)| [*name, *next]);
-        words.fold(DigestHasher::new(DigestKind::Collector).word(self.of_others), DigestHasher::word).finish()
+        let words = by_name.iter().flat_map(|(name, next)| [*name, *next]);
+        words.fold(DigestHasher::new(DigestKind::Collector).word(*of_others), DigestHasher::word).finish()
     }
 }
 

@@ -135,7 +135,8 @@ impl Crowds {
 
     /// The hash of the missed-message counters. It is 0 if there are none, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
-        self.missed.iter().fold(0, |digest, (filter, [at_qos0, above])| {
+        let Self { by_id: _, by_session: _, is_offline: _, missed } = self;
+        missed.iter().fold(0, |digest, (filter, [at_qos0, above])| {
             digest
                 ^ DigestHasher::new(DigestKind::Subscription)
                     .word(*filter)

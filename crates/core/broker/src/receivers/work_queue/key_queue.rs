@@ -50,13 +50,13 @@ pub struct Handling {
 impl Handling {
     /// Adds nothing to the digest while all fields are empty, so that older releases get the same digest.
     fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let Self { since, late, is_done, denied } = self;
         if *self == Self::default() {
             return mixer;
         }
-        let late = self.late.iter().flat_map(|(worker, id)| [worker.0.into(), id.get().into()]);
-        let denied = self.denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]);
-        late.chain(denied)
-            .fold(mixer.optional(self.since.map(|at| at.0)).flag(self.is_done), DigestHasher::word)
+        let late = late.iter().flat_map(|(worker, id)| [worker.0.into(), id.get().into()]);
+        let denied = denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]);
+        late.chain(denied).fold(mixer.optional(since.map(|at| at.0)).flag(*is_done), DigestHasher::word)
     }
 }
 
@@ -141,8 +141,9 @@ impl KeyQueue {
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.attempts.into()).optional(self.backlog.as_deref().map(Backlog::digest));
-        let mixer = match self.stage {
+        let Self { jobs, backlog, stage, attempts, bytes: _, handling } = self;
+        let mixer = mixer.word((*attempts).into()).optional(backlog.as_deref().map(Backlog::digest));
+        let mixer = match *stage {
             Stage::Ready => mixer.word(0),
             Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline, is_resumed }) => {
                 let mixer =
@@ -154,6 +155,6 @@ impl KeyQueue {
             Stage::Withheld(until) => mixer.word(4).word(until.0),
             Stage::Dead(failure) => mixer.word(3).bytes(failure.name().as_bytes()),
         };
-        self.jobs.iter().fold(self.handling.mix(mixer), |mixer, job| job.mix(mixer))
+        jobs.iter().fold(handling.mix(mixer), |mixer, job| job.mix(mixer))
     }
 }

@@ -134,12 +134,11 @@ impl WorkRules {
     }
 
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer
-            .bytes(self.filter.as_bytes())
-            .bytes(self.dead_letters.as_ref().map_or(&[], Topic::as_bytes));
+        let Self { filter, key, window, one_in_doubt, attempts, pause, timeout, dead_letters } = self;
+        let mixer = mixer.bytes(filter.as_bytes()).bytes(dead_letters.as_ref().map_or(&[], Topic::as_bytes));
         // The flag is hashed only when it is set, so that older releases get the same digest.
-        let mixer = if self.one_in_doubt { mixer.flag(true) } else { mixer };
-        [self.key.number().into(), self.window.into(), self.attempts, self.pause, self.timeout]
+        let mixer = if *one_in_doubt { mixer.flag(true) } else { mixer };
+        [key.number().into(), (*window).into(), *attempts, *pause, *timeout]
             .map(u64::from)
             .into_iter()
             .fold(mixer, DigestHasher::word)

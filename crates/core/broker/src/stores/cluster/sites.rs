@@ -88,16 +88,18 @@ impl ForkDecision {
 impl SiteState {
     /// This value's part of the hash by which replicas compare their states. It is 0 for the default state, to match older releases.
     pub(crate) fn digest(&self) -> u64 {
+        let Self { standing, values, gaps } = self;
         if *self == Self::default() {
             return 0;
         }
-        let Standing { rank, inherited, decision } = self.standing;
+        let Standing { rank, inherited, decision } = *standing;
         let mixer =
             DigestHasher::new(DigestKind::Sites).word(rank).word(inherited).word(decision.number().into());
-        let mixer = self.values.iter().fold(mixer, |mixer, values| values.mix(mixer));
-        self.gaps
-            .iter()
-            .fold(mixer, |mixer, (node, gap)| mixer.word(node.0).word(gap.reached.0).word(gap.since.0))
+        let mixer = values.iter().fold(mixer, |mixer, values| values.mix(mixer));
+        gaps.iter()
+            .fold(mixer, |mixer, (node, StandbyGap { reached, since })| {
+                mixer.word(node.0).word(reached.0).word(since.0)
+            })
             .finish()
     }
 }

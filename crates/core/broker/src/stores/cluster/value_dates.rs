@@ -58,8 +58,9 @@ impl ValueName<'_> {
 
 impl ValueDates {
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.forked_at.0).word(self.first_retained).word(self.first_message);
-        self.dates.iter().fold(mixer, |mixer, (hash, date)| mixer.word(*hash).word(date.0))
+        let Self { forked_at, first_retained, first_message, dates } = self;
+        let mixer = mixer.word(forked_at.0).word(*first_retained).word(*first_message);
+        dates.iter().fold(mixer, |mixer, (hash, date)| mixer.word(*hash).word(date.0))
     }
 }
 

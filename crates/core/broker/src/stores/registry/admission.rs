@@ -86,7 +86,8 @@ impl Login {
 
     /// Hashes the login. An empty login adds nothing, so that older releases get the same digest.
     pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = self.address.into_iter().fold(TenantId::mix(self.tenant, mixer), DigestHasher::address);
-        self.secret.iter().fold(mixer, |mixer, secret| mixer.word(secret.0))
+        let Self { address, secret, tenant } = self;
+        let mixer = address.into_iter().fold(TenantId::mix(tenant, mixer), DigestHasher::address);
+        secret.iter().fold(mixer, |mixer, secret| mixer.word(secret.0))
     }
 }

@@ -69,8 +69,9 @@ pub enum NameUse {
 
 impl Answer {
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.index.0).flag(self.outcome.is_ok());
-        match self.outcome {
+        let Self { index, outcome } = self;
+        let mixer = mixer.word(index.0).flag(outcome.is_ok());
+        match outcome {
             Ok(Changed { record, added }) => mixer.word(record).word(added.into()),
             Err(Unchanged { why, edit }) => mixer
                 .optional(RejectReason::ALL.iter().position(|one| *one == why).map(length))

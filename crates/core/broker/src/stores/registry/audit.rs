@@ -76,7 +76,8 @@ impl AuditAction {
 
 impl AuditRecord {
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.number).word(self.time.0).flag(self.has_failed);
-        self.action.fields().iter().fold(mixer, |mixer, (_, text)| mixer.bytes(text.as_bytes()))
+        let Self { number, time, action, has_failed } = self;
+        let mixer = mixer.word(*number).word(time.0).flag(*has_failed);
+        action.fields().iter().fold(mixer, |mixer, (_, text)| mixer.bytes(text.as_bytes()))
     }
 }

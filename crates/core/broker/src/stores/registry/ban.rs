@@ -62,15 +62,16 @@ impl BanTarget {
 
 impl Ban {
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = match &self.target {
+        let Self { target, reason, by, since, until } = self;
+        let mixer = match target {
             BanTarget::ClientId(client_id) => mixer.word(1).bytes(client_id.as_bytes()),
             BanTarget::User(name) => mixer.word(2).bytes(name.as_bytes()),
             BanTarget::Address(network) => {
                 mixer.word(3).address(network.parts().0).word(network.parts().1.into())
             }
         };
-        let mixer = mixer.bytes(self.reason.as_bytes()).bytes(self.by.as_bytes());
-        mixer.word(self.since.0).optional(self.until.map(|at| at.0))
+        let mixer = mixer.bytes(reason.as_bytes()).bytes(by.as_bytes());
+        mixer.word(since.0).optional(until.map(|at| at.0))
     }
 }
 

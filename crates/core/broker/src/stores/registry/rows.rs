@@ -214,25 +214,35 @@ impl Registry {
 
     /// All rows, in the order of their keys.
     pub fn rows(&self) -> impl Iterator<Item = RegistryRow> {
-        let sign_outs = self.sign_outs.by_key.iter();
-        let answers = self.answers.by_key.iter();
-        head_row(self.head)
+        let Self {
+            head,
+            users,
+            bans,
+            tenants,
+            former_members,
+            tokens,
+            sign_outs,
+            answers,
+            audit,
+            annotations,
+            used_names,
+            journal: _,
+        } = self;
+        let sign_outs = sign_outs.by_key.iter();
+        let answers = answers.by_key.iter();
+        head_row(*head)
             .into_iter()
-            .chain(self.users.after("").cloned().map(RegistryRow::User))
-            .chain(self.bans.after(None).cloned().map(Box::new).map(RegistryRow::Ban))
-            .chain(self.tokens.values().cloned().map(Box::new).map(RegistryRow::Token))
+            .chain(users.after("").cloned().map(RegistryRow::User))
+            .chain(bans.after(None).cloned().map(Box::new).map(RegistryRow::Ban))
+            .chain(tokens.values().cloned().map(Box::new).map(RegistryRow::Token))
             .chain(sign_outs.map(|(cookie, (until, ()))| RegistryRow::SignOut(*cookie, *until)))
             .chain(answers.map(|(request, (until, answer))| RegistryRow::Answer(*request, *until, *answer)))
-            .chain(self.audit.0.values().cloned().map(RegistryRow::Audit))
+            .chain(audit.0.values().cloned().map(RegistryRow::Audit))
+            .chain(annotations.iter().map(|(key, text)| RegistryRow::Annotation(key.clone(), text.clone())))
+            .chain(used_names.by_key.iter().map(|(hash, (until, ()))| RegistryRow::UsedName(*hash, *until)))
+            .chain(tenants.after("").cloned().map(RegistryRow::Tenant))
             .chain(
-                self.annotations.iter().map(|(key, text)| RegistryRow::Annotation(key.clone(), text.clone())),
-            )
-            .chain(
-                self.used_names.by_key.iter().map(|(hash, (until, ()))| RegistryRow::UsedName(*hash, *until)),
-            )
-            .chain(self.tenants.after("").cloned().map(RegistryRow::Tenant))
-            .chain(
-                self.former_members
+                former_members
                     .by_key
                     .iter()
                     .map(|(hash, (date, ()))| RegistryRow::FormerMember(*hash, *date)),

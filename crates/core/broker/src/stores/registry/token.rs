@@ -95,12 +95,12 @@ impl ApiToken {
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.bytes(self.name.as_bytes()).bytes(self.role.name().as_bytes());
-        let mixer = mixer.bytes(&self.digest.0).bytes(&self.cookie_digest.0);
-        let mixer = self.groups.iter().fold(mixer, |mixer, group| mixer.bytes(group.as_bytes()));
-        let mixer =
-            if self.prefix.is_empty() { mixer } else { mixer.flag(true).bytes(self.prefix.as_bytes()) };
-        TenantId::mix(self.tenant, mixer).word(self.since.0).optional(self.until.map(|at| at.0))
+        let Self { name, role, digest, cookie_digest, since, until, groups, prefix, tenant } = self;
+        let mixer = mixer.bytes(name.as_bytes()).bytes(role.name().as_bytes());
+        let mixer = mixer.bytes(&digest.0).bytes(&cookie_digest.0);
+        let mixer = groups.iter().fold(mixer, |mixer, group| mixer.bytes(group.as_bytes()));
+        let mixer = if prefix.is_empty() { mixer } else { mixer.flag(true).bytes(prefix.as_bytes()) };
+        TenantId::mix(*tenant, mixer).word(since.0).optional(until.map(|at| at.0))
     }
 }
 

@@ -145,24 +145,37 @@ impl User {
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = TenantId::mix(self.tenant, mixer)
-            .bytes(self.name.as_bytes())
-            .optional(self.secret.as_ref().map(|secret| secret.id().0))
-            .texts(self.groups.names())
-            .flag(self.is_disabled)
-            .flag(self.owns_its_name)
-            .flag(self.only_own_client_ids)
-            .word(self.added.into());
-        let mixer =
-            if self.added_milliseconds > 0 { mixer.word(self.added_milliseconds.into()) } else { mixer };
-        let Some(details) = &self.details else { return mixer };
+        let Self {
+            name,
+            secret,
+            groups,
+            is_disabled,
+            owns_its_name,
+            only_own_client_ids,
+            added,
+            added_milliseconds,
+            tenant,
+            details,
+        } = self;
+        let mixer = TenantId::mix(*tenant, mixer)
+            .bytes(name.as_bytes())
+            .optional(secret.as_ref().map(|secret| secret.id().0))
+            .texts(groups.names())
+            .flag(*is_disabled)
+            .flag(*owns_its_name)
+            .flag(*only_own_client_ids)
+            .word((*added).into());
+        let mixer = if *added_milliseconds > 0 { mixer.word((*added_milliseconds).into()) } else { mixer };
+        let Some(UserDetails { until, has_ended, old_secret, client_ids, note }) = details.as_deref() else {
+            return mixer;
+        };
         mixer
-            .optional(details.until.map(|at| at.0))
-            .flag(details.has_ended)
-            .optional(self.old_secret().map(|(secret, _)| secret.id().0))
-            .optional(self.old_secret().and_then(|(_, until)| until.map(|at| at.0)))
-            .texts(&details.client_ids)
-            .bytes(details.note.as_bytes())
+            .optional(until.map(|at| at.0))
+            .flag(*has_ended)
+            .optional(old_secret.as_deref().map(|(secret, _)| secret.id().0))
+            .optional(old_secret.as_deref().and_then(|(_, until)| until.map(|at| at.0)))
+            .texts(client_ids)
+            .bytes(note.as_bytes())
     }
 }
 

@@ -55,8 +55,9 @@ impl LoadAverages {
     }
 
     pub(crate) fn mix(&self, mut mixer: DigestHasher) -> DigestHasher {
-        mixer = mixer.optional(self.at.map(|at| at.0));
-        let words = self.counts.iter().chain(self.per_minute.iter().flatten());
+        let Self { at, counts, per_minute } = self;
+        mixer = mixer.optional(at.map(|at| at.0));
+        let words = counts.iter().chain(per_minute.iter().flatten());
         words.fold(mixer, |mixer, word| mixer.word(*word))
     }
 }

@@ -146,9 +146,10 @@ impl IdCount {
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { now, before, length, since, idle, known_since, has_reused } = *self;
-        let words = [now.top, now.chosen, before.top, before.chosen, length, since];
-        words
+        [now, before]
             .into_iter()
+            .flat_map(|RecentIds { top, chosen }| [top, chosen])
+            .chain([length, since])
             .fold(mixer, DigestHasher::word)
             .optional(idle)
             .optional(known_since)

@@ -55,12 +55,14 @@ impl Outcomes {
 
     /// The hash of the outcomes. It is 0 if none are recorded, so that older releases get the same digest.
     pub(super) fn element(&self) -> u64 {
+        let Self { accepted, refused } = self;
         if *self == Self::NONE {
             return 0;
         }
         let accepted =
-            self.accepted.iter().flat_map(|(lowest, highest)| [lowest.get().into(), highest.get().into()]);
-        let refused = self.refused_words().flat_map(|(word, bits)| [u64::from(*word), *bits]);
+            accepted.iter().flat_map(|(lowest, highest)| [lowest.get().into(), highest.get().into()]);
+        let refused =
+            refused.iter().flat_map(|words| words.iter()).flat_map(|(word, bits)| [u64::from(*word), *bits]);
         accepted.chain(refused).fold(DigestHasher::new(DigestKind::Unreleased), DigestHasher::word).finish()
     }
 }

@@ -99,11 +99,12 @@ impl WindowLimits {
 
     /// Adds the window's limits to a hash. Adds nothing for the default value, so that older releases get the same digest.
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+        let Self { for_resumed, at_qos2, byte_units } = self;
         let mixer =
-            self.byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
+            byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
         match self == Self::default() {
             true => mixer,
-            false => mixer.word(self.for_resumed.into()).word(self.at_qos2.map_or(0, NonZeroU16::get).into()),
+            false => mixer.word(for_resumed.into()).word(at_qos2.map_or(0, NonZeroU16::get).into()),
         }
     }
 }

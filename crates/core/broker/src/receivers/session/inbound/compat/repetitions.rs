@@ -230,17 +230,18 @@ impl Repetitions {
 
     /// The hash of this deduplication state in the digest.
     pub(crate) fn element(&self) -> u64 {
+        let Self { clock, connected, opening, messages, counting, unconfirmed: _ } = self;
         let mixer = DigestHasher::new(DigestKind::Repetitions)
-            .word(self.clock)
-            .word(self.connected.0)
-            .flag(self.opening)
-            .word(length(self.messages.len()));
-        let mixer = self.messages.iter().fold(mixer, |mixer, (packet_id, message)| {
+            .word(*clock)
+            .word(connected.0)
+            .flag(*opening)
+            .word(length(messages.len()));
+        let mixer = messages.iter().fold(mixer, |mixer, (packet_id, message)| {
             let RememberedMessage { content, begun, released, answered } = *message;
             let mixer = content.into_iter().fold(mixer.word(u64::from(packet_id.get())), DigestHasher::word);
             mixer.word(begun).flag(released).word(answered)
         });
-        self.counting.mix(mixer).finish()
+        counting.mix(mixer).finish()
     }
 }
 

@@ -106,11 +106,12 @@ impl PacketIdRun {
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let Self { first, top, last, seen, since, open, idle } = self;
         let word = |packet_id: PacketId| u64::from(packet_id.get());
-        let mixer = mixer.word(word(self.first)).word(word(self.top)).word(word(self.last));
-        let mixer = mixer.word(self.seen).word(self.since).optional(self.open.map(word));
-        let mixer = mixer.optional(self.idle.map(|(packet_id, _)| word(packet_id)));
-        mixer.word(self.idle.map_or(0, |(_, since)| since))
+        let mixer = mixer.word(word(*first)).word(word(*top)).word(word(*last));
+        let mixer = mixer.word(*seen).word(*since).optional(open.map(word));
+        let mixer = mixer.optional(idle.map(|(packet_id, _)| word(packet_id)));
+        mixer.word(idle.map_or(0, |(_, since)| since))
     }
 }
 
