@@ -4,6 +4,7 @@
 //! `cargo run --release --example apply_speed [messages] [window] [clients in an ACL]`
 
 use std::io::Write;
+use std::num::NonZeroU16;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -28,6 +29,7 @@ fn main() -> std::io::Result<()> {
     let publisher = driver.connect("publisher");
     let subscriber = driver.connect("subscriber");
     driver.subscribe(subscriber);
+    driver.open_window(subscriber, window);
     let before = Instant::now();
     let mut commands = 0_u64;
     for _ in 0..messages / u64::from(window) {
@@ -60,7 +62,7 @@ type Client = (ConnectionId, SessionSlot);
 impl Driver {
     fn new() -> Self {
         let mut driver = Self {
-            broker: Broker::new(1, Settings::default()),
+            broker: Broker::of_new_cluster(1, Settings::of_new_clusters()),
             origin: Origin { node: NodeId(1), boot: Boot(1) },
             number: 0,
             index: 0,
@@ -150,6 +152,13 @@ impl Driver {
             filters: vec![FilterRequest::Admit(filter, options)],
         };
         self.entry([ConnectionCommand::Subscribe(subscribe)], true);
+    }
+
+    /// Opens the QoS 2 window, as the node of a quick subscriber does.
+    fn open_window(&mut self, (connection, session): Client, window: u16) {
+        let opened =
+            Acknowledge { connection, session, acks: Vec::new(), reader_window: NonZeroU16::new(window) };
+        self.entry([ConnectionCommand::Acknowledge(opened)], true);
     }
 
     /// Takes `window` messages from PUBLISH to PUBCOMP, with one command for each acknowledgement. Returns the number of commands.

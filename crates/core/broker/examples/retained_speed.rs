@@ -117,8 +117,8 @@ impl Core {
 fn main() -> std::io::Result<()> {
     let mut out = std::io::stdout();
     let topics: u32 = std::env::args().nth(1).and_then(|count| count.parse().ok()).unwrap_or(1_000_000);
-    let settings = Settings { maximum_retained_messages: u32::MAX, ..Settings::default() };
-    let mut core = Core { broker: Broker::new(7, settings), index: 0 };
+    let settings = Settings { maximum_retained_messages: u32::MAX, ..Settings::of_new_clusters() };
+    let mut core = Core { broker: Broker::of_new_cluster(7, settings), index: 0 };
     core.entry(Some(ClusterCommand::NodeUp(NodeUp { origin: A })));
     core.entry(Some(ConnectionCommand::Connect(Connect {
         connection: CONNECTION,

@@ -38,7 +38,7 @@ use crate::stores::samples::Samples;
 use crate::stores::store::Store;
 use crate::stores::system::SysState;
 use crate::values::calendar::Calendar;
-use crate::values::cluster_version::FIRST_CLUSTER_VERSION;
+use crate::values::cluster_version::{FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION};
 use crate::values::connection_id::{Boot, CommandNumber, NodeId, Origin};
 use crate::values::digest::text_digest;
 use crate::values::faults::Faults;
@@ -66,8 +66,17 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Creates the state of a new cluster. `seed` is the key of the hash functions. It is chosen when the cluster is formatted, and is
-    /// the same on all nodes.
+    /// Creates an empty state at the newest cluster version, as a new cluster has it when it begins to serve.
+    #[must_use]
+    pub fn of_new_cluster(seed: u64, settings: Settings) -> Self {
+        let mut broker = Self::new(seed, settings);
+        broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
+        broker.cluster.begin_era(broker.cluster.time);
+        broker
+    }
+
+    /// Creates the state before the first log entry, which has the rules of the first release. `seed` is the key of the hash functions. It
+    /// is chosen when the cluster is formatted, and is the same on all nodes.
     #[must_use]
     pub fn new(seed: u64, settings: Settings) -> Self {
         Self {

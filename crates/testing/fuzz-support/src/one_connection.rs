@@ -10,13 +10,13 @@
 //! - the client can read all that is written, in its version and with the topic aliases that this connection gave it.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU64};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quartet_broker::{
-    Boot, CloseReason, ConnectionCommand, ConnectionId, Limit, LogIndex, Message, MessageHandle, NodeId,
+    Boot, CloseReason, ConnectionCommand, ConnectionId, Era, Limit, LogIndex, Message, MessageHandle, NodeId,
     Principal, PublishVerdict, ServerPacket, SessionSlot,
 };
 use quartet_connection::{
@@ -156,8 +156,8 @@ impl JudgedConnection {
                         session_expiry,
                         unreleased,
                         releases,
-                        follows_reader: false,
-                        era: None,
+                        follows_reader: true,
+                        era: Some(Era(NonZeroU64::MIN)),
                     },
                     None,
                 );
@@ -385,8 +385,8 @@ impl JudgedConnection {
                     session_expiry,
                     unreleased,
                     releases,
-                    follows_reader: false,
-                    era: None,
+                    follows_reader: true,
+                    era: Some(Era(NonZeroU64::MIN)),
                 },
                 None,
             );

@@ -101,7 +101,7 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
 
 impl ForkRun {
     fn new(planted: Option<Mutant>) -> Self {
-        let mut broker = fresh_broker(&Settings::default());
+        let mut broker = fresh_broker(&Settings::of_new_clusters());
         planted.into_iter().for_each(|bug| broker.set_mutants(broker.mutants().with(bug)));
         apply_alone(&mut broker, ClusterCommand::NodeUp(NodeUp { origin: connection(0).origin() }));
         let main = SiteState { broker, acknowledged: BTreeSet::new(), stored: BTreeMap::new() };

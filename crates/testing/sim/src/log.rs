@@ -9,10 +9,7 @@
 use std::sync::Arc;
 
 use quartet_broker::invariants::{boots_and_cursors_never_go_back, check_all};
-use quartet_broker::{
-    Broker, ClusterCommand, Command, Effect, Effects, LogIndex, Mutants, NEWEST_CLUSTER_VERSION, NodeId,
-    Settings, Upgrade,
-};
+use quartet_broker::{Broker, Command, Effect, LogIndex, Mutants, NodeId, Settings};
 use quartet_broker::{Message, MessageHandle};
 use quartet_replica_core::apply::{MessageLocation, MessageStore};
 
@@ -51,12 +48,7 @@ pub(crate) struct Log {
 
 /// Creates the initial broker state of a new cluster, at the newest cluster version.
 pub(crate) fn fresh_broker(settings: &Settings) -> Broker {
-    let mut broker = Broker::new(BROKER_SEED, settings.clone());
-    broker.apply(
-        ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }),
-        &mut Effects::all(),
-    );
-    broker
+    Broker::of_new_cluster(BROKER_SEED, settings.clone())
 }
 
 impl Log {

@@ -36,6 +36,8 @@ const ALIKE: u8 = 25;
 const WITH_RETURNS: u8 = 50;
 /// Percent of runs in which messages at QoS 0 are queued for absent clients.
 const QUEUES_QOS0: u8 = 30;
+/// Percent of runs whose cluster has kept the settings of the first release. The others begin with those of a new cluster.
+const UPGRADED: u8 = 17;
 
 /// How one simulated client behaves during a run.
 #[derive(Clone, Debug)]
@@ -283,10 +285,12 @@ impl RunOptions {
         let clients = random.between(2, 5);
         let mut clients: Vec<ClientPlan> =
             (0..clients).map(|index| draw_plan(random, index, topics, sessions_end)).collect();
+        let is_upgraded =
+            Random::new(random.clone().next() ^ u64::from(UPGRADED)).chance(usize::from(UPGRADED));
         let mut settings = Settings {
             maximum_inflight: random.between(1, 8) as u16,
             work_per_entry: random.between(1, 6) as u32,
-            ..Settings::default()
+            ..if is_upgraded { Settings::default() } else { Settings::of_new_clusters() }
         };
         if overflows {
             settings.maximum_queued_messages = random.between(2, 6) as u32;

@@ -14,8 +14,8 @@ use crate::seed::Random;
 use crate::socket::Filter;
 
 impl RunOptions {
-    /// Adds two publishers that use idempotency keys and a subscriber that asks for message ids. Also enables the settings that new
-    /// clusters have by default.
+    /// Adds two publishers that use idempotency keys and a subscriber that asks for message ids. Also enables the settings that they
+    /// need, which an upgraded cluster lacks.
     pub(crate) fn add_programs(&mut self, random: &mut Random) {
         (self.settings.idempotency_keys, self.settings.confirm_repeated_pubrel) = (true, true);
         (self.settings.window_follows_reader, self.settings.maximum_inflight) =

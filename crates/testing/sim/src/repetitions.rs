@@ -106,8 +106,10 @@ impl RepetitionRule {
             broker.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: 3 }), &mut Effects::all());
             return broker;
         }
-        let settings =
-            Settings { recognise_repetitions_without_dup: self == Self::WithoutDup, ..Settings::default() };
+        let settings = Settings {
+            recognise_repetitions_without_dup: self == Self::WithoutDup,
+            ..Settings::of_new_clusters()
+        };
         let mut broker = fresh_broker(&settings);
         if self == Self::InDoubt {
             broker.set_mutants(broker.mutants().with(quartet_broker::Mutant::RepeatsByDoubt));

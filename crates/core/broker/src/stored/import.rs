@@ -28,7 +28,6 @@ use crate::stores::retained;
 use crate::stores::retained::RetainedMessage;
 use crate::stores::store::Store;
 use crate::stores::user_usage::ANONYMOUS;
-use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
 use crate::values::delivery::{Delivery, ExtraLifetime};
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
@@ -136,9 +135,7 @@ impl ImportedState {
         settings: Settings,
         now: Timestamp,
     ) -> (Broker, BTreeMap<MessageHandle, Message>) {
-        let mut broker = Broker::new(seed, settings);
-        broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
-        broker.cluster.begin_era(broker.cluster.time);
+        let mut broker = Broker::of_new_cluster(seed, settings);
         broker.begin_entry(LogIndex(1), now);
         // Add the tenants first: a tenant is rejected once a client id or topic uses its prefix.
         let tenants = self.tenants.into_iter().map(|name| TenantEdit { name, ..TenantEdit::default() });

@@ -29,7 +29,11 @@ impl DrivenConnection {
     #[must_use]
     pub fn new(id: ConnectionId, assigned: Utf8String, config: Arc<Config>, now: MonotonicTime) -> Self {
         let mut outputs = Vec::new();
-        let connection = Connection::new(id, assigned, config, now, &mut outputs);
+        let mut connection = Connection::new(id, assigned, config, now, &mut outputs);
+        // A node of a new cluster turns these on.
+        connection.set_collects(true);
+        connection.set_replicates_grants(true);
+        connection.set_uses_keys(true);
         let (buffer, written) = (BytesMut::new(), BytesMut::new());
         let mut driven =
             Self { connection, buffer, written, version: None, alarm: None, disconnect_reason: None };

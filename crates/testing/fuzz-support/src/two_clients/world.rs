@@ -62,7 +62,7 @@ fn settings(queues_qos0: bool) -> Settings {
         maximum_retained_bytes: 1000,
         work_per_entry: 3,
         remembered_ends: 4,
-        ..Settings::default()
+        ..Settings::of_new_clusters()
     }
 }
 
@@ -71,7 +71,7 @@ impl TwoNodes {
         let before = |node| Origin { node: NodeId(node), boot: Boot(0) };
         let node = |node| NodeStream { origin: before(node), last: 0, waiting: Vec::new(), serials: 0 };
         let mut world = Self {
-            replica: MemoryReplica::new(Broker::new(1, settings(queues_qos0)), BTreeMap::new()),
+            replica: MemoryReplica::new(Broker::of_new_cluster(1, settings(queues_qos0)), BTreeMap::new()),
             nodes: [node(1), node(2)],
             connections: BTreeMap::new(),
             left: BTreeSet::new(),
@@ -246,7 +246,10 @@ impl TwoNodes {
     /// Appends entries until no command waits and the broker has no background work left.
     pub(super) fn commit_all(&mut self) {
         for _ in 0..MOST_ENTRIES {
-            if self.nodes.iter().all(|node| node.waiting.is_empty()) && !self.replica.broker.has_work() {
+            if let Some(refill) = self.replica.refill() {
+                self.append_plain(ClusterCommand::Refill(refill));
+            } else if self.nodes.iter().all(|node| node.waiting.is_empty()) && !self.replica.broker.has_work()
+            {
                 return;
             }
             self.commit(0, 16);
@@ -311,7 +314,8 @@ impl TwoNodes {
         if let Err(violation) = invariants::check_all(broker) {
             panic!("{violation}");
         }
-        assert!(broker.messages().eq(messages.keys().copied()), "stored messages and state differ");
+        let in_memory = messages.keys().copied().filter(|handle| !handle.is_in_backlog());
+        assert!(broker.messages().eq(in_memory), "stored messages and state differ");
     }
 
     /// Advances the clock until all sessions and wills have expired.

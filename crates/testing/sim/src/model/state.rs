@@ -127,7 +127,7 @@ impl ModelState {
     /// The initial state: both nodes are up, the subscriber is subscribed and connected to the second node, and the publisher has never
     /// connected.
     pub(crate) fn first(bounds: Bounds, planted: Option<Mutant>) -> Self {
-        let settings = Settings { maximum_inflight: 2, ..Settings::default() };
+        let settings = Settings { maximum_inflight: 2, ..Settings::of_new_clusters() };
         let mut base = fresh_broker(&settings);
         // With a planted bug, make the broker treat all payloads as equal. Otherwise it would recognise a new message by its content, which
         // would mask the bug.

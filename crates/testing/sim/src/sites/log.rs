@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     pub(super) fn first(machines: &[Machine], mutants: Mutants) -> Self {
-        let (mut broker, mut members) = (fresh_broker(&Settings::default()), Members::new());
+        let (mut broker, mut members) = (fresh_broker(&Settings::of_new_clusters()), Members::new());
         broker.set_mutants(mutants);
         for (node, machine) in (1..).zip(machines) {
             members.insert(node, machine.as_member(&members));
