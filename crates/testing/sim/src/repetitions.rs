@@ -7,17 +7,21 @@
 //!
 //! - [`walk()`] takes random steps.
 //! - [`search()`] takes all steps, within bounds.
+//! - [`compare()`] holds the core against the standard's own receiver, for any correct client.
 //!
 //! `MODEL.md` has the bounds and the results.
 
 mod client;
 mod pair;
 mod search;
+mod standard;
 mod walk;
+mod watched_session;
 
 pub use client::{ClientKind, IdentifierChoice, Resends, Restarts};
 pub use pair::RepetitionTally;
 pub use search::{SearchBounds, Searched, search};
+pub use standard::{Compared, Draw, compare};
 pub use walk::{Cuts, walk};
 
 use quartet_broker::{Broker, ClusterCommand, Effects, Settings, Upgrade};
@@ -77,6 +81,10 @@ pub fn kinds() -> impl Iterator<Item = ClientKind> {
 pub enum RepetitionRule {
     /// The broker's real rule, with default settings.
     Real,
+    /// The broker's real rule, with the setting `recognise_repetitions` off.
+    Off,
+    /// The rule of releases 0.4.0 to 0.6.0, which takes random identifiers for a count.
+    OfClusterVersion6,
     /// The broker's real rule, with the setting `recognise_repetitions_without_dup`.
     WithoutDup,
     /// The rule of release 0.3.0 (cluster version 3).
@@ -90,8 +98,15 @@ pub enum RepetitionRule {
 
 impl RepetitionRule {
     /// All rules.
-    pub const ALL: [Self; 5] =
-        [Self::Real, Self::WithoutDup, Self::OfClusterVersion3, Self::InDoubt, Self::WithoutOrder];
+    pub const ALL: [Self; 7] = [
+        Self::Real,
+        Self::Off,
+        Self::OfClusterVersion6,
+        Self::WithoutDup,
+        Self::OfClusterVersion3,
+        Self::InDoubt,
+        Self::WithoutOrder,
+    ];
 
     /// Whether this build can use the rule. `InDoubt` and `WithoutOrder` need the feature `mutants`.
     #[must_use]
@@ -101,12 +116,14 @@ impl RepetitionRule {
 
     /// Creates a broker that uses this rule to detect duplicates.
     fn broker(self) -> Broker {
-        if self == Self::OfClusterVersion3 {
+        if let Self::OfClusterVersion3 | Self::OfClusterVersion6 = self {
+            let cluster_version = if self == Self::OfClusterVersion3 { 3 } else { 6 };
             let mut broker = Broker::new(1, Settings::default());
-            broker.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: 3 }), &mut Effects::all());
+            broker.apply(ClusterCommand::Upgrade(Upgrade { cluster_version }), &mut Effects::all());
             return broker;
         }
         let settings = Settings {
+            recognise_repetitions: self != Self::Off,
             recognise_repetitions_without_dup: self == Self::WithoutDup,
             ..Settings::of_new_clusters()
         };

@@ -22,9 +22,9 @@ use crate::gate::idempotency::Keyed;
 use crate::gate::inbound::{Content, Publisher, Refusal};
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
-use crate::receivers::session::inbound;
 use crate::receivers::session::inbound::compat::repetitions::ContentHash;
 use crate::receivers::session::inbound::{Arriving, Recognised};
+use crate::receivers::session::{Session, inbound};
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
@@ -187,7 +187,7 @@ impl Publish {
     fn arrive(&self, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
         match self.packet_id {
             Some(packet_id) if self.message.qos != QoS::ExactlyOnce => {
-                broker.receivers.record_other_packet(self.session, packet_id, self.dup)
+                broker.receivers.record_other_packet(self.session, packet_id, self.dup, &broker.cluster)
             }
             Some(packet_id) if broker.cluster.has(Capability::Deduplication) => {
                 return self.recognise(packet_id, keyed, broker);
@@ -198,12 +198,16 @@ impl Publish {
         Arrival::New(Memory::Nothing)
     }
 
-    fn recognise(&self, packet_id: PacketId, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
-        let Some(session) = broker.receivers.sessions.get(self.session) else {
-            return Arrival::New(Memory::Nothing);
-        };
+    fn arriving(
+        &self,
+        packet_id: PacketId,
+        keyed: Option<Keyed>,
+        session: &Session,
+        broker: &Broker,
+    ) -> Arriving {
         let (settings, mutants) = (&broker.cluster.settings, broker.cluster.mutants);
-        let arriving = Arriving {
+        let is_standard_first = broker.cluster.has(Capability::StandardFirst);
+        Arriving {
             packet_id,
             content: mutant!(
                 mutants,
@@ -216,8 +220,18 @@ impl Publish {
             dup: self.dup,
             may_repeat: settings.recognise_repetitions
                 && (self.dup || settings.recognise_repetitions_without_dup),
+            // paho for Python uses up identifiers at QoS 0, so its count has gaps. With its setting, payloads never repeat.
+            needs_dense_count: is_standard_first && !settings.recognise_repetitions_without_dup,
+            is_standard_first,
             may_return: session.session_expiry > 0,
+        }
+    }
+
+    fn recognise(&self, packet_id: PacketId, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
+        let Some(session) = broker.receivers.sessions.get(self.session) else {
+            return Arrival::New(Memory::Nothing);
         };
+        let (arriving, mutants) = (self.arriving(packet_id, keyed, session, broker), broker.cluster.mutants);
         match broker
             .receivers
             .sessions

@@ -30,7 +30,7 @@ impl Unsubscribe {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        broker.receivers.record_other_packet(self.session, self.packet_id, false);
+        broker.receivers.record_other_packet(self.session, self.packet_id, false, &broker.cluster);
         let mut codes = Vec::with_capacity(self.filters.len());
         let mut ended = false;
         let mut removed = Vec::new();

@@ -26,6 +26,7 @@ use crate::receivers::work_queue::WorkQueue;
 use crate::stores::cluster::ClusterState;
 use crate::stores::samples::Samples;
 use crate::values::backlog::Backlog;
+use crate::values::capability::Capability;
 use crate::values::collections::prefetch::prefetch;
 use crate::values::receiver::{GroupId, QueueName, Receiver, RuleHolder, SessionSlot};
 
@@ -153,12 +154,22 @@ impl Receivers {
     }
 
     /// Records, for QoS 2 duplicate detection, that the client has used `packet_id` in a packet other than a QoS 2 PUBLISH.
-    pub(crate) fn record_other_packet(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
+    pub(crate) fn record_other_packet(
+        &mut self,
+        slot: SessionSlot,
+        packet_id: PacketId,
+        dup: bool,
+        cluster: &ClusterState,
+    ) {
         let Some(session) = self.sessions.get(slot) else { return };
         if session.inbound.repetitions.is_some() || session.inbound.deduplication.is_some() {
             let connected = session.last_connect;
-            self.sessions
-                .change_inbound(slot, |inbound| inbound.record_other_packet(packet_id, dup, connected));
+            self.sessions.change_inbound(slot, |inbound| {
+                if cluster.has(Capability::StandardFirst) {
+                    inbound.check_for_misuse(packet_id);
+                }
+                inbound.record_other_packet(packet_id, dup, connected);
+            });
         }
     }
 

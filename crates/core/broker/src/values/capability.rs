@@ -175,6 +175,9 @@ capabilities! {
     6 Tenants,
     /// A retained message records its date and its publisher.
     6 RetainedOrigin,
+    /// No guess about a restarted program applies to a client that keeps to the standard. Older versions can take random packet
+    /// identifiers for a restart, and publish a resent QoS 2 message twice. They also let a resend wait for a full queue.
+    7 StandardFirst,
 }
 
 impl Capability {

@@ -68,7 +68,8 @@ settings! {
     /// How many ended sessions are remembered, in order to refuse a late CONNECT that was sent before its session ended.
     20 remembered_ends: u32 = 65_536, CountAboveZero, since 1;
     /// Whether the cluster recognises a QoS 2 message that a client publishes again with DUP after its PUBREL, and does not publish it
-    /// again. `paho.mqtt.golang` does so when a connection is lost.
+    /// again. `paho.mqtt.golang` does so when a connection is lost. It applies only to a client that counts its packet identifiers up with
+    /// few gaps.
     21 recognise_repetitions: bool = true, Flag, since 3;
     /// Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. Otherwise one
     /// copy has all identifiers, which Node-RED does not read.

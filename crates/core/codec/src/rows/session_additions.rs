@@ -42,6 +42,8 @@ const HAD_GRANTS: u8 = 16;
 const MISSED_BEFORE: u8 = 17;
 const FREEING_ANSWERS: u8 = 18;
 const WINDOW_BYTES: u8 = 19;
+/// Tag of `DeduplicationTimes::misused`. It follows `DEDUPLICATION`.
+const MISUSED: u8 = 20;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -140,6 +142,9 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                 }
             }
             DEDUPLICATION => session.deduplication = Some(deduplication(reader)?),
+            MISUSED if let Some(deduplication) = &mut session.deduplication => {
+                deduplication.times.misused = reader.u64()?
+            }
             UNDELIVERED => session.undelivered = Some(Box::new(undelivered(reader)?)),
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
@@ -232,7 +237,8 @@ fn known_message(reader: &mut Reader) -> Result<KnownMessage, Malformed> {
 }
 
 fn put_deduplication(out: &mut Writer<'_>, Deduplication { times, count, released, .. }: &Deduplication) {
-    let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } = *times;
+    let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier, misused } =
+        *times;
     for time in [now, connected, fresh, count_connected, given_up, given_up_earlier] {
         out.u64(time);
     }
@@ -248,6 +254,10 @@ fn put_deduplication(out: &mut Writer<'_>, Deduplication { times, count, release
         out.packet_id(*packet_id);
         put_known_message(out, *message);
     }
+    if misused > 0 {
+        out.u8(MISUSED);
+        out.u64(misused);
+    }
 }
 
 fn deduplication(reader: &mut Reader) -> Result<Deduplication, Malformed> {
@@ -258,6 +268,7 @@ fn deduplication(reader: &mut Reader) -> Result<Deduplication, Malformed> {
         count_connected: reader.u64()?,
         given_up: reader.u64()?,
         given_up_earlier: reader.u64()?,
+        misused: 0,
     };
     let count = IdCount {
         now: RecentIds { top: reader.u64()?, chosen: reader.u64()? },

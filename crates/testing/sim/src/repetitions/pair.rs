@@ -1,27 +1,12 @@
 //! One publisher, its session in the real core, and the connection between them.
-//!
-//! Every message has the same topic and payload. Packets are applied one at a time, so the effects show whether a message reached the
-//! subscriber.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
-use quartet_broker::invariants::check_all;
-use quartet_broker::{
-    AckKind, Broker, ClusterCommand, Command, ConnectionCommand, Disconnect, Effect, Effects, FilterRequest,
-    NodeUp, ServerPacket, SessionSlot, Subscribe,
-};
-use quartet_packet::{QoS, ReasonCode};
-
-use crate::direct::{acknowledge, apply_alone, connect, connection, publish, subscribe_to_all};
 use crate::repetitions::RepetitionRule;
 use crate::repetitions::client::{
     AnswerPacket, ClientKind, IdentifierUse, PublisherPacket, PublishingClient, Resends,
 };
-use crate::wire::identifier;
-
-/// The serial number of the subscriber's connection, which stays open for the whole test.
-const WATCHER: u64 = 1;
+use crate::repetitions::watched_session::WatchedSession;
 
 /// Counts of the client's QoS 2 messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -72,10 +57,8 @@ pub(super) struct Cut {
 /// The client, the core, and the packets between them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PublisherAndBroker {
-    broker: Arc<Broker>,
     pub(super) client: PublishingClient,
-    serial: u64,
-    session: SessionSlot,
+    session: WatchedSession,
     up: VecDeque<PublisherPacket>,
     down: VecDeque<AnswerPacket>,
     /// The packet identifiers for which the broker awaits PUBREL, each with the number of its message.
@@ -90,39 +73,15 @@ pub(super) struct PublisherAndBroker {
 impl PublisherAndBroker {
     /// Creates a publisher that is connected to a broker.
     pub(super) fn new(kind: ClientKind, rule: RepetitionRule) -> Self {
-        let broker = rule.broker();
-        let mut pair = Self {
-            broker: Arc::new(broker),
+        Self {
             client: PublishingClient::new(kind),
-            serial: WATCHER,
-            session: SessionSlot(0),
+            session: WatchedSession::new(rule),
             up: VecDeque::new(),
             down: VecDeque::new(),
             held: BTreeMap::new(),
             published: BTreeSet::new(),
             has_fresh: false,
             tally: RepetitionTally::default(),
-        };
-        pair.apply(ClusterCommand::NodeUp(NodeUp { origin: connection(WATCHER).origin() }));
-        pair.open("watcher");
-        // The watcher subscribes at QoS 0, so that its deliveries leave nothing in the broker's state.
-        pair.apply(subscribe_to_all((WATCHER, pair.session), QoS::AtMostOnce));
-        pair.serial += 1;
-        pair.open("publisher");
-        pair
-    }
-
-    fn apply(&mut self, command: impl Into<Command>) -> Effects {
-        apply_alone(Arc::make_mut(&mut self.broker), command)
-    }
-
-    /// Connects `client_id` with the current connection serial, and remembers its session.
-    fn open(&mut self, client_id: &str) {
-        let effects = self.apply(connect(self.serial, client_id, &self.broker));
-        for effect in effects {
-            if let Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = effect {
-                self.session = session;
-            }
         }
     }
 
@@ -145,21 +104,11 @@ impl PublisherAndBroker {
         self.down.clear();
         if how.restarts && self.client.may_restart() {
             if how.disconnects {
-                let (connection, session) = (connection(self.serial), self.session);
-                let end = Disconnect {
-                    connection,
-                    session,
-                    session_expiry: None,
-                    will_due: false,
-                    reason: None,
-                    by_client: true,
-                };
-                self.apply(ConnectionCommand::Disconnect(end));
+                self.session.disconnect();
             }
             self.client.restart(how.draw);
         }
-        self.serial += 1;
-        self.open("publisher");
+        self.session.reconnect();
         self.up.extend(self.client.connect(how.wrongly));
         self.has_fresh = false;
         self.tally.cuts += 1;
@@ -197,45 +146,21 @@ impl PublisherAndBroker {
     pub(super) fn read(&mut self) -> bool {
         let Some(packet) = self.up.pop_front() else { return false };
         self.has_fresh |= matches!(packet, PublisherPacket::Begin(..)) && self.has_resumed();
-        let dup = matches!(packet, PublisherPacket::Again(..));
-        let effects = match packet {
+        let (answer, is_published) = self.session.read(packet);
+        self.down.extend(answer);
+        match packet {
             PublisherPacket::Begin(packet_id, IdentifierUse::ExactlyOnce(message))
             | PublisherPacket::Again(packet_id, IdentifierUse::ExactlyOnce(message)) => {
-                let effects = self.publish(packet_id, QoS::ExactlyOnce, dup);
-                self.judge(packet_id, message, &effects);
-                effects
+                self.judge(packet_id, message, is_published);
             }
-            PublisherPacket::Begin(packet_id, IdentifierUse::AtLeastOnce)
-            | PublisherPacket::Again(packet_id, IdentifierUse::AtLeastOnce) => {
-                self.publish(packet_id, QoS::AtLeastOnce, dup)
-            }
-            PublisherPacket::Begin(packet_id, _) | PublisherPacket::Again(packet_id, _) => {
-                self.apply(ConnectionCommand::Subscribe(Subscribe {
-                    connection: connection(self.serial),
-                    session: self.session,
-                    packet_id: identifier(packet_id),
-                    subscription_identifier: None,
-                    filters: vec![FilterRequest::Refuse(ReasonCode::NotAuthorized)],
-                }))
-            }
-            PublisherPacket::PubRel(packet_id) => {
-                self.held.remove(&packet_id);
-                self.apply(acknowledge((self.serial, self.session), AckKind::PubRel, packet_id))
-            }
-        };
-        self.down.extend(effects.iter().filter_map(answer));
+            PublisherPacket::PubRel(packet_id) => _ = self.held.remove(&packet_id),
+            PublisherPacket::Begin(..) | PublisherPacket::Again(..) => {}
+        }
         true
     }
 
-    fn publish(&mut self, packet_id: u16, qos: QoS, dup: bool) -> Effects {
-        self.apply(publish((self.serial, self.session), packet_id, qos, dup))
-    }
-
-    fn judge(&mut self, packet_id: u16, message: u16, effects: &[Effect]) {
+    fn judge(&mut self, packet_id: u16, message: u16, is_published: bool) {
         let held = self.held.insert(packet_id, message);
-        let is_published = effects
-            .iter()
-            .any(|effect| matches!(effect, Effect::Send { packet: ServerPacket::Publish { .. }, .. }));
         let tally = &mut self.tally;
         if !self.published.insert(message) {
             let is_open = held == Some(message) && !is_published;
@@ -254,17 +179,6 @@ impl PublisherAndBroker {
         if self.tally.repeated > 0 && self.client.kind.resends.is_right() {
             return Some("a message of a right client comes twice".to_owned());
         }
-        check_all(&self.broker).err().map(|finding| finding.to_string())
-    }
-}
-
-fn answer(effect: &Effect) -> Option<AnswerPacket> {
-    let Effect::Send { packet, .. } = effect else { return None };
-    match packet {
-        ServerPacket::PubRec(id, _) => Some(AnswerPacket::PubRec(id.get())),
-        ServerPacket::PubComp(id, _) | ServerPacket::PubAck(id, _) | ServerPacket::SubAck(id, _) => {
-            Some(AnswerPacket::End(id.get()))
-        }
-        _ => None,
+        self.session.check().err()
     }
 }

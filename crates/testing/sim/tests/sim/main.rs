@@ -1,7 +1,7 @@
 //! The tests of the simulation and the model check. A planted bug is set on one instance, not globally, so all tests can run in one
 //! process.
 //!
-//! Five of the modules need the feature `mutants`, without which no bug can be planted in the production code. `scripts/test-simulation.sh`
+//! Six of the modules need the feature `mutants`, without which no bug can be planted in the production code. `scripts/test-simulation.sh`
 //! runs them.
 
 mod assertions;
@@ -17,3 +17,5 @@ mod seeds;
 #[cfg(feature = "mutants")]
 mod sites;
 mod snapshots;
+#[cfg(feature = "mutants")]
+mod standard;

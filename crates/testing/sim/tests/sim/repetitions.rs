@@ -78,3 +78,11 @@ fn exhaustive_search_finds_no_new_message_dropped_as_a_duplicate() {
         Err(way) => panic!("{}", way.join("\n")),
     }
 }
+
+#[test]
+fn clients_that_resend_without_dup_fare_as_in_0_6_0() {
+    let of_rule = |rule| tallies(rule, Cuts::AnyTime, 2, |kind| kind.resends == Resends::PubRelWithoutDup);
+    for (now, before) in of_rule(RepetitionRule::Real).zip(of_rule(RepetitionRule::OfClusterVersion6)) {
+        assert_eq!(now, before);
+    }
+}

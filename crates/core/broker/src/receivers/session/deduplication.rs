@@ -1,5 +1,5 @@
-//! QoS 2 deduplication: distinguishes a new message from an old message with the same packet identifier and content. **If the evidence is
-//! not clear, the message is delivered.**
+//! QoS 2 deduplication: distinguishes a new message from an old message with the same packet identifier and content. **The standard comes
+//! before any guess:** a message of a client that keeps to it is never published twice.
 //!
 //! An identifier is *held* from PUBLISH to PUBREL. It is then *in doubt* until the client is known to have read the PUBCOMP. A *count* is a
 //! series of ascending identifiers that the client has chosen.
@@ -18,12 +18,13 @@
 //! - it has DUP,
 //! - its identifier is in doubt from the previous connection, and the client sent a new packet on that connection,
 //! - its content is the same, and
-//! - the client was known to choose ascending identifiers when it chose this one, and has not restarted its count since ([`IdCount`]).
+//! - the client was known to count when it chose this identifier, has counted densely, and has not restarted its count ([`IdCount`]).
 //!
-//! **Before PUBREL.** A client that restarts without its state leaves held identifiers behind, and will reuse them for new messages.
-//! Different content reveals a new message (`inbound.rs`). The same content is treated as new only if the client has *given up* the
-//! identifier. That is so if it started a new count on a connection on which it never used that identifier, or if its count has wrapped
-//! around. The DUP flag cannot decide this, because MQTT.js never sets it.
+//! **Before PUBREL** a PUBLISH with the same content is a duplicate ([MQTT-4.3.3-10]). But a program that restarts without its state leaves
+//! held identifiers behind, and reuses them for new messages. It gives itself away by a *misuse*: a packet under a held identifier that is
+//! not that message with DUP. No correct client sends one. A misuse alone decides nothing, because MQTT.js never sets DUP. But after a
+//! misuse, an identifier of an earlier connection is *given up* if the client has started a new count without it, or if its count has
+//! wrapped around. The same content is then a new message. Other content is always new (`inbound.rs`).
 //!
 //! `crates/testing/sim/MODEL.md` describes the model check that searches for lost messages, and the cases that remain.
 
@@ -82,6 +83,8 @@ pub struct DeduplicationTimes {
     /// The time before which the client is assumed to have forgotten its open QoS 2 handshakes, judged by earlier connections only. It
     /// replaces `given_up` for a PUBLISH with DUP, which may be a late resend.
     pub given_up_earlier: u64,
+    /// The start of the last connection on which the client has misused a held identifier. 0 for a client that keeps to the standard.
+    pub misused: u64,
 }
 
 /// What a session remembers of its client's QoS 2 messages, to distinguish repetitions from new messages.
@@ -139,9 +142,18 @@ impl Deduplication {
         (self.released, self.unconfirmed) = Default::default();
     }
 
-    /// Whether the client has forgotten the unreleased message with this identifier, so that a PUBLISH with the
-    /// identifier is a new message.
-    pub(super) fn is_given_up(&self, packet_id: PacketId, held: KnownMessage, dup: bool) -> bool {
+    /// Records that the client has sent a packet under a held identifier, other than that message with DUP.
+    pub(super) fn note_misuse(&mut self) {
+        self.times.misused = self.times.connected;
+    }
+
+    /// Whether the client has misused an identifier on a later connection than the one that last carried this message.
+    pub(super) fn has_misused_since(&self, held: KnownMessage) -> bool {
+        held.answered < self.times.misused
+    }
+
+    /// Guesses from the order of its identifiers whether the client has forgotten this unreleased message.
+    pub(super) fn seems_given_up(&self, packet_id: PacketId, held: KnownMessage, dup: bool) -> bool {
         // A PUBLISH with DUP may be a late resend after the reconnect. So for it, only a client restart that was detected on an earlier
         // connection counts.
         let given_up = if dup { self.times.given_up_earlier } else { self.times.given_up };
@@ -164,12 +176,14 @@ impl Deduplication {
         &mut self,
         packet_id: PacketId,
         content: NonZeroU64,
+        needs_dense_count: bool,
         skips_count_check: bool,
     ) -> Option<KnownMessage> {
         let message = *self.released.get(&packet_id)?;
+        let counts = self.count.was_known_at(message.begun) && (self.count.was_dense() || !needs_dense_count);
         let repeats = message.answered < self.times.connected
             && message.content == Some(content)
-            && (self.count.was_known_at(message.begun) || skips_count_check);
+            && (counts || skips_count_check);
         repeats.then(|| {
             self.released.remove(&packet_id);
             KnownMessage { answered: self.tick(), ..message }
@@ -247,13 +261,21 @@ impl Deduplication {
     /// The hash of this deduplication state in the digest.
     pub(super) fn element(&self) -> u64 {
         let Self { times, count, released, unconfirmed: _ } = self;
-        let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier } =
-            *times;
+        let DeduplicationTimes {
+            now,
+            connected,
+            fresh,
+            count_connected,
+            given_up,
+            given_up_earlier,
+            misused,
+        } = *times;
         let words =
             [now, connected, fresh, count_connected, given_up, given_up_earlier, length(released.len())];
         let mixer = words.into_iter().fold(DigestHasher::new(DigestKind::Deduplication), DigestHasher::word);
         let released = released.iter();
         let mixer = released.fold(mixer, |mixer, (id, message)| message.mix(mixer.word(id.get().into())));
-        count.mix(mixer).finish()
+        // Hashed only when it is set, so that older releases get the same digest.
+        count.mix(if misused > 0 { mixer.word(misused) } else { mixer }).finish()
     }
 }

@@ -66,6 +66,10 @@ pub(crate) struct Arriving {
     /// Whether the settings and the DUP flag allow treating the PUBLISH as a duplicate even after its PUBREL. Some libraries resend PUBLISH
     /// instead of PUBREL when the PUBCOMP was lost.
     pub(crate) may_repeat: bool,
+    /// Whether `may_repeat` holds only for a client that has counted its identifiers densely.
+    pub(crate) needs_dense_count: bool,
+    /// Whether the cluster has `Capability::StandardFirst`.
+    pub(crate) is_standard_first: bool,
     /// Whether the session may be resumed by another connection.
     pub(crate) may_return: bool,
 }
@@ -111,32 +115,62 @@ impl Inbound {
         }
     }
 
+    /// The message that waits for PUBREL, if this PUBLISH is its duplicate.
+    pub(crate) fn original_of(&self, arriving: Arriving) -> Option<KnownMessage> {
+        let Arriving { packet_id, content, dup, is_standard_first, .. } = arriving;
+        let held = *self.unreleased.get(&packet_id)?;
+        let is_given_up = self.deduplication().is_some_and(|client| {
+            let may_guess = !dup || client.has_misused_since(held) || !is_standard_first;
+            may_guess && client.seems_given_up(packet_id, held, dup)
+        });
+        (held.content.is_none_or(|held| held == content) && !is_given_up).then_some(held)
+    }
+
+    /// Records a packet that is not a resend with DUP. If its identifier is held, the client breaks [MQTT-2.2.1-3] or [MQTT-3.3.1-1].
+    pub(crate) fn check_for_misuse(&mut self, packet_id: PacketId) {
+        if self.holds(packet_id)
+            && let Some(deduplication) = &mut self.deduplication
+        {
+            deduplication.note_misuse();
+        }
+    }
+
     /// Decides whether a QoS 2 PUBLISH is a new message or a duplicate, and updates the deduplication state.
     pub(crate) fn recognise(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
-        let Arriving { packet_id, content, dup, may_repeat, may_return } = arriving;
+        let Arriving {
+            packet_id,
+            content,
+            dup,
+            may_repeat,
+            needs_dense_count,
+            is_standard_first,
+            may_return,
+        } = arriving;
         self.repetitions = None;
         if may_return {
             self.deduplication.get_or_insert_default();
         }
-        let held = self.unreleased.get(&packet_id).copied();
-        let deduplication = self.deduplication.as_deref_mut();
-        match (held, deduplication) {
-            (Some(held), _) if held.content.is_some_and(|other| other != content) => {}
-            (Some(_), None) => return Recognised::Open,
-            (Some(held), Some(deduplication)) if !deduplication.is_given_up(packet_id, held, dup) => {
-                let held = deduplication.answer_again(held);
-                self.hold(packet_id, held);
-                return Recognised::Open;
-            }
-            (None, Some(deduplication)) if may_repeat => {
-                if let Some(message) =
-                    deduplication.take_back(packet_id, content, mutant!(mutants, RepeatsByDoubt))
-                {
-                    self.hold(packet_id, message);
-                    return Recognised::Repeated;
-                }
-            }
-            (Some(_) | None, _) => {}
+        let original = self.original_of(arriving);
+        if is_standard_first && !(dup && original.is_some()) {
+            self.check_for_misuse(packet_id);
+        }
+        if let Some(held) = original {
+            let answered =
+                self.deduplication_mut().map_or(held, |deduplication| deduplication.answer_again(held));
+            self.hold(packet_id, answered);
+            return Recognised::Open;
+        }
+        if may_repeat
+            && let Some(deduplication) = &mut self.deduplication
+            && let Some(message) = deduplication.take_back(
+                packet_id,
+                content,
+                needs_dense_count,
+                mutant!(mutants, RepeatsByDoubt),
+            )
+        {
+            self.hold(packet_id, message);
+            return Recognised::Repeated;
         }
         let now = self.deduplication.as_mut().map_or(0, |deduplication| deduplication.choose(packet_id, dup));
         let message = KnownMessage { content: Some(content), begun: now, answered: now };

@@ -139,6 +139,13 @@ impl IdCount {
         self.known_since.is_some_and(|since| since <= begun)
     }
 
+    /// Whether the client had used most of the 64 identifiers up to its highest when this connection began. A shorter count is judged from
+    /// `idle` on. Random identifiers can pass for a count, since gaps and order do not matter, but not for a dense one.
+    pub(super) fn was_dense(&self) -> bool {
+        let passed = self.idle.map_or(u64::MAX, |idle| self.before.top.saturating_sub(idle) + 1);
+        u64::from(self.before.chosen.count_ones()) > passed.min(64).div_ceil(2)
+    }
+
     /// Whether the client's counter has wrapped around to an identifier that it chose at time `begun`, on an earlier connection.
     pub(super) fn has_wrapped_to(&self, packet_id: PacketId, begun: u64) -> bool {
         self.known_since.is_some() && begun >= self.since && self.position(packet_id) > self.before.top
@@ -206,6 +213,15 @@ mod tests {
     fn packet_ids_with_gaps_count_as_ascending_only_after_eight_ids() {
         assert_eq!(after([5, 9, 17, 20, 21, 22, 23]).known_since, None);
         assert_eq!(after([5, 9, 17, 20, 21, 22, 23, 30]).known_since, Some(8));
+    }
+
+    #[test]
+    fn count_is_dense_only_if_most_recent_ids_were_used() {
+        let was_dense = |ids: &mut dyn Iterator<Item = u16>| after(ids.chain([0])).was_dense();
+        assert!(was_dense(&mut (1..=3)) && was_dense(&mut (1..=500).filter(|id| id % 5 > 0)));
+        assert!(!was_dense(&mut (1..=17).step_by(2)) && !was_dense(&mut (1..=500).step_by(2)));
+        assert!(!was_dense(&mut (1..=500).chain([9000])), "it has stopped counting");
+        assert!(after((1..=500).chain([0, 9000])).was_dense(), "a backlog may come in any order");
     }
 
     #[test]
