@@ -128,3 +128,30 @@ fn full_queue_with_the_keep_policy_rejects_v5_publishers_and_stalls_v311_ones() 
         History::of(reader.delivered()).judge("old", Expected::ExactlyOnce(100))
     })
 }
+
+/// MQTT 3.1.1 lets a client resend on the same connection. ESP32's library does so after a second without an answer.
+#[test]
+fn qos_2_messages_that_are_resent_while_a_queue_is_full_come_once() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = cluster(1, "maximum_queued_messages = 5\nwhen_queue_full = \"keep\"").await?;
+        let mut reader = absent(&cluster, "reader", "t").await?;
+        let mut device = Client::connect(cluster.address(0), &Connect::kept(Version::V311, "device")).await?;
+        let message = |id: u16, dup| {
+            frame::publish(Version::V311, "t", numbered("device", id.into(), 20), 2, Some(id), dup)
+        };
+        for dup in [false, true] {
+            for id in 1..=60 {
+                device.send(&message(id, dup)).await?;
+            }
+        }
+        for id in 1..=5 {
+            device.receive_ack(AckKind::PubRec, id).await?;
+            device.send(&frame::pubrel(id)).await?;
+        }
+        // The last message comes behind any duplicate.
+        device.send(&message(61, false)).await?;
+        reader.join(cluster.address(0)).await?;
+        reader.drain_to(numbered("device", 61, 20).as_ref()).await?;
+        History::of(reader.delivered()).judge("device", Expected::ExactlyOnce(61))
+    })
+}

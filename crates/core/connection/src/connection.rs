@@ -469,7 +469,12 @@ impl Connection {
             (Phase::Connected { .. }, packet) => {
                 self.deferred.follow(&packet, outputs);
                 let packet = self.hide_full_queue(now, packet);
-                self.send(now, packet, message.as_ref(), outputs);
+                let resends = self.deferred.take_resends(&packet);
+                for packet in core::iter::repeat_n(packet, 1 + resends) {
+                    if self.is_connected() {
+                        self.send(now, packet, message.as_ref(), outputs);
+                    }
+                }
             }
             // Ignore late packets for a connection that has ended. An orphaned connection (closed while awaiting CONNACK) can get them if
             // it missed that CONNACK.

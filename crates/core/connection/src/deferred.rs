@@ -8,13 +8,16 @@
 //!
 //! The client's socket is still read, because its acknowledgements may be what frees space in the queue. While a retry is under way, its
 //! next PUBLISH stays unread, because that could overtake the waiting messages.
+//!
+//! Some libraries resend an unanswered PUBLISH every second. Such a copy must not wait on its own: the PUBREL could overtake it, and the
+//! message would be published twice. So it is only counted, and gets the PUBREC of its original.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use quartet_broker::{ConnectionCommand, Publish, ServerPacket};
-use quartet_packet::PacketId;
+use quartet_packet::{PacketId, QoS};
 
 use crate::{MonotonicTime, Output};
 
@@ -30,6 +33,8 @@ const BYTES: u64 = 1 << 20;
 pub(crate) struct DeferredMessages {
     waiting: VecDeque<Publish>,
     bytes: u64,
+    /// How often the client has resent each waiting QoS 2 message.
+    resends: BTreeMap<PacketId, usize>,
     /// Whether the next packet in the read buffer is a PUBLISH that has to stay unread.
     has_met_publish: bool,
     /// The packet identifier of the deferred message whose retry is under way.
@@ -51,12 +56,36 @@ impl DeferredMessages {
         self.has_met_publish && (self.tried.is_some() || self.bytes >= BYTES)
     }
 
+    /// Counts `publish` and returns true if it is a resend of a waiting QoS 2 message.
+    pub(crate) fn absorbs(&mut self, publish: &Publish) -> bool {
+        let Publish { packet_id: Some(packet_id), dup: true, message, key, .. } = publish else {
+            return false;
+        };
+        let is_original = |waiting: &Publish| {
+            waiting.packet_id == Some(*packet_id) && waiting.message == *message && waiting.key == *key
+        };
+        let is_resend = message.qos == QoS::ExactlyOnce && self.waiting.iter().any(is_original);
+        if is_resend {
+            *self.resends.entry(*packet_id).or_default() += 1;
+        }
+        is_resend
+    }
+
+    /// Returns how many resends wait for `packet` as their answer, and forgets them.
+    pub(crate) fn take_resends(&mut self, packet: &ServerPacket) -> usize {
+        let ServerPacket::PubRec(packet_id, _) = packet else { return 0 };
+        self.resends.remove(packet_id).unwrap_or(0)
+    }
+
     /// Stores a message that the broker has deferred, and schedules a retry. With `is_first` it goes to the front, because the other
     /// messages wait for it.
     pub(crate) fn add(&mut self, now: MonotonicTime, publish: Publish, is_first: bool) {
         self.tried.take_if(|tried| Some(*tried) == publish.packet_id);
         if self.tried.is_none() {
             self.due.get_or_insert(now.plus(AGAIN));
+        }
+        if self.absorbs(&publish) {
+            return;
         }
         self.bytes += u64::from(publish.message.size());
         match is_first {
@@ -76,12 +105,13 @@ impl DeferredMessages {
         }
     }
 
-    /// If `packet` acknowledges the retried message, proposes all other deferred messages.
+    /// If `packet` acknowledges the first of the deferred messages, proposes all that still wait. That includes the first one itself if a
+    /// resend has found room before it, so that it reaches the core before the client's PUBREL.
     pub(crate) fn follow(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
         if let ServerPacket::PubAck(packet_id, _) | ServerPacket::PubRec(packet_id, _) = packet
-            && self.tried.take_if(|tried| tried == packet_id).is_some()
+            && self.tried.or_else(|| self.waiting.front()?.packet_id) == Some(*packet_id)
         {
-            self.bytes = 0;
+            (self.tried, self.due, self.bytes) = (None, None, 0);
             outputs.extend(core::mem::take(&mut self.waiting).into_iter().map(propose));
         }
     }

@@ -227,7 +227,9 @@ impl Connection {
         let verdict = objection.map_or(by_disk, |objection| PublishVerdict::Refuse(objection.code()));
         let publish =
             Publish { connection: self.id, session, packet_id: Some(packet_id), message, verdict, dup, key };
-        self.propose(session, ConnectionCommand::Publish(publish), outputs);
+        if !self.deferred.absorbs(&publish) {
+            self.propose(session, ConnectionCommand::Publish(publish), outputs);
+        }
         Ok(())
     }
 }

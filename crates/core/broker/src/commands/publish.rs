@@ -134,7 +134,15 @@ impl Publish {
     fn is_deferred(&self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> bool {
         let session = broker.receivers.sessions.get(self.session).filter(|session| !session.version.is_v5());
         let Some((session, packet_id)) = session.zip(self.packet_id) else { return false };
-        let (first, is_held) = (session.deferred, session.inbound.holds(packet_id));
+        let (first, mut is_duplicate) = (session.deferred, session.inbound.holds(packet_id));
+        if is_duplicate && broker.cluster.has(Capability::StandardFirst) {
+            is_duplicate = self.message.qos == QoS::ExactlyOnce
+                && session.inbound.original_of(self.arriving(packet_id, keyed, session, broker)).is_some();
+            // A duplicate never waits. Its PUBREL could overtake it, and it would then be a new message.
+            if is_duplicate && first != Some(packet_id) {
+                return false;
+            }
+        }
         let waiting = session.waiting();
         if first.is_some_and(|first| first != packet_id)
             && !mutant!(broker.cluster.mutants, DeferredOvertaken)
@@ -142,11 +150,11 @@ impl Publish {
             return true;
         }
         let by_key = keyed
-            .filter(|_| !is_held && self.refusal(broker).is_none())
+            .filter(|_| !is_duplicate && self.refusal(broker).is_none())
             .and_then(|keyed| broker.try_key(keyed).err());
         let is_key_table_full = by_key == Some(KeyRefusal::NoRoom);
         let is_new = |broker: &Broker| {
-            !is_held && by_key != Some(KeyRefusal::Repeated) && self.refusal(broker).is_none()
+            !is_duplicate && by_key != Some(KeyRefusal::Repeated) && self.refusal(broker).is_none()
         };
         let limit = if is_key_table_full {
             broker.count_key_refusal(KeyRefusal::NoRoom);

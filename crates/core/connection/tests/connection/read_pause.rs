@@ -161,6 +161,38 @@ fn deferred_messages_get_no_answer_and_are_proposed_again_in_order() {
     );
 }
 
+fn resent(packet_id: u16) -> Packet {
+    let Packet::Publish(first) = publish(2, packet_id, "t") else { unreachable!("a PUBLISH") };
+    Packet::Publish(quartet_packet::Publish { dup: true, ..first })
+}
+
+#[test]
+fn resends_of_a_deferred_message_get_its_pubrec_and_are_not_proposed_again() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    [publish(2, 1, "t"), publish(2, 2, "t"), resent(2)].into_iter().for_each(|packet| pair.send(packet));
+    defer(&mut pair);
+    pair.send(resent(2));
+    pair.pass(Duration::from_secs(1));
+    (1..=2).for_each(|number| pair.deliver(ServerPacket::PubRec(id(number), ReasonCode::Success)));
+    assert_eq!(proposed_ids(&pair), [1, 2]);
+    assert_eq!(
+        pair.received,
+        [1, 2, 2, 2].map(|number| Packet::PubRec(quartet_packet::PubRec::new(id(number))))
+    );
+}
+
+#[test]
+fn deferred_message_whose_resend_finds_room_is_proposed_before_its_pubrel_can_come() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    pair.send(publish(2, 1, "t"));
+    let original = Box::new(published(&pair)[0].clone());
+    pair.send(resent(1));
+    pair.forget();
+    pair.deliver(ServerPacket::Deferred { publish: original, is_first: true });
+    pair.deliver(ServerPacket::PubRec(id(1), ReasonCode::Success));
+    assert_eq!(proposed_ids(&pair), [1]);
+}
+
 #[test]
 fn publishers_are_slowed_while_a_node_is_short_of_memory() {
     let mut pair = Pair::usual(Version::V5);
