@@ -16,6 +16,8 @@ use quartet_packet::{
     Packet, PacketId, PubAck, PubComp, PubRec, PubRel, Publish, QoS, ReasonCode, Subscribe,
     SubscriptionOptions, SubscriptionRequest, TopicFilter, UserProperties,
 };
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 /// How packet identifiers are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub enum IdentifierOrder {
     Lowest,
     /// Use the next free identifier after the last one used, wrapping from 65,535 to 1.
     Next,
+    /// Draw from all 65,535 identifiers, as ESP32's library does. The number is the seed of the next draw.
+    Random(u64),
 }
 
 /// What a packet from the broker means for the client.
@@ -207,9 +211,14 @@ impl SessionState {
 
     /// An identifier that no handshake of ours uses `[MQTT-2.2.1-3]`.
     pub(crate) fn free_id(&mut self) -> PacketId {
-        let mut id = match self.identifier_order {
+        let mut id = match &mut self.identifier_order {
             IdentifierOrder::Lowest => PacketId::MAX,
             IdentifierOrder::Next => self.last_id,
+            IdentifierOrder::Random(seed) => {
+                let mut random = SmallRng::seed_from_u64(*seed);
+                *seed = random.random();
+                PacketId::new(random.random()).unwrap_or(PacketId::MAX)
+            }
         };
         loop {
             id = PacketId::new(id.get().wrapping_add(1)).unwrap_or(PacketId::MIN);

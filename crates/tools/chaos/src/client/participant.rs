@@ -92,7 +92,12 @@ impl Participant {
         };
         let seed = run.seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ (u64::from(index) << 8 | salt);
         let mut rng = StdRng::seed_from_u64(seed);
-        let order = if rng.random_bool(0.5) { IdentifierOrder::Lowest } else { IdentifierOrder::Next };
+        // The clients take turns, so that three publishers have all ways to choose packet identifiers.
+        let order = match run.seed.wrapping_add(index.into()) % 3 {
+            0 => IdentifierOrder::Random(rng.random()),
+            1 => IdentifierOrder::Lowest,
+            _ => IdentifierOrder::Next,
+        };
         // Alternate the MQTT version by client number, so that even a small run has both versions.
         let mixed =
             if run.name.tenants.within(index).is_multiple_of(2) { Version::V5 } else { Version::V3_1_1 };

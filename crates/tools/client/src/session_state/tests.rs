@@ -178,3 +178,14 @@ fn suback_is_accepted_only_for_the_latest_subscribe() {
     assert_eq!(session.receive(suback(1)).event, Some(SessionEvent::Unexpected("SUBACK")));
     assert_eq!(session.receive(suback(2)).event, Some(SessionEvent::Subscribed(granted.clone())));
 }
+
+#[test]
+fn random_packet_ids_are_free_and_come_from_the_whole_range() {
+    let mut session = SessionState::new(IdentifierOrder::Random(1));
+    (0..1000).for_each(|_| drop(publish(&mut session)));
+    let mut ids = Vec::from_iter(session.unacknowledged.iter().filter_map(|publish| publish.packet_id));
+    assert!(!ids.is_sorted());
+    ids.sort();
+    ids.dedup();
+    assert!(ids.len() == 1000 && ids[0] < id(1000) && ids[999] > id(64_000), "{ids:?}");
+}
