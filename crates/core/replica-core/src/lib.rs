@@ -34,6 +34,7 @@ mod member;
 mod moment;
 mod outbox;
 mod output;
+pub mod own_disk;
 mod serving;
 pub mod sites;
 mod standby;

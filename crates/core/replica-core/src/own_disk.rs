@@ -1,0 +1,213 @@
+//! Decides what a node may do on its disk: found a cluster, vote, or nothing at all.
+//!
+//! A disk cannot tell that it was emptied or set back to a snapshot. Only the other nodes can, so [`OwnDisk`] collects what they show.
+//!
+//! | the other nodes show | so |
+//! | --- | --- |
+//! | that they take this empty node for a member | a cluster exists, and it founds none |
+//! | a boot of this node that this disk has not counted | the disk is stale for good |
+//! | that it has confirmed an entry which its log lacks | the disk is stale for good |
+//! | a committed entry | it helps to elect no node that lacks the entry |
+//!
+//! Only the leader of that time knows who has confirmed an entry, and only until its term ends. The last rule needs no such witness. It
+//! costs a good disk nothing, since a node that lacks a committed entry cannot win a correct election (Raft §5.4.1).
+
+use core::ops::RangeInclusive;
+use core::time::Duration;
+
+use quartet_broker::Boot;
+
+use crate::Moment;
+
+/// A running node calls each member of its cluster at least once in this interval, either as their leader or to look for one.
+pub const CALLS_WITHIN: Duration = Duration::from_millis(2500);
+
+/// Names a log entry. The order is that in which Raft compares logs. The default stands for an empty log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EntryId {
+    /// The term of the leader that has made the entry.
+    pub term: u64,
+    /// The entry's place in the log.
+    pub index: u64,
+}
+
+/// What a node learns about its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evidence {
+    /// A node of an existing cluster has called this empty node, or another empty seed, as its member.
+    CalledAsMember,
+    /// This process has counted the next boot on the disk.
+    BootStored(Boot),
+    /// The cluster knows this boot of the node: a peer has refused a call for it, or it was in the log at the start.
+    BootKnown(Boot),
+    /// The leader knows that this node has confirmed the entry, and the log lacks it.
+    ConfirmedEntryMissing(EntryId),
+    /// A member knows that this entry is committed.
+    Committed(EntryId),
+    /// Each member has answered the first call of this process, or has had its time for that.
+    MembersAsked,
+}
+
+/// The proof that a disk is an old copy, or has lost synced writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stale {
+    /// Another process has run this node under a boot that the disk had not counted.
+    Boot {
+        /// The boot of this process.
+        own: Boot,
+        /// The highest boot that the cluster knows.
+        known: Boot,
+    },
+    /// The log lacks this entry, which the node has confirmed.
+    Entry(EntryId),
+}
+
+/// Whether the disk allows a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// Nothing speaks against it.
+    Yes,
+    /// The other nodes have not had the time to object.
+    NotYet,
+    /// The step could cost acknowledged messages.
+    No,
+}
+
+/// All that one process knows about its own disk.
+#[derive(Clone, Debug)]
+pub struct OwnDisk {
+    started: Moment,
+    is_called: bool,
+    /// The boots that this process has counted.
+    boots: Option<RangeInclusive<Boot>>,
+    has_asked_members: bool,
+    committed: EntryId,
+    stale: Option<Stale>,
+}
+
+impl OwnDisk {
+    /// For a process that can be called from `started` on.
+    #[must_use]
+    pub fn new(started: Moment) -> Self {
+        Self {
+            started,
+            is_called: false,
+            boots: None,
+            has_asked_members: false,
+            committed: EntryId::default(),
+            stale: None,
+        }
+    }
+
+    /// Takes in one piece of evidence. Nothing takes back an earlier proof that the disk is stale.
+    pub fn learn(&mut self, evidence: Evidence) {
+        match evidence {
+            Evidence::CalledAsMember => self.is_called = true,
+            Evidence::BootStored(boot) => {
+                self.boots = Some(self.boots.as_ref().map_or(boot, |boots| *boots.start())..=boot);
+            }
+            Evidence::BootKnown(known) => self.stale = self.stale.or(self.judge_boot(known)),
+            Evidence::ConfirmedEntryMissing(entry) => _ = self.stale.get_or_insert(Stale::Entry(entry)),
+            Evidence::Committed(entry) => self.committed = self.committed.max(entry),
+            Evidence::MembersAsked => self.has_asked_members = true,
+        }
+    }
+
+    /// A process that was declared down goes on under its next boot. A peer may know that boot from the log, and then refuse a late call
+    /// that still names the one before. That proves nothing.
+    fn judge_boot(&self, known: Boot) -> Option<Stale> {
+        let (first, own) = self.boots.clone()?.into_inner();
+        (known > own || known == own && own == first).then_some(Stale::Boot { own, known })
+    }
+
+    /// The proof that the node must never run on this disk again, if there is one.
+    #[must_use]
+    pub fn stale(&self) -> Option<Stale> {
+        self.stale
+    }
+
+    /// The highest entry that a member has reported as committed.
+    #[must_use]
+    pub fn committed(&self) -> EntryId {
+        self.committed
+    }
+
+    /// Whether this empty node may found a cluster, if all its seeds are empty too. One call forbids it for as long as the process runs,
+    /// because the caller may be silent later: a standby restarts for its promotion.
+    #[must_use]
+    pub fn may_found(&self, now: Moment) -> Permission {
+        match self.is_called {
+            true => Permission::No,
+            false if now < self.started + CALLS_WITHIN => Permission::NotYet,
+            false => Permission::Yes,
+        }
+    }
+
+    /// Whether this node may help to elect a node whose log ends at `last`, be it itself or another.
+    #[must_use]
+    pub fn may_elect(&self, last: EntryId) -> Permission {
+        match self.stale.is_some() || last < self.committed {
+            true => Permission::No,
+            false if self.has_asked_members => Permission::Yes,
+            false => Permission::NotYet,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::Evidence::*;
+    use super::*;
+
+    fn after(evidence: impl IntoIterator<Item = Evidence>) -> OwnDisk {
+        let mut disk = OwnDisk::new(Moment::START);
+        evidence.into_iter().for_each(|evidence| disk.learn(evidence));
+        disk
+    }
+
+    fn entry(term: u64, index: u64) -> EntryId {
+        EntryId { term, index }
+    }
+
+    #[test]
+    fn empty_node_founds_a_cluster_only_if_nobody_has_called_in_time() {
+        let times = [CALLS_WITHIN / 2, CALLS_WITHIN, CALLS_WITHIN * 1000].map(Moment);
+        assert_eq!(
+            times.map(|now| after([]).may_found(now)),
+            [Permission::NotYet, Permission::Yes, Permission::Yes]
+        );
+        assert_eq!(times.map(|now| after([CalledAsMember]).may_found(now)), [Permission::No; 3]);
+    }
+
+    #[test]
+    fn only_the_boot_of_another_process_proves_a_disk_stale() {
+        let is_stale = |last: u64, known| {
+            after((5..=last).map(Boot).map(BootStored).chain([BootKnown(Boot(known))])).stale().is_some()
+        };
+        assert_eq!([4, 5, 6].map(|known| is_stale(5, known)), [false, true, true]);
+        assert_eq!([5, 6, 7, 8].map(|known| is_stale(7, known)), [false, false, false, true]);
+    }
+
+    #[test]
+    fn node_asks_the_members_before_it_votes_and_elects_nobody_who_lacks_a_committed_entry() {
+        assert_eq!(after([]).may_elect(entry(1, 1)), Permission::NotYet);
+        assert_eq!(after([MembersAsked]).may_elect(EntryId::default()), Permission::Yes);
+        let disk = after([Committed(entry(2, 50)), Committed(entry(2, 10)), MembersAsked]);
+        assert_eq!(
+            [entry(1, 99), entry(2, 49), entry(2, 50), entry(3, 51)].map(|last| disk.may_elect(last)),
+            [Permission::No, Permission::No, Permission::Yes, Permission::Yes]
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn disk_that_lacks_a_confirmed_entry_never_votes_again(later in prop::collection::vec((0..4_usize, 0..9_u64), 0..20)) {
+            let evidence = |(kind, n): (usize, u64)| [BootStored(Boot(n)), BootKnown(Boot(n)), Committed(entry(1, n)), MembersAsked][kind];
+            let disk = after([ConfirmedEntryMissing(entry(1, 5))].into_iter().chain(later.into_iter().map(evidence)));
+            prop_assert_eq!(disk.stale(), Some(Stale::Entry(entry(1, 5))));
+            prop_assert_eq!(disk.may_elect(entry(9, 9)), Permission::No);
+        }
+    }
+}
