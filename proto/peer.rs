@@ -281,11 +281,25 @@ pub struct LeaderGoneResponse {
     pub last: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct IsLedRequest {}
+pub struct IsLedRequest {
+    /// The last entry that the caller knows to be committed. Missing before 0.7.0.
+    #[prost(message, optional, tag = "1")]
+    pub committed: ::core::option::Option<EntryId>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IsLedResponse {
     #[prost(bool, tag = "1")]
     pub is_led: bool,
+    /// The last entry that this node knows to be committed. Missing before 0.7.0.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<EntryId>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EntryId {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotRequest {
@@ -738,7 +752,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "LeaderGone"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks whether this node has a leader. The caller hears none.
+        /// Asks whether this node has a leader. The caller hears none, or has just started.
         pub async fn is_led(
             &mut self,
             request: impl tonic::IntoRequest<super::IsLedRequest>,
@@ -1049,7 +1063,7 @@ pub mod peer_server {
             tonic::Response<super::LeaderGoneResponse>,
             tonic::Status,
         >;
-        /// Asks whether this node has a leader. The caller hears none.
+        /// Asks whether this node has a leader. The caller hears none, or has just started.
         async fn is_led(
             &self,
             request: tonic::Request<super::IsLedRequest>,

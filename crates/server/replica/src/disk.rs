@@ -11,6 +11,7 @@ pub(crate) mod data_directory;
 pub(crate) mod divergence;
 pub(crate) mod fenced;
 pub(crate) mod inspect;
+pub(crate) mod judge;
 pub(crate) mod lost_tail;
 pub(crate) mod new_cluster;
 pub(crate) mod recovery;

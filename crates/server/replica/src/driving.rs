@@ -19,6 +19,7 @@ use openraft::raft::responder::ProgressResponder;
 use parking_lot::Mutex;
 use quartet_broker::Boot;
 use quartet_raft_log::Batch;
+use quartet_replica_core::own_disk::Evidence;
 use quartet_replica_core::{
     DRAIN_TIMEOUT, Failure, HandOverReason, Input, Member, Output, Serving, Sickness,
 };
@@ -229,13 +230,13 @@ impl Driver {
     }
 
     async fn next_boot(&self) -> Result<Input<'static>, Error> {
-        let peer_check = &self.formed.peers.peer_check;
         let next = Boot(self.formed.log.next_boot().await?);
         tracing::warn!(
             boot = next.0,
             "the cluster has declared this node down, which ended the connections of its clients; it joins again"
         );
-        peer_check.set_boot(next);
+        self.formed.peers.disk_judge.learn(Evidence::BootStored(next));
+        self.formed.peers.peer_check.set_boot(next);
         Ok(Input::BootStored(next))
     }
 }

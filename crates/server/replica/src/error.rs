@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use quartet_broker::{Boot, LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
+use quartet_replica_core::own_disk::{EntryId, Stale};
 use quartet_replica_core::sites::{Lineage, Predecessor};
 
 /// Records that another cluster has replaced this node's cluster, so that the node must not run on its current data.
@@ -120,6 +121,10 @@ pub enum Error {
         /// The highest boot number that the cluster has seen from this node.
         known: Boot,
     },
+    /// The log lacks an entry that this node has confirmed to the leader.
+    #[error("this node has confirmed entry {} to the leader, but its log lacks it: its disk was restored from \
+        an old copy, or has lost synced writes, and must not vote", .0.index)]
+    ConfirmedEntryMissing(EntryId),
     /// This node is not a member any more.
     #[error(
         "this node (id {node}) was removed from its cluster, which goes on without it; to add it again, empty its data directory first"
@@ -238,6 +243,15 @@ pub enum Error {
     Stopped,
 }
 
+impl From<Stale> for Error {
+    fn from(stale: Stale) -> Self {
+        match stale {
+            Stale::Boot { own, known } => Self::StaleBoot { own, known },
+            Stale::Entry(entry) => Self::ConfirmedEntryMissing(entry),
+        }
+    }
+}
+
 impl Error {
     /// Whether the node must never run on its disk again, and has to be replaced.
     #[must_use]
@@ -245,7 +259,13 @@ impl Error {
         match self {
             Self::Log(error) => error.is_damage(),
             other => {
-                matches!(other, Self::DamagedCheckpoint { .. } | Self::Hole { .. } | Self::StaleBoot { .. })
+                matches!(
+                    other,
+                    Self::DamagedCheckpoint { .. }
+                        | Self::Hole { .. }
+                        | Self::StaleBoot { .. }
+                        | Self::ConfirmedEntryMissing(_)
+                )
             }
         }
     }

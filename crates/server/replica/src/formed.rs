@@ -161,6 +161,24 @@ impl Formed {
         nodes.map(|(node, member)| (NodeId(*node), member.clone())).collect()
     }
 
+    /// Returns the other members. Reads Raft's state directly, because its metrics are still empty right after startup.
+    pub(crate) async fn other_members(&self) -> Vec<(NodeId, MemberRecord)> {
+        let all = self
+            .raft
+            .with_raft_state(|state| {
+                Vec::from_iter(
+                    state
+                        .membership_state
+                        .effective()
+                        .membership()
+                        .nodes()
+                        .map(|(node, member)| (NodeId(*node), member.clone())),
+                )
+            })
+            .await;
+        all.into_iter().flatten().filter(|(node, _)| *node != self.node()).collect()
+    }
+
     /// Checks the state now and after each entry, until `look` returns a value.
     pub(crate) async fn wait_for_state<T>(&self, look: impl Fn(&Broker) -> Option<T>) -> T {
         self.view.wait_for(|| look(&self.applier.lock().broker)).await

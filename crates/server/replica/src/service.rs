@@ -8,12 +8,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use openraft::raft::TransferLeaderRequest;
+use openraft::raft::{AppendError, TransferLeaderRequest};
 use openraft::storage::Snapshot;
 use quartet_broker::{Boot, ConnectionId, NodeId};
 use quartet_raft_log::codec::{decode_lineage, decode_predecessor};
 use quartet_raft_log::{Identity, Vote};
 use quartet_replica_core::Input;
+use quartet_replica_core::own_disk::Evidence;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
@@ -21,6 +22,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::config::Config;
 use crate::dial::CertifiedNodes;
 use crate::disk::checkpoint::{self, CheckpointData, Meta, OfferAnswer, SnapshotOffer};
+use crate::disk::judge::entry_id;
 use crate::error::Fence;
 use crate::formed::{Formed, LIVENESS};
 use crate::maintenance::repair;
@@ -151,7 +153,16 @@ impl Peer for PeerService {
             )
         });
         let contact = Arc::clone(&formed.contact);
+        let (disk_judge, shutdown) = (formed.peers.disk_judge.clone(), formed.shutdown.clone());
         let answers = formed.raft.stream_append(joined(requests)).map(move |result| match result {
+            // A heartbeat names the last entry that this node has confirmed to this leader.
+            Ok(Err(AppendError::Conflict { log_id, .. })) if heartbeat.is_some() => {
+                if let Some(stale) = disk_judge.weigh(Evidence::ConfirmedEntryMissing(entry_id(Some(log_id))))
+                {
+                    shutdown.fail(stale);
+                }
+                Err(Status::unavailable("this node's disk is stale"))
+            }
             Ok(result) => {
                 if result.is_ok() {
                     contact.hear();
@@ -183,6 +194,12 @@ impl Peer for PeerService {
         let (formed, _) = self.enter(&request)?;
         let request = request.into_inner();
         let vote = wire::vote_request(&request)?;
+        // If this node has the better log, Raft refuses the candidate itself, and tells it why.
+        formed
+            .peers
+            .disk_judge
+            .check_election(vote.last_log_id.max(leader_gone::last_log_id(&formed)))
+            .await?;
         let answer =
             if request.pre_vote { formed.raft.pre_vote(vote).await } else { formed.raft.vote(vote).await };
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -220,7 +237,9 @@ impl Peer for PeerService {
         request: Request<proto::IsLedRequest>,
     ) -> Result<Response<proto::IsLedResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
-        Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led: others_led::is_led(&formed) }))
+        others_led::hear_committed(&formed, request.into_inner().committed);
+        let (is_led, committed) = (others_led::is_led(&formed), others_led::committed(&formed).await);
+        Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led, committed }))
     }
 
     async fn snapshot(

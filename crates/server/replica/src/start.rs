@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{Boot, LogIndex, Mutants, NodeId};
+use quartet_replica_core::own_disk::Evidence;
 use quartet_replica_core::{Input, Member};
 
 use crate::applying::performer::Performer;
@@ -20,6 +21,7 @@ use crate::applying::state_machine::StateMachine;
 use crate::config::{Config, MemoryShares, Timing};
 use crate::counters::Counters;
 use crate::disk::data_directory::{self, Disk, Reach};
+use crate::disk::judge::DiskJudge;
 use crate::disk::{blocking, fenced, stale};
 use crate::driving::Driver;
 use crate::formed::{Formed, Raft};
@@ -66,6 +68,7 @@ pub(crate) struct Parts {
     pub(crate) applier: Arc<StateLock>,
     pub(crate) inlet: Arc<Inlet>,
     pub(crate) gates: Arc<Gates>,
+    pub(crate) disk_judge: DiskJudge,
 }
 
 impl Parts {
@@ -80,6 +83,7 @@ impl Parts {
                 Arc::clone(&counters),
             )),
             gates: Arc::new(Gates::new(config.access_list)),
+            disk_judge: DiskJudge::new(),
             config: Arc::new(config),
             counters,
             view,
@@ -156,6 +160,8 @@ async fn start(
         (NodeId(identity.node_id), last.unwrap_or(0), Arc::new(checkpoints));
     stale::check(&log)?;
     let boot = Boot(log.next_boot().await?);
+    parts.disk_judge.learn(Evidence::BootStored(boot));
+    parts.disk_judge.learn(Evidence::Committed(stale::noted_committed(&log)?));
     tracing::info!(
         node_id = node.0,
         boot = boot.0,
@@ -171,7 +177,7 @@ async fn start(
     let purging = purge_overtaken_log(&mut log, loaded.last_applied);
     purging.await.map_err(|error| Error::Raft { why: error.to_string() })?;
 
-    let Parts { config, counters, shutdown, view, applier, inlet, gates } = parts;
+    let Parts { config, counters, shutdown, view, applier, inlet, gates, disk_judge } = parts;
     let rules = member_config(&config, node, LogIndex(log_at_start));
     let (checkpoint, log_kept) = (loaded.broker.index(), rules.log_kept);
     let member = Member::new(rules, boot, &loaded.broker);
@@ -221,9 +227,11 @@ async fn start(
     // Raft has replayed the log. Fail if the log already has this boot number, or the node would mistake its previous run for the current
     // one.
     let known = view.roster.read().highest_boot(node).map(|(known, _)| known);
-    if let Some(known) = known.filter(|known| *known >= boot && *known != Boot::REMOVED) {
+    if let Some(known) = known.filter(|known| *known != Boot::REMOVED)
+        && let Some(stale) = disk_judge.weigh(Evidence::BootKnown(known))
+    {
         raft.shutdown().await.ok();
-        return Err(Error::StaleBoot { own: boot, known });
+        return Err(stale);
     }
 
     let date_at_start = applier.lock().broker.date();
@@ -270,7 +278,7 @@ async fn start(
 }
 
 fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
-    let Parts { config, counters, shutdown, view, gates, .. } = parts.clone();
+    let Parts { config, counters, shutdown, view, gates, disk_judge, .. } = parts.clone();
     let roster = Arc::clone(&view.roster);
     // Contact with another cluster does not stop a node that serves clients: its disk is evidently the right one, and the other side has a
     // wrong address.
@@ -287,7 +295,7 @@ fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
             }
         });
     });
-    Arc::new(Peers::new(Arc::new(peer_check), roster, counters, &config, on_wrong_disk))
+    Arc::new(Peers::new(Arc::new(peer_check), disk_judge, roster, counters, &config, on_wrong_disk))
 }
 
 fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quartet_replica_core::Config {

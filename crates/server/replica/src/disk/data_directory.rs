@@ -58,7 +58,7 @@ pub(crate) const FIRST_RULES_SLOT: u8 = 1;
 pub(crate) const ACCESS_AWAITED_SLOT: u8 = 2;
 /// The log slot with the last version of the ACL file that this node has processed.
 pub(crate) const ACCESS_FILE_SLOT: u8 = 3;
-/// The log slot that is set if the disk was found to be stale: it produced a boot number that the cluster had already seen.
+/// The log slot that is set if the disk was found to be stale (`stale.rs`).
 pub(crate) const STALE_SLOT: u8 = 4;
 /// The log slot with the last valid keys fetched from `authentication.jwt.jwks_url`, as JSON.
 pub(crate) const TOKEN_KEYS_SLOT: u8 = 5;
@@ -67,6 +67,9 @@ pub(crate) const FENCED_SLOT: u8 = 6;
 
 /// The log slot with the `Lineage` of the cluster that replaced this one. Release 0.5.0 did not write it.
 pub(crate) const FENCED_BY_SLOT: u8 = 7;
+
+/// The log slot with a committed entry that this log lacked when a peer reported it.
+pub(crate) const COMMITTED_ELSEWHERE_SLOT: u8 = 8;
 
 /// The file that marks a recovery as complete. If it is not empty, it contains the name of the directory to move the old data to.
 pub(crate) const COMPLETE: &str = "complete";

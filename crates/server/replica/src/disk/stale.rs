@@ -1,22 +1,29 @@
-//! Keeps a node from running on a stale disk: an old copy, or a disk that has lost synced writes.
+//! Keeps what a node has learnt about a stale disk beyond its next start. Such a disk is an old copy, or has lost synced writes.
 //!
-//! A stale disk is recognised by its boot number, which the cluster has already seen. But each start increments that number, so a service
-//! manager that keeps restarting the node would soon reach an unseen one, and the node would vote. The first rejection is therefore
-//! recorded on the disk.
+//! The proof does not last by itself. Each start counts a boot, so a service manager that keeps restarting the node would soon reach one
+//! that the cluster has not seen. And the peers that know of the missing entries may be down by then.
 
 use quartet_broker::Boot;
 use quartet_raft_log::RaftLog;
+use quartet_replica_core::own_disk::EntryId;
 
 use crate::Error;
-use crate::disk::data_directory::STALE_SLOT;
+use crate::disk::data_directory::{COMMITTED_ELSEWHERE_SLOT, STALE_SLOT};
 
-/// The format version of the stale-disk marker. It is followed by this disk's boot number and the one that the cluster knows.
-const VERSION: u8 = 1;
+/// The first byte of a note with this disk's boot number and the one that the cluster knows.
+const BOOTS: u8 = 1;
 
-/// Marks the disk as stale if `failure` is `Error::StaleBoot`.
+/// The first byte of a note with the term and the index of an entry. Releases before 0.7.0 cannot read it, and so do not start on a disk
+/// that it marks as stale either.
+const ENTRY: u8 = 2;
+
+/// Marks the disk as stale if `failure` says that it is.
 pub(crate) async fn note(log: &RaftLog, failure: &Error) {
-    let Error::StaleBoot { own, known } = failure else { return };
-    let note = [&[VERSION][..], &own.0.to_be_bytes(), &known.0.to_be_bytes()].concat();
+    let note = match failure {
+        Error::StaleBoot { own, known } => encode(BOOTS, [own.0, known.0]),
+        Error::ConfirmedEntryMissing(EntryId { term, index }) => encode(ENTRY, [*term, *index]),
+        _ => return,
+    };
     if let Err(error) = log.save_slot(STALE_SLOT, &note).await {
         tracing::warn!("the disk is not marked as stale, so do not start this node on it: {error}");
     }
@@ -25,13 +32,40 @@ pub(crate) async fn note(log: &RaftLog, failure: &Error) {
 /// Fails if the disk is marked as stale.
 ///
 /// # Errors
-/// [`Error::StaleBoot`] with the recorded boot numbers; [`Error::Log`] if the marker cannot be read.
+/// The error that was noted; [`Error::Log`] if the mark cannot be read.
 pub(crate) fn check(log: &RaftLog) -> Result<(), Error> {
     let Some(note) = log.slot(STALE_SLOT)? else { return Ok(()) };
-    let boots = note.strip_prefix(&[VERSION]).map(<[u8]>::as_chunks::<8>);
-    let Some((&[own, known], [])) = boots else {
-        let (what, why) = ("mark of a stale disk", "unknown format version");
-        return Err(quartet_raft_log::Error::Malformed { what, why }.into());
+    Err(match decode(&note) {
+        Some((BOOTS, [own, known])) => Error::StaleBoot { own: Boot(own), known: Boot(known) },
+        Some((ENTRY, [term, index])) => Error::ConfirmedEntryMissing(EntryId { term, index }),
+        _ => unreadable("mark of a stale disk"),
+    })
+}
+
+/// Records a committed entry that the log lacks.
+pub(crate) async fn note_committed(log: &RaftLog, EntryId { term, index }: EntryId) -> Result<(), Error> {
+    Ok(log.save_slot(COMMITTED_ELSEWHERE_SLOT, &encode(ENTRY, [term, index])).await?)
+}
+
+/// The entry of the last [`note_committed`].
+pub(crate) fn noted_committed(log: &RaftLog) -> Result<EntryId, Error> {
+    let Some(note) = log.slot(COMMITTED_ELSEWHERE_SLOT)? else { return Ok(EntryId::default()) };
+    let Some((ENTRY, [term, index])) = decode(&note) else {
+        return Err(unreadable("note of a committed entry"));
     };
-    Err(Error::StaleBoot { own: Boot(u64::from_be_bytes(own)), known: Boot(u64::from_be_bytes(known)) })
+    Ok(EntryId { term, index })
+}
+
+fn encode(kind: u8, numbers: [u64; 2]) -> Vec<u8> {
+    [&[kind], numbers.map(u64::to_be_bytes).as_flattened()].concat()
+}
+
+fn decode(note: &[u8]) -> Option<(u8, [u64; 2])> {
+    let (kind, numbers) = note.split_first()?;
+    let (&[first, second], []) = numbers.as_chunks::<8>() else { return None };
+    Some((*kind, [first, second].map(u64::from_be_bytes)))
+}
+
+fn unreadable(what: &'static str) -> Error {
+    quartet_raft_log::Error::Malformed { what, why: "unknown format version" }.into()
 }

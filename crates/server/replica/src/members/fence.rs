@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use quartet_broker::{ClusterCommand, ForkDecision, Mutants, NodeId, NoteSite};
+use quartet_broker::{ClusterCommand, ForkDecision, Mutants, NoteSite};
 use quartet_raft_log::codec::encode_lineage;
 use quartet_replica_core::sites::fence::{ELECTION_WAIT, Greeting, Meeting, Verdict, meet};
 use quartet_replica_core::sites::{Lineage, MemberRecord, rejoin};
@@ -44,7 +44,7 @@ pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
     let watch = async {
         let mut first_met = None;
         while !formed.shutdown.has_failed() {
-            let members = Vec::from_iter(others(&formed).await.into_iter().map(|(_, member)| member));
+            let members = Vec::from_iter(formed.other_members().await.into_iter().map(|(_, member)| member));
             let seeds = other_seeds(&formed, &members);
             let (has_waited, has_seeds) =
                 (first_met.is_some_and(|at: Instant| at.elapsed() >= ELECTION_WAIT), !seeds.is_empty());
@@ -152,24 +152,6 @@ fn meeting(formed: &Formed, has_waited: bool) -> Meeting<'_> {
     Meeting { site: &formed.config.placement.site, has_waited, mutants: Mutants::default() }
 }
 
-/// Returns the other members. Reads Raft's state directly, because its metrics are still empty right after startup.
-async fn others(formed: &Formed) -> Vec<(NodeId, MemberRecord)> {
-    let all = formed
-        .raft
-        .with_raft_state(|state| {
-            Vec::from_iter(
-                state
-                    .membership_state
-                    .effective()
-                    .membership()
-                    .nodes()
-                    .map(|(node, member)| (NodeId(*node), member.clone())),
-            )
-        })
-        .await;
-    all.into_iter().flatten().filter(|(node, _)| *node != formed.node()).collect()
-}
-
 fn other_seeds(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
     let is_fork = !lineage(formed).predecessors.is_empty();
     let seeds = formed.config.seeds.iter().filter(|seed| {
@@ -193,7 +175,7 @@ async fn tell_others(formed: &Formed, fence: &Fence) {
         predecessor: wire::put_predecessor(&fence.cut),
         successor: encode_lineage(&fence.by).into(),
     };
-    let calls = others(formed).await.into_iter().map(|(node, member)| async move {
+    let calls = formed.other_members().await.into_iter().map(|(node, member)| async move {
         formed
             .peers
             .channels(node, &member)?

@@ -1,20 +1,55 @@
-//! Lets a node that hears no leader ask its peers whether they hear one. If they do, this node's clients should reconnect to them instead
-//! of waiting.
+//! Lets a node that starts, or that hears no leader, ask its peers whether they hear one. If they do, this node's clients should reconnect
+//! to them instead of waiting.
+//!
+//! Both sides of such a call also say which entry they know to be committed. So an election is held only among nodes that know what the
+//! others know, even if a disk has forgotten it (`replica-core/own_disk.rs`).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::future::join_all;
+use openraft::storage::RaftLogStorage;
+use quartet_replica_core::own_disk::{EntryId, Evidence};
 use tokio::time::timeout;
 
+use crate::Error;
+use crate::disk::judge::entry_id;
+use crate::disk::stale;
 use crate::formed::{Formed, LIVENESS};
 use crate::peers::proto;
 use crate::tick::tick;
 
-/// Periodically asks the peers whether they have a leader while this node has none, until the replica stops.
+/// How long a starting node waits for each member before it votes. That is enough for a TLS handshake across the world, and its clients
+/// wait as long for Hello (`fence.rs`).
+const FIRST_ANSWER: Duration = Duration::from_secs(2);
+
+/// Asks the peers at the start, and then periodically while this node has no leader, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
-    while formed.shutdown.stopping.run_until_cancelled(tick(LIVENESS)).await.is_some() {
-        let are_others_led = !is_led(&formed) && is_any_led(&formed).await;
+    if let Some(Err(error)) = formed.shutdown.stopping.run_until_cancelled(keep_asking(&formed)).await {
+        formed.shutdown.fail(error);
+    }
+}
+
+async fn keep_asking(formed: &Formed) -> Result<(), Error> {
+    let (judge, mut noted) = (&formed.peers.disk_judge, EntryId::default());
+    let mut are_others_led = ask_all(formed, FIRST_ANSWER).await;
+    judge.learn(Evidence::MembersAsked);
+    loop {
+        let (committed, log) = (judge.committed(), formed.log.clone().get_log_state().await);
+        if committed > noted && log.is_ok_and(|log| entry_id(log.last_log_id) < committed) {
+            stale::note_committed(&formed.log, committed).await?;
+            noted = committed;
+            if !are_others_led && !is_led(formed) {
+                tracing::warn!(
+                    "entry {} is committed and this node lacks it, so it votes only for a node that has it; start such a node, or if \
+                     no voter has it any more, see: quartet cluster recover --help",
+                    committed.index
+                );
+            }
+        }
+        tick(LIVENESS).await;
+        are_others_led = !is_led(formed) && is_any_led(formed).await;
         formed.contact.are_others_led.store(are_others_led, Ordering::Relaxed);
     }
 }
@@ -24,11 +59,30 @@ pub(crate) fn is_led(formed: &Formed) -> bool {
 }
 
 pub(crate) async fn is_any_led(formed: &Formed) -> bool {
-    let others = formed.members().into_iter().filter(|(node, _)| *node != formed.node());
-    let answers = others.map(|(node, member)| async move {
+    ask_all(formed, LIVENESS / 2).await
+}
+
+async fn ask_all(formed: &Formed, patience: Duration) -> bool {
+    let request = proto::IsLedRequest { committed: committed(formed).await };
+    let answers = formed.other_members().await.into_iter().map(|(node, member)| async move {
         let mut client = formed.peers.channels(node, &member).ok()?.control.clone();
-        let answer = timeout(LIVENESS / 2, client.is_led(formed.peers.request(proto::IsLedRequest {}))).await;
-        formed.peers.answer(node, answer.ok()?).ok()
+        let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
+        let answer = formed.peers.answer(node, answer.ok()?).ok()?;
+        hear_committed(formed, answer.committed);
+        Some(answer.is_led)
     });
-    join_all(answers).await.into_iter().flatten().any(|answer| answer.is_led)
+    join_all(answers).await.contains(&Some(true))
+}
+
+/// The last entry that this node knows to be committed, from its own log or from a peer.
+pub(crate) async fn committed(formed: &Formed) -> Option<proto::EntryId> {
+    let own = formed.log.clone().read_committed().await.ok()?;
+    let EntryId { term, index } = entry_id(own).max(formed.peers.disk_judge.committed());
+    Some(proto::EntryId { term, index })
+}
+
+pub(crate) fn hear_committed(formed: &Formed, committed: Option<proto::EntryId>) {
+    if let Some(proto::EntryId { term, index }) = committed {
+        formed.peers.disk_judge.learn(Evidence::Committed(EntryId { term, index }));
+    }
 }

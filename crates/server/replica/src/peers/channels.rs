@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use quartet_broker::NodeId;
+use quartet_broker::{Boot, NodeId};
 use quartet_raft_log::{LogId, MemberRecord};
+use quartet_replica_core::own_disk::Evidence;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-use super::peer_identity::{PeerCheck, PeerIdentity, outdated, stale_boot};
+use super::peer_identity::{PeerCheck, PeerIdentity, known_boot, outdated};
 use super::proto::peer_client::PeerClient;
 use super::strangers::{RETURNS_KEY, Strangers};
 use super::transfers::Transfers;
@@ -19,6 +20,7 @@ use crate::Error;
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::dial::{CertifiedNodes, Dial};
+use crate::disk::judge::DiskJudge;
 use crate::peers::peer_identity::{OTHER_CLUSTER_KEY, PeerRefusal};
 use crate::state::roster::Roster;
 
@@ -52,6 +54,7 @@ const REDIAL: Duration = Duration::from_secs(2);
 
 pub(crate) struct Peers {
     pub(crate) peer_check: Arc<PeerCheck>,
+    pub(crate) disk_judge: DiskJudge,
     pub(crate) counters: Arc<Counters>,
     pub(crate) transfers: Transfers,
     pub(crate) strangers: Strangers,
@@ -80,6 +83,7 @@ pub(crate) struct PeerChannels {
 impl Peers {
     pub(crate) fn new(
         peer_check: Arc<PeerCheck>,
+        disk_judge: DiskJudge,
         roster: Arc<RwLock<Roster>>,
         counters: Arc<Counters>,
         config: &Config,
@@ -87,6 +91,7 @@ impl Peers {
     ) -> Self {
         Self {
             peer_check,
+            disk_judge,
             counters,
             transfers: Transfers::default(),
             strangers: Strangers::default(),
@@ -226,7 +231,10 @@ impl Peers {
                 if status.metadata().contains_key(RETURNS_KEY) {
                     self.strangers.returning.lock().insert(node);
                 }
-                let stale = stale_boot(&status, self.peer_check.node(), self.peer_check.boot());
+                let stale = known_boot(&status).and_then(|known| match known {
+                    Boot::REMOVED => Some(Error::Removed { node: self.peer_check.node().0 }),
+                    _ => self.disk_judge.weigh(Evidence::BootKnown(known)),
+                });
                 let other = || self.peer_check.refused_by_other_cluster(&status);
                 if let Some(error) = stale.or_else(other).or_else(|| outdated(&status)) {
                     (self.on_wrong_disk)(error);

@@ -17,8 +17,8 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use parking_lot::Mutex;
@@ -71,6 +71,10 @@ pub(crate) struct PeerNetwork {
     /// Set if the peer is new or rejected the last stream. It is then probed with an empty stream first, so that rejected entries do not
     /// waste a slow link.
     may_refuse: bool,
+    /// The last entry that the peer has confirmed to this client.
+    confirmed: Option<LogId>,
+    /// Whether the peer has since reported that it lacks a confirmed entry.
+    is_stale: bool,
     /// When this node last synced its vote. The value is up to date, because Raft creates a new client for each vote or pre-vote request.
     last_vote_sync: Option<Range<Instant>>,
     open_votes: Arc<Mutex<OpenVotes>>,
@@ -88,6 +92,8 @@ impl PeerNetworkFactory {
             member,
             since,
             purpose,
+            confirmed: None,
+            is_stale: false,
             last_vote_sync: self.log.last_vote_sync(),
             open_votes: Arc::clone(&self.open_votes),
         }
@@ -114,12 +120,33 @@ impl PeerNetwork {
         self.peers.channels(self.node, now.as_ref().unwrap_or(&self.member))
     }
 
+    /// Fails if `result` shows that the peer has lost an entry that it had confirmed. openraft does not allow for such an answer.
+    fn check_log(&mut self, result: AppendResult<TypeConfig>) -> Result<AppendResult<TypeConfig>, Status> {
+        match result {
+            Ok(flushed) => self.confirmed = self.confirmed.max(flushed),
+            Err(AppendError::Conflict { log_id, .. }) if Some(log_id) <= self.confirmed => {
+                if !std::mem::replace(&mut self.is_stale, true) {
+                    let name = &self.member.name;
+                    tracing::error!(
+                        "{name} lacks entry {}, which it has confirmed: its disk is an old copy; stop it, empty its data directory, \
+                         start it, and run: quartet cluster replace {name}",
+                        log_id.index
+                    );
+                }
+                return Err(Status::unavailable("the peer's disk is stale"));
+            }
+            Err(_) => {}
+        }
+        Ok(result)
+    }
+
     async fn ask_vote(
         &self,
         request: VoteRequest<TypeConfig>,
         pre_vote: bool,
     ) -> Rpc<VoteResponse<TypeConfig>> {
         let ask = async {
+            self.peers.disk_judge.check_election(request.last_log_id).await?;
             let mut client = self.channels()?.control.clone();
             let request = self.peers.request(wire::put_vote_request(&request, pre_vote));
             let response = self.peers.answer(self.node, client.vote(request).await)?;
@@ -183,7 +210,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 std::future::ready(!answer.as_ref().is_ok_and(|answer| answer.outcome.is_none()))
             });
             #[expect(clippy::result_large_err, reason = "openraft chooses the type")]
-            let results = answers.map(|answer| answer.and_then(wire::append_result).map_err(rpc_error));
+            let results = answers.map(move |answer| {
+                answer
+                    .and_then(wire::append_result)
+                    .and_then(|result| self.check_log(result))
+                    .map_err(rpc_error)
+            });
             Ok(results.boxed())
         })
     }

@@ -101,7 +101,7 @@ impl fmt::Display for PeerRefusal {
             }
             Self::StaleBoot { node, shown, known } => write!(
                 f,
-                "node {} counts {} starts, but the cluster has seen {}: its disk was restored from an old copy",
+                "node {} counts {} starts, but the cluster has seen {}: its disk was restored from an old copy, or this call is late",
                 node.0, shown.0, known.0
             ),
             Self::Outdated { node, release, needed } => write!(
@@ -141,13 +141,9 @@ impl From<PeerRefusal> for Status {
     }
 }
 
-/// The error for this node if a peer refused it because of an old disk.
-pub(crate) fn stale_boot(status: &Status, node: NodeId, own: Boot) -> Option<Error> {
-    let known = Boot(status.metadata().get(KNOWN_BOOT_KEY)?.to_str().ok()?.parse().ok()?);
-    match known {
-        Boot::REMOVED => Some(Error::Removed { node: node.0 }),
-        _ => (known >= own).then_some(Error::StaleBoot { own, known }),
-    }
+/// The highest boot that a peer knows of this node, if it has refused a call for that.
+pub(crate) fn known_boot(status: &Status) -> Option<Boot> {
+    Some(Boot(status.metadata().get(KNOWN_BOOT_KEY)?.to_str().ok()?.parse().ok()?))
 }
 
 /// The error for this node if a peer refused it because its release does not know the cluster version in force.
@@ -431,8 +427,7 @@ mod tests {
         for incarnation in [50, 51] {
             let refusal = control.check(&shown(7, 2, 6, incarnation), log, itself).unwrap_err();
             assert_eq!(refusal.to_string(), "node 2 was removed from this cluster");
-            let told = stale_boot(&Status::from(refusal), NodeId(2), Boot(6));
-            assert!(matches!(told, Some(Error::Removed { node: 2 })));
+            assert_eq!(known_boot(&Status::from(refusal)), Some(Boot::REMOVED));
         }
     }
 
@@ -442,11 +437,7 @@ mod tests {
         let log = |_| Some(Boot(9));
         assert_eq!(control.check(&shown(7, 2, 8, 50), log, itself), Err(stale(8, 9)));
         assert!(control.check(&shown(7, 2, 9, 51), log, itself).is_ok());
-        let status = Status::from(stale(8, 9));
-        assert!(matches!(
-            stale_boot(&status, NodeId(2), Boot(8)),
-            Some(Error::StaleBoot { known: Boot(9), .. })
-        ));
+        assert_eq!(known_boot(&Status::from(stale(8, 9))), Some(Boot(9)));
     }
 
     #[test]

@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use quartet_broker::{Boot, NodeId};
+use quartet_broker::{Boot, ClusterCommand, NodeDown, NodeId};
+use quartet_replica_core::Input;
 
 use crate::config::{Config, Seed};
-use crate::peers::peer_identity::PeerCheck;
+use crate::peers::peer_identity::{PeerCheck, PeerRefusal};
 use crate::sink::NoClients;
 use crate::{Replica, Serving};
 
@@ -57,5 +58,23 @@ async fn clients_are_served_only_when_the_first_settings_are_in_force() {
     becomes(&replica, Serving::InitialSettings).await;
     replica.parts.gates.first_rules.store(false, Ordering::Release);
     becomes(&replica, Serving::Yes).await;
+    replica.abort().await;
+}
+
+/// After a partition, a peer that has restarted meanwhile can learn the node's next boot from the log before an older call arrives.
+#[tokio::test(flavor = "multi_thread")]
+async fn refusal_of_a_late_call_from_the_boot_before_does_not_condemn_the_disk() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let replica = alone(dir.path()).await;
+    let formed = replica.formation.formed().expect("it is formed");
+    let origin = replica.origin().borrow().expect("a live boot");
+    formed.member.tell(Input::Cluster(&ClusterCommand::NodeDown(NodeDown { origin })));
+    replica.origin().wait_for(|now| now.is_some_and(|now| now.boot == Boot(2))).await.expect("the next boot");
+    for (known, is_stale) in [(Boot(2), false), (Boot(3), true)] {
+        let refusal = PeerRefusal::StaleBoot { node: origin.node, shown: origin.boot, known };
+        formed.peers.answer::<()>(NodeId(2), Err(refusal.into())).expect_err("a refusal");
+        assert_eq!(formed.shutdown.has_failed(), is_stale, "{known:?}");
+    }
+    drop(formed);
     replica.abort().await;
 }

@@ -1,0 +1,51 @@
+//! [`DiskJudge`] shares the process's [`OwnDisk`] between the tasks that learn about the disk and those that need its permission.
+
+use quartet_raft_log::LogId;
+use quartet_replica_core::own_disk::{EntryId, Evidence, OwnDisk, Permission};
+use tokio::sync::watch;
+use tonic::Status;
+
+use crate::{Error, tick};
+
+/// Clones share one value.
+#[derive(Clone)]
+pub(crate) struct DiskJudge(watch::Sender<OwnDisk>);
+
+impl DiskJudge {
+    pub(crate) fn new() -> Self {
+        Self(watch::Sender::new(OwnDisk::new(tick::now())))
+    }
+
+    pub(crate) fn learn(&self, evidence: Evidence) {
+        self.0.send_modify(|disk| disk.learn(evidence));
+    }
+
+    /// Learns `evidence`, and returns the error with which the node must stop if its disk is stale.
+    pub(crate) fn weigh(&self, evidence: Evidence) -> Option<Error> {
+        self.learn(evidence);
+        self.0.borrow().stale().map(Error::from)
+    }
+
+    pub(crate) fn committed(&self) -> EntryId {
+        self.0.borrow().committed()
+    }
+
+    pub(crate) fn may_found(&self) -> Permission {
+        self.0.borrow().may_found(tick::now())
+    }
+
+    /// Fails unless this node may help to elect a node whose log ends at `last`. After a start it waits for the first round of calls in
+    /// `members/others_led.rs`.
+    pub(crate) async fn check_election(&self, last: Option<LogId>) -> Result<(), Status> {
+        let (mut changes, last) = (self.0.subscribe(), entry_id(last));
+        let decided = changes.wait_for(|disk| disk.may_elect(last) != Permission::NotYet).await;
+        match decided.is_ok_and(|disk| disk.may_elect(last) == Permission::Yes) {
+            true => Ok(()),
+            false => Err(Status::unavailable("a log in this election lacks committed entries")),
+        }
+    }
+}
+
+pub(crate) fn entry_id(log_id: Option<LogId>) -> EntryId {
+    log_id.map(|log_id| EntryId { term: log_id.leader_id.term, index: log_id.index }).unwrap_or_default()
+}
