@@ -42,6 +42,9 @@ pub struct HelloResponse {
     /// A random number for each process.
     #[prost(uint64, tag = "13")]
     pub incarnation: u64,
+    /// A node of an existing cluster has called it while its disk was empty. Nodes before 0.7.0 never set it.
+    #[prost(bool, tag = "14")]
+    pub is_called: bool,
 }
 /// Nested message and enum types in `HelloResponse`.
 pub mod hello_response {

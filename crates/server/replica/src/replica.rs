@@ -67,10 +67,10 @@ impl Replica {
         config.check()?;
         let held = data_directory::hold(&config.data_dir)?;
         let parts = Parts::new(config);
-        let Parts { config, shutdown, gates, .. } = parts.clone();
+        let Parts { config, shutdown, gates, disk_judge, .. } = parts.clone();
         let disk = data_directory::open(&config, &parts.counters)?;
         let lifetime = Arc::new(Lifetime::begin(shutdown.stopping.clone(), held)?);
-        let formation = Arc::new(Formation::new(config, shutdown, gates, disk.as_ref()));
+        let formation = Arc::new(Formation::new(config, shutdown, gates, disk_judge, disk.as_ref()));
         lifetime.runtime().spawn(start::run(parts.clone(), sink, Arc::clone(&formation), disk));
         Ok(Self { parts: Arc::new(parts), formation, lifetime, backing_up: Arc::default() })
     }

@@ -9,8 +9,9 @@
 //!   others:      wait for Format, then follow
 //! ```
 //!
-//! A node with an empty disk must never form a cluster if one exists, so the first seed needs an answer of every seed. It may stop at any
-//! step and continue after a restart: the cluster id is on the disks that were formatted. A restart never changes the membership.
+//! A node with an empty disk must never form a cluster if one exists, so the first seed needs an answer of every seed. A cluster may
+//! have members beyond its seeds, so the first seed also waits for their calls (`replica-core/own_disk.rs`). It may stop at any step and
+//! continue after a restart: the cluster id is on the disks that were formatted. A restart never changes the membership.
 //!
 //! A new cluster starts with the newest cluster version that all of its seeds know.
 
@@ -21,6 +22,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quartet_broker::{Capability, NEWEST_CLUSTER_VERSION};
 use quartet_raft_log::{Identity, MemberRecord};
+use quartet_replica_core::own_disk::{Evidence, Permission};
 use quartet_replica_core::sites::fence::Greeting;
 use quartet_replica_core::sites::{Lineage, layout};
 use tokio::sync::watch;
@@ -29,11 +31,12 @@ use tonic::Request;
 use super::fence;
 use crate::config::{Config, Seed};
 use crate::disk::data_directory::{self, Disk};
+use crate::disk::judge::DiskJudge;
 use crate::disk::{backup, blocking, fenced};
 use crate::formed::Formed;
 use crate::peers::channels::client;
 use crate::peers::release::Release;
-use crate::peers::strangers::{CALLS_WITHIN, RETURNS_KEY, Strangers};
+use crate::peers::strangers::RETURNS_KEY;
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
 use crate::shutdown::Shutdown;
@@ -65,8 +68,7 @@ pub(crate) struct Formation {
     /// The data directory has the data of an earlier cluster.
     has_left_a_cluster: bool,
     pub(crate) incarnation: u64,
-    /// Tracks calls that arrive while this node's disk is empty, a sign that a cluster already exists.
-    strangers: Strangers,
+    disk_judge: DiskJudge,
     /// Allows one Format at a time.
     formatting: tokio::sync::Mutex<()>,
     said: Mutex<Option<tokio::time::Instant>>,
@@ -96,14 +98,14 @@ impl Formation {
         config: Arc<Config>,
         shutdown: Shutdown,
         gates: Arc<Gates>,
+        disk_judge: DiskJudge,
         disk: Option<&Disk>,
     ) -> Self {
         let identity = watch::Sender::new(disk.map(|disk| disk.identity.clone()));
         let lived = disk.is_some_and(|disk| !disk.log.is_pristine());
         let (formed, formatting, said) = Default::default();
         let lineage = disk.map(|disk| Roster::of(&disk.applier).lineage(disk.identity.cluster_id));
-        let (has_left_a_cluster, incarnation, strangers) =
-            (fenced::has_left_a_cluster(&config), rand::random(), Strangers::default());
+        let (has_left_a_cluster, incarnation) = (fenced::has_left_a_cluster(&config), rand::random());
         Self {
             config,
             shutdown,
@@ -114,7 +116,7 @@ impl Formation {
             lineage,
             has_left_a_cluster,
             incarnation,
-            strangers,
+            disk_judge,
             formatting,
             said,
         }
@@ -128,7 +130,7 @@ impl Formation {
     pub(crate) fn refuse_call(&self) -> tonic::Status {
         let mut status = tonic::Status::unavailable("this node does not belong to a cluster yet");
         if self.identity.borrow().is_none() {
-            self.strangers.note_call();
+            self.disk_judge.learn(Evidence::CalledAsMember);
             if self.has_left_a_cluster {
                 status.metadata_mut().insert(RETURNS_KEY, 1.into());
             }
@@ -171,6 +173,7 @@ impl Formation {
             release: own.version,
             cluster_version: own.cluster_version.into(),
             access_list: self.config.access_list,
+            is_called: self.disk_judge.may_found() == Permission::No,
         }
     }
 
@@ -222,11 +225,6 @@ impl Formation {
         let lead = async {
             // A node that has left a cluster must not form a new one: all its seeds may be nodes of the replaced site, and so all be empty.
             if is_first(&self.config) && !self.has_left_a_cluster {
-                // With sites, first wait for incoming calls: a standby that is not a seed may hold the last copy of a cluster, and would
-                // call this node.
-                if !self.config.placement.site.is_empty() {
-                    tokio::time::sleep(CALLS_WITHIN).await;
-                }
                 self.make_ready().await;
                 std::future::pending().await
             } else {
@@ -287,6 +285,10 @@ impl Formation {
         loop {
             let own = self.identity.borrow().as_ref().map(|own| own.cluster_id);
             let (answers, silent) = self.ask_all().await;
+            if answers.iter().any(|answer| answer.is_called) {
+                self.disk_judge.learn(Evidence::CalledAsMember);
+            }
+            let may_found = self.disk_judge.may_found();
             match seeds_state(&answers, own) {
                 // One answer is enough: the other seeds may be lost for good.
                 SeedsState::Living(cluster_id) if own == Some(cluster_id) => return None,
@@ -294,12 +296,8 @@ impl Formation {
                 SeedsState::Ready(_) | SeedsState::Mixed if !silent.is_empty() => {
                     self.say(&format!("waiting for seeds that do not answer: {}", silent.join(", ")));
                 }
-                // One call is enough: a standby is silent while it restarts, which it also does for its promotion.
-                SeedsState::Ready(None)
-                    if !self.config.placement.site.is_empty() && self.strangers.have_called() =>
-                {
-                    self.say_called()
-                }
+                SeedsState::Ready(None) if may_found == Permission::No => self.say_called(),
+                SeedsState::Ready(None) if may_found == Permission::NotYet => {}
                 SeedsState::Ready(None) if self.fails_for_first_state().await => return None,
                 SeedsState::Ready(cluster_id) => match self.format_all(cluster_id, &answers).await {
                     Ok(()) => return Some(answers),
@@ -332,6 +330,8 @@ impl Formation {
                 );
             } else if listed && let Some(cluster_id) = self.living().await {
                 self.say_lost(cluster_id);
+            } else if self.disk_judge.may_found() == Permission::No {
+                self.say_called();
             } else if listed {
                 let first = self.config.seeds.first().map(|seed| seed.name.as_str()).unwrap_or_default();
                 self.say(&format!("this node's disk is empty: waiting for {first} to form the cluster"));
@@ -411,10 +411,17 @@ impl Formation {
     }
 
     fn say_called(&self) {
-        self.say(
-            "a node of an existing cluster takes this one for its member, so no new cluster is formed; if that is a standby, run \
-             quartet site promote there; to begin empty, stop it and restart this node",
-        );
+        let Config { name, placement, .. } = &*self.config;
+        let standby = if placement.site.is_empty() {
+            ""
+        } else {
+            "; if only a standby is left, run quartet site promote there"
+        };
+        self.say(&format!(
+            "a node of an existing cluster takes this node or another empty seed for its member, so no new cluster is formed; restore \
+             the disk, or run at a member of that cluster: quartet cluster replace {name}{standby}; to begin empty, stop all nodes of \
+             that cluster and restart the seeds"
+        ));
     }
 
     pub(crate) fn is_formatted(&self) -> bool {
@@ -523,7 +530,9 @@ mod tests {
             || data_directory::open(&config, &Arc::default()).expect("it opens").expect("it has an identity");
         let state = |disk: &Disk| {
             let (shutdown, gates) = (Shutdown::new(Arc::new(View::new())), Arc::new(Gates::new(false)));
-            Formation::new(Arc::new(config.clone()), shutdown, gates, Some(disk)).hello("").state()
+            Formation::new(Arc::new(config.clone()), shutdown, gates, DiskJudge::new(), Some(disk))
+                .hello("")
+                .state()
         };
         let mut disk = open();
         assert_eq!(state(&disk), State::Formatted);

@@ -1,18 +1,16 @@
 //! [`Strangers`]: what calls have shown of nodes that are not in this cluster.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use quartet_broker::NodeId;
+use quartet_replica_core::own_disk::CALLS_WITHIN;
 use tokio::sync::Notify;
 
 /// The metadata key with which a node that rejects a call says that it has moved its old data aside, and waits to rejoin with an empty
 /// disk.
 pub(crate) const RETURNS_KEY: &str = "quartet-returns";
-
-/// A running node calls each member of its cluster at least once in this interval, either as their leader or to look for one.
-pub(crate) const CALLS_WITHIN: Duration = Duration::from_millis(2500);
 
 #[derive(Default)]
 pub(crate) struct Strangers {
@@ -29,11 +27,6 @@ impl Strangers {
     pub(crate) fn note_call(&self) {
         *self.called.lock() = Some(Instant::now());
         self.met.notify_one();
-    }
-
-    /// Whether such a call has come since this process started.
-    pub(crate) fn have_called(&self) -> bool {
-        self.called.lock().is_some()
     }
 
     pub(crate) fn keep_calling(&self) -> bool {
