@@ -35,6 +35,7 @@ mod moment;
 mod outbox;
 mod output;
 pub mod own_disk;
+pub mod seeds;
 mod serving;
 pub mod sites;
 mod standby;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quartet_replica::MAXIMUM_SEEDS;
 use quartet_units::{ByteSize, Span};
 
 use super::field::{Field, FieldError, text};
@@ -42,9 +43,6 @@ pub struct Config {
     pub(crate) maximum_message_size: ByteSize,
     pub(crate) proposal_window: ByteSize,
 }
-
-/// Maximum number of seeds. More than a handful of Raft voters only slow down each commit.
-const MAXIMUM_SEEDS: usize = 9;
 
 impl Config {
     /// Reads the `[cluster]` section. Returns `None` if the required `address` is missing.

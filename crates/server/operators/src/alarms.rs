@@ -12,6 +12,7 @@ pub(crate) mod files;
 mod notices;
 mod readings;
 mod recent;
+mod second_cluster;
 mod sites;
 mod tenants;
 
@@ -80,6 +81,7 @@ impl Alarms {
                 .into_iter()
                 .chain(conditions::of_access_file(handle))
                 .chain(conditions::of_settings(handle, &self.configured))
+                .chain(second_cluster::could_form(status))
                 .map(|notice| notice.on(&self.node)),
         );
         alarms.extend(sites::paused_links(handle, status, true));
@@ -89,7 +91,7 @@ impl Alarms {
                 .lock()
                 .iter()
                 .cloned()
-                .chain(sites::stranger(status))
+                .chain(second_cluster::is_met(status))
                 .map(|alarm| alarm.on(&self.node)),
         );
         [alarms, notices]

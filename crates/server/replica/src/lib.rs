@@ -54,6 +54,7 @@ pub use disk::inspect::{
 pub use disk::lost_tail::{TailItem, TailMessage};
 pub use disk::recovery::{DiskSummary, RecoveredCluster, recover, summarise_disk, take_over};
 pub use error::{Error, Fence};
+pub use members::seeds::SEEDS_TOO_FEW;
 pub use members::upgrade::UpgradeOutcome;
 pub use members::{MajorityRule, MembershipChange};
 pub use peers::channels::{CONNECTION_WINDOW, STREAM_WINDOW};
@@ -65,6 +66,7 @@ pub use quartet_raft_log::{
     test_switches,
 };
 pub use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent};
+pub use quartet_replica_core::seeds::MAXIMUM_SEEDS;
 pub use quartet_replica_core::sites;
 pub use quartet_replica_core::{CloseAllReason, IDLE_TICK, MAX_CLOCK_SKEW, Serving};
 pub use replica::Replica;

@@ -26,7 +26,7 @@ use crate::disk::{blocking, fenced, stale};
 use crate::driving::Driver;
 use crate::formed::{Formed, Raft};
 use crate::members::formation::{Formation, InitialCluster};
-use crate::members::{announce, complete_changes, fence, first_rules, leader_gone, others_led, twin};
+use crate::members::{announce, complete_changes, fence, first_rules, leader_gone, others_led, seeds, twin};
 use crate::peers::channels::Peers;
 use crate::peers::client::PeerNetworkFactory;
 use crate::peers::peer_identity::PeerCheck;
@@ -269,6 +269,7 @@ async fn start(
     tokio::spawn(maintenance::run(formed.clone()));
     tokio::spawn(maintenance::purged_log::run(formed.clone()));
     tokio::spawn(maintenance::repair::run(formed.clone()));
+    tokio::spawn(seeds::run(formed.clone()));
     // These tasks wait for rare events, and then call peers.
     tokio::spawn(others_led::run(formed.clone()));
     tokio::spawn(leader_gone::run(formed.clone()));

@@ -136,8 +136,10 @@ pub struct Status {
     pub lineage: Lineage,
     /// The sets of voters of which a leader needs a majority each. There are two during a change.
     pub voter_sets: Vec<Vec<NodeId>>,
-    /// Whether a node of another cluster keeps calling this node as if it were one of that cluster's members.
-    pub is_called_by_stranger: bool,
+    /// Whether this node and a node of another cluster keep meeting, because one takes the other for its member.
+    pub meets_other_cluster: bool,
+    /// What to change, if this node's seeds alone could found a second cluster.
+    pub seeds_remedy: Option<String>,
     /// Committed entries that are not applied yet, also those that have not arrived here.
     pub lag: u64,
     /// The last entry in the newest checkpoint.

@@ -73,6 +73,7 @@ pub enum AlarmKind {
     FileRefused = 36,
     TenantQuota = 37,
     TenantIsolation = 38,
+    SeedsTooFew = 39,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -146,6 +147,7 @@ impl AlarmKind {
             Self::LinkPaused => "a link is paused",
             Self::SecretMissing => "a link's secret is missing",
             Self::OtherCluster => "another cluster calls its member",
+            Self::SeedsTooFew => "the seeds could form a second cluster",
             Self::TenantQuota => "a tenant has reached a quota",
             Self::TenantIsolation => "one tenant can disturb another",
             Self::WrongClock => "a wrong clock",

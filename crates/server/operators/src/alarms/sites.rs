@@ -56,11 +56,3 @@ pub(super) fn missing_secrets(handle: &Handle) -> Vec<Alarm> {
         .filter_map(lacks)
         .collect()
 }
-
-/// Returns an alarm if a node of another cluster treats this node as its member. This can happen when a main site lost all its disks, and
-/// formed a new cluster while its standby was down.
-pub(super) fn stranger(status: &Status) -> Option<Alarm> {
-    let has_sites = status.members.iter().any(|member| !member.placement.site.is_empty());
-    (has_sites && status.is_called_by_stranger && status.lineage.predecessors.is_empty()).then(|| Alarm::new(AlarmKind::OtherCluster, "", "a node of another cluster takes it for its member",
-"if that is a standby with the data that you expect here, stop this cluster and promote that site; else stop that node"))
-}

@@ -226,7 +226,7 @@ impl Peers {
                     self.redial(node);
                 }
                 if status.metadata().contains_key(OTHER_CLUSTER_KEY) {
-                    self.strangers.met.notify_one();
+                    self.strangers.note_call();
                 }
                 if status.metadata().contains_key(RETURNS_KEY) {
                     self.strangers.returning.lock().insert(node);

@@ -23,7 +23,7 @@ pub(crate) struct Strangers {
 }
 
 impl Strangers {
-    /// Records a call from a node of another cluster that takes this node for one of its members.
+    /// Records a call between this node and a node of another cluster, of which one takes the other for its member.
     pub(crate) fn note_call(&self) {
         *self.called.lock() = Some(Instant::now());
         self.met.notify_one();

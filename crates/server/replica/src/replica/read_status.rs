@@ -10,6 +10,7 @@ use quartet_replica_core::Member;
 
 use crate::formed::Formed;
 use crate::members::leader_gone::last_log_id;
+use crate::members::seeds;
 use crate::start::Parts;
 use crate::status::{MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 use crate::tick;
@@ -57,7 +58,8 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         last_log_term: 0,
         lineage,
         voter_sets: Vec::new(),
-        is_called_by_stranger: formed.is_some_and(|formed| formed.peers.strangers.keep_calling()),
+        seeds_remedy: formed.and_then(seeds::remedy),
+        meets_other_cluster: formed.is_some_and(|formed| formed.peers.strangers.keep_calling()),
         lag: 0,
         checkpoint: LogIndex(0),
         purged: LogIndex(0),

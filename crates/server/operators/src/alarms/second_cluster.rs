@@ -1,0 +1,24 @@
+//! Warns of a second cluster: while one could form, and when it has.
+
+use quartet_admin::alarms::{Alarm, AlarmKind};
+use quartet_replica::{SEEDS_TOO_FEW, Status};
+
+pub(super) fn could_form(status: &Status) -> Option<Alarm> {
+    Some(Alarm::new(AlarmKind::SeedsTooFew, "cluster.seeds", SEEDS_TOO_FEW, status.seeds_remedy.as_ref()?))
+}
+
+/// A recovered or promoted cluster raises no alarm, since it expects calls from the nodes that it has replaced.
+pub(super) fn is_met(status: &Status) -> Option<Alarm> {
+    let cause = "it meets a node of another cluster, and one takes the other for its member";
+    let remedy = match status.members.iter().any(|member| !member.placement.site.is_empty()) {
+        true => {
+            "if that is a standby with the data that you expect here, stop this cluster and promote that site; else stop that node"
+        }
+        false => {
+            "check the members' addresses; if a node has formed a new cluster on an empty disk, stop it, move its data directory \
+            away, start it, and run quartet cluster replace at a member of the old cluster"
+        }
+    };
+    (status.meets_other_cluster && status.lineage.predecessors.is_empty())
+        .then(|| Alarm::new(AlarmKind::OtherCluster, "", cause, remedy))
+}
