@@ -10,10 +10,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quartet_tests::{
-    Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, Subscriber, Version,
-    numbered, quartet, story, tell, unique,
-};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, quartet, story, tell, unique};
+
+use super::ledger::Ledger;
 
 /// The prefix of the error line with which a command or a node exits.
 const ERROR: &str = "error: ";
@@ -39,43 +38,6 @@ fn says_all(line: &str, words: &[&str]) -> Result<()> {
 async fn ends_with_one_line(cluster: &mut Cluster, node: usize) -> Result<String> {
     cluster.fails(node).await?;
     Ok(one_line(&cluster.log(node)?)?.to_owned())
-}
-
-/// A publisher, and a subscriber with a persistent session; at the end they check that nothing was lost.
-struct Ledger {
-    topic: String,
-    sent: u64,
-    publisher: Publisher,
-    subscriber: Subscriber,
-}
-
-impl Ledger {
-    async fn open(cluster: &Cluster, node: usize) -> Result<Self> {
-        let topic = unique("ledger");
-        let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("s")));
-        subscriber.join(cluster.address(node)).await?;
-        subscriber.subscribe(&topic, 2).await?;
-        drop(subscriber.detach());
-        let mut publisher = Publisher::new(Connect::kept(Version::V311, unique("p")));
-        publisher.join(cluster.address(node)).await?;
-        let mut ledger = Self { topic, sent: 0, publisher, subscriber };
-        ledger.write(50).await?;
-        Ok(ledger)
-    }
-
-    async fn write(&mut self, count: u64) -> Result<()> {
-        for _ in 0..count {
-            self.sent += 1;
-            self.publisher.publish(&self.topic, numbered("p", self.sent, 200), 2).await?;
-        }
-        self.publisher.finish_down_to(0).await
-    }
-
-    async fn judge(mut self, cluster: &Cluster, node: usize) -> Result<()> {
-        self.subscriber.join(cluster.address(node)).await?;
-        self.subscriber.drain(usize::try_from(self.sent)?).await?;
-        History::of(self.subscriber.delivered()).judge("p", Expected::ExactlyOnce(self.sent))
-    }
 }
 
 #[test]
@@ -195,7 +157,7 @@ fn a_directory_in_use_is_refused() -> Result<()> {
 }
 
 /// Copies a directory recursively.
-fn copy(from: &Path, to: &Path) -> Result<()> {
+pub(super) fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;

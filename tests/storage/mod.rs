@@ -9,3 +9,5 @@ mod backup;
 pub(crate) mod collectors;
 mod damage;
 mod disk_reserve;
+mod ledger;
+mod whose_disk;

@@ -1,0 +1,164 @@
+//! Tests disks that were emptied or set back while the cluster went on. They found no second cluster, and their votes erase nothing.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{Cluster, ClusterOptions, LIMIT, story, until};
+use serde_json::Value;
+use tokio::time::timeout;
+
+use super::damage::copy;
+use super::ledger::Ledger;
+
+/// A cluster that has grown from one node to three. The first node is still its own only seed.
+async fn grown() -> Result<Cluster> {
+    let mut cluster =
+        Cluster::start_with(ClusterOptions { nodes: 1, joining: 2, ..ClusterOptions::patient() }).await?;
+    for node in [1, 2] {
+        cluster.add(node).await?;
+    }
+    Ok(cluster)
+}
+
+fn empty(cluster: &mut Cluster, node: usize) -> Result<()> {
+    cluster.kill(node)?;
+    cluster.node(node).clear_log()?;
+    Ok(fs::remove_dir_all(cluster.data_directory(node))?)
+}
+
+/// The alarm or notice of this kind in the status at `node`.
+async fn finding(cluster: &Cluster, node: usize, list: &str, kind: &str) -> Result<Option<Value>> {
+    let status = cluster.run(node, &["status", "--json"]).await?.json()?;
+    Ok(status[list].as_array().into_iter().flatten().find(|found| found["kind"] == kind).cloned())
+}
+
+#[test]
+fn only_seed_of_a_grown_cluster_waits_on_an_empty_disk_and_names_safer_seeds() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = grown().await?;
+        let mut ledger = Ledger::open(&cluster, 1).await?;
+        empty(&mut cluster, 0)?;
+        cluster.restart(0)?;
+        cluster.logs(0, &["no new cluster is formed", "quartet cluster replace node-1"]).await?;
+        ledger.write(50).await?;
+        cluster.run(1, &["cluster", "replace", "node-1", "--timeout", "60s"]).await?.expect_code(0)?;
+        cluster.healthy().await?;
+        ledger.judge(&cluster, 0).await?;
+
+        let seeds = [0, 1, 2].map(|node| format!("{}={}", Cluster::name(node), cluster.peer_address(node)));
+        let line = format!("seeds = {seeds:?}");
+        cluster.logs(0, &[&line]).await?;
+        let notice = finding(&cluster, 1, "notices", "seeds-too-few").await?.context("no notice")?;
+        ensure!(notice["remedy"].as_str().is_some_and(|remedy| remedy.contains(&line)), "{notice}");
+        let config = cluster.node_directory(0).join("quartet.toml");
+        fs::write(
+            &config,
+            fs::read_to_string(&config)?.replace(&format!("seeds = {:?}", &seeds[..1]), &line),
+        )?;
+        cluster.kill(0)?;
+        cluster.restart(0)?;
+        cluster.healthy().await?;
+        ensure!(finding(&cluster, 1, "notices", "seeds-too-few").await?.is_none(), "the notice stays");
+
+        // With that line, it also waits when nobody can call it.
+        empty(&mut cluster, 0)?;
+        [1, 2].into_iter().try_for_each(|node| cluster.kill(node))?;
+        cluster.restart(0)?;
+        cluster.logs(0, &["waiting for seeds that do not answer"]).await.map(drop)
+    })
+}
+
+#[test]
+fn second_cluster_that_has_formed_unseen_is_an_alarm_on_both_sides() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = grown().await?;
+        empty(&mut cluster, 0)?;
+        [1, 2].into_iter().try_for_each(|node| cluster.kill(node))?;
+        cluster.restart(0)?;
+        cluster.node_serves(0).await?;
+        [1, 2].into_iter().try_for_each(|node| cluster.restart(node))?;
+        for node in [0, 1] {
+            until("the alarm is raised", async || {
+                Ok(finding(&cluster, node, "troubles", "other-cluster").await?.is_some())
+            })
+            .await?;
+        }
+        Ok(())
+    })
+}
+
+/// Takes a snapshot of the disk of `old` while it runs. Then `away` dies, and only `old` and `good` store further messages. At the end
+/// `old` is down too, and its disk is the snapshot.
+async fn set_back(cluster: &mut Cluster, [good, old, away]: [usize; 3], leader: usize) -> Result<Ledger> {
+    let (mut ledger, snapshot) = (Ledger::open(cluster, good).await?, cluster.directory().join("snapshot"));
+    cluster.pause(old).await?;
+    copy(&cluster.data_directory(old), &snapshot)?;
+    cluster.go_on(old)?;
+    cluster.healthy().await?;
+    cluster.command(&["transfer-leader", &Cluster::name(leader)]).await?.expect_code(0)?;
+    cluster.kill(away)?;
+    for _ in 0..5 {
+        ledger.write(20).await?;
+    }
+    empty(cluster, old)?;
+    fs::rename(snapshot, cluster.data_directory(old))?;
+    Ok(ledger)
+}
+
+#[test]
+fn disk_that_lacks_what_it_has_confirmed_to_the_leader_never_starts_again() -> Result<()> {
+    story(LIMIT, async {
+        let (mut cluster, roles @ [good, old, away]) =
+            (Cluster::start_with(ClusterOptions::patient()).await?, [0, 1, 2]);
+        let ledger = set_back(&mut cluster, roles, good).await?;
+        cluster.restart(old)?;
+        let line = cluster.fails(old).await?;
+        ensure!(
+            line.contains("has confirmed entry") && line.contains("quartet cluster replace node-2"),
+            "{line}"
+        );
+
+        // The only node that knows better is gone.
+        cluster.kill(good)?;
+        [away, old].into_iter().try_for_each(|node| cluster.restart(node))?;
+        ensure!(cluster.fails(old).await? == line, "another reason at the next start");
+        cluster.restart(good)?;
+        cluster.node_serves(away).await?;
+        fs::remove_dir_all(cluster.data_directory(old))?;
+        cluster.restart(old)?;
+        cluster.run(good, &["cluster", "replace", "node-2", "--timeout", "60s"]).await?.expect_code(0)?;
+        ledger.judge(&cluster, old).await
+    })
+}
+
+/// No node knows what a leader has confirmed, so this disk is not marked as stale. It learns what is committed instead.
+#[test]
+fn leader_that_was_set_back_elects_no_node_that_lacks_committed_entries_also_after_a_restart() -> Result<()> {
+    story(LIMIT, async {
+        const WAITS: &[&str] = &["is committed and this node lacks it"];
+        let (mut cluster, roles @ [good, old, away]) =
+            (Cluster::start_with(ClusterOptions::patient()).await?, [0, 1, 2]);
+        let ledger = set_back(&mut cluster, roles, old).await?;
+        // The good node answers, but is too slow to stand for an election.
+        cluster.kill(good)?;
+        let slow = [("MINIMUM", "28s"), ("MAXIMUM", "29s")];
+        let slow =
+            slow.map(|(key, time)| (format!("QUARTET__CLUSTER__ELECTION_TIMEOUT_{key}"), time.to_owned()));
+        cluster.node(good).set_environment(slow.into());
+        [good, old].into_iter().try_for_each(|node| cluster.restart(node))?;
+        cluster.logs(old, WAITS).await?;
+
+        [good, old].into_iter().try_for_each(|node| cluster.kill(node))?;
+        [old, away].into_iter().try_for_each(|node| cluster.restart(node))?;
+        cluster.logs(away, WAITS).await?;
+        // These are several election timeouts. An election in them would also fail the count at the end.
+        let served = timeout(Duration::from_secs(4), cluster.node_serves(away)).await;
+        ensure!(served.is_err(), "two nodes without the messages have elected a leader");
+
+        cluster.node(good).set_environment(Vec::new());
+        cluster.restart(good)?;
+        cluster.healthy().await?;
+        ledger.judge(&cluster, old).await
+    })
+}
