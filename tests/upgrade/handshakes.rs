@@ -108,15 +108,16 @@ impl Handshakes {
     }
 
     /// Resumes the three sessions and completes the handshakes that `begin` left open. Each message must arrive once, in order.
-    pub(super) async fn finish(&self, address: SocketAddr) -> Result<()> {
+    /// `formed_at` is the cluster version with which the cluster was formed.
+    pub(super) async fn finish(&self, address: SocketAddr, formed_at: u64) -> Result<()> {
         let mut from = self.resume("from", address).await?;
         self.send(&mut from, "sent", 14, true).await?;
         self.send(&mut from, "lost", 18, true).await?;
         for id in [12, 13, 14, 18] {
             from.send(&frame::pubrel(id)).await?;
             let code = from.receive_ack(AckKind::PubComp, id).await?;
-            // Identifier 12 was already released, so in 5.0 its second PUBREL gets 0x92 (Packet Identifier not found).
-            let expected = if id == 12 && self.version.is_v5() { 0x92 } else { 0 };
+            // Identifier 12 was already released, so in 5.0 its second PUBREL gets 0x92, unless `confirm_repeated_pubrel` is on.
+            let expected = if id == 12 && self.version.is_v5() && formed_at < 6 { 0x92 } else { 0 };
             ensure!(code == expected, "PUBREL {id} of {} is answered with {code:#04x}", self.name);
         }
         leave(from).await?;

@@ -20,6 +20,7 @@ mod skipped_release;
 mod sparkplug;
 mod stored;
 mod stored_since_0_4;
+mod stored_since_0_6;
 mod tenants;
 mod tokens;
 mod traveller;

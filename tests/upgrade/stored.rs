@@ -21,7 +21,9 @@ use quartet_tests::{
 use serde_json::Value;
 
 use super::handshakes::Handshakes;
-use super::{FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, upgrade};
+use super::{
+    FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, stored_since_0_6, upgrade,
+};
 
 /// Labels for the two halves of the recorded state: one is in the checkpoint, and the other only in the log after it (the tail).
 const PARTS: [&str; 2] = ["checkpoint", "tail"];
@@ -114,6 +116,9 @@ impl Release {
             if self.cluster_version >= 4 {
                 stored_since_0_4::leave(address, part, &run).await?;
             }
+            if self.cluster_version >= 6 {
+                stored_since_0_6::leave(address, part, &run).await?;
+            }
             if index.is_none() {
                 index = Some(checkpoint(&cluster).await?);
             }
@@ -205,6 +210,9 @@ impl Release {
         ensure!(cluster_version(cluster).await? == [NEWEST], "the behaviour went back");
         for part in PARTS.into_iter().filter(|_| self.cluster_version >= 4) {
             stored_since_0_4::take(cluster, part).await?;
+            if self.cluster_version >= 6 {
+                stored_since_0_6::take(cluster, part).await?;
+            }
         }
         self.check(cluster, SETTINGS.len()).await
     }
@@ -218,7 +226,7 @@ impl Release {
             let mut cluster = self.unpack()?;
             self.open(&mut cluster).await?;
             for handshakes in all_handshakes() {
-                handshakes.finish(cluster.address(0)).await?;
+                handshakes.finish(cluster.address(0), self.cluster_version).await?;
             }
             let nowhere = format!("mqtt://{}:1", cluster.address(0).ip());
             let link = ["link", "add", "late", "--filter", "late", "--to", &nowhere];
@@ -256,7 +264,7 @@ impl Release {
             self.upgrade_and_restart(&mut cluster).await?;
             for mut handshakes in all_handshakes() {
                 handshakes.is_restored = self.cluster_version >= 5;
-                handshakes.finish(cluster.address(0)).await?;
+                handshakes.finish(cluster.address(0), self.cluster_version).await?;
                 handshakes.go_on(cluster.address(0)).await?;
             }
             Ok(())
@@ -283,6 +291,7 @@ const SECOND: Release = Release { version: "0.2.0", cluster_version: 2 };
 const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
 const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
 const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
+const SIXTH: Release = Release { version: "0.6.0", cluster_version: 6 };
 
 /// Release 0.1.0 could not make backups, so only its data directory is tested.
 #[test]
@@ -328,4 +337,14 @@ fn the_data_of_0_5_0_opens() -> Result<()> {
 #[test]
 fn the_backup_of_0_5_0_opens() -> Result<()> {
     FIFTH.backup_opens()
+}
+
+#[test]
+fn the_data_of_0_6_0_opens() -> Result<()> {
+    SIXTH.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_6_0_opens() -> Result<()> {
+    SIXTH.backup_opens()
 }
