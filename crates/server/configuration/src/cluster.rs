@@ -71,7 +71,8 @@ impl Config {
             "Whether a node that `seeds` does not name waits until `quartet cluster add` adds it to a running cluster. A node that \
              `seeds` names forms the cluster with the others either way, so one file can serve all pods of a StatefulSet.").or(false);
         let seeds = section.key("seeds", Restart,
-            "The first members of the cluster: the same list in the same order on every node. A node that joins needs none.");
+            "The first members of the cluster: the same list in the same order on every node. A node that joins needs none. When \
+             the cluster has grown, they should be a majority of its voters.");
         let seeds = match join {
             true => seeds.or(Vec::new()),
             false => seeds.required("seeds = [\"node-1=127.0.0.1:2884\", …]").unwrap_or_default(),
