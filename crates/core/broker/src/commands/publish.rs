@@ -18,7 +18,7 @@ use quartet_packet::{PacketId, QoS, ReasonCode};
 use crate::broker::Broker;
 use crate::commands::publish::keys::KeyVerdict;
 use crate::gate::fan_out::FanOut;
-use crate::gate::idempotency::Keyed;
+use crate::gate::idempotency::{IDEMPOTENCY_KEY, Keyed};
 use crate::gate::inbound::{Content, Publisher, Refusal};
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
@@ -29,6 +29,7 @@ use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::limit::Limit;
+use crate::values::message::Message;
 use crate::values::publish::{KeyRefusal, Publish, PublishVerdict};
 use crate::values::receiver::SessionSlot;
 use crate::values::settings::WhenPublishDenied;
@@ -220,9 +221,7 @@ impl Publish {
             content: mutant!(
                 mutants,
                 AlikeContents,
-                // Include the idempotency key in the hash that detects duplicates. Two different messages may differ only in their keys,
-                // and a key given as a `$once` topic prefix is no longer in the topic.
-                right = inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message),
+                right = self.content(packet_id, keyed, session, broker),
                 wrong = NonZeroU64::MIN
             ),
             dup: self.dup,
@@ -233,6 +232,36 @@ impl Publish {
             is_standard_first,
             may_return: session.session_expiry > 0,
         }
+    }
+
+    /// The hash that a resend shares with its original. It includes the idempotency key, since two messages may differ only in that, and a
+    /// `$once` prefix is no longer in the topic.
+    fn content(
+        &self,
+        packet_id: PacketId,
+        keyed: Option<Keyed>,
+        session: &Session,
+        broker: &Broker,
+    ) -> NonZeroU64 {
+        let hash = |keyed: Option<Keyed>, message: &Message| {
+            inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), message)
+        };
+        let properties = &self.message.properties;
+        if properties.is_empty() || !broker.cluster.has(Capability::StandardFirst) {
+            return hash(keyed, &self.message);
+        }
+        // The original may have come before the upgrade.
+        session
+            .inbound
+            .content_under(packet_id)
+            .filter(|known| *known == hash(keyed, &self.message))
+            .unwrap_or_else(|| {
+                // A key in the properties is hashed with them, so it does not matter whether `idempotency_keys` has changed meanwhile.
+                let keyed = keyed.filter(|_| {
+                    properties.last_user_property(IDEMPOTENCY_KEY).as_ref() != self.key.as_deref()
+                });
+                hash(keyed, &Message { properties: properties.sorted(), ..self.message.clone() })
+            })
     }
 
     fn recognise(&self, packet_id: PacketId, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {

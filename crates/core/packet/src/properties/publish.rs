@@ -31,6 +31,16 @@ pub enum PublishProperty {
     UserProperty(Utf8String, Utf8String),
 }
 
+/// The length of the first property in validated `bytes`, with its identifier.
+fn encoded_length(bytes: &[u8]) -> Option<usize> {
+    let skip = |at: usize| Some(at + 2 + usize::from(u16::from_be_bytes(*bytes.get(at..)?.first_chunk()?)));
+    match *bytes.first()? {
+        id::PAYLOAD_FORMAT_INDICATOR => Some(2),
+        id::USER_PROPERTY => skip(skip(1)?),
+        _ => skip(1),
+    }
+}
+
 impl PublishProperties {
     /// Encodes properties in this order. An error if a property that may occur once occurs twice, if there are more than
     /// [`MAX_USER_PROPERTIES`](crate::MAX_USER_PROPERTIES), or if Correlation Data is over 65 535 bytes.
@@ -94,6 +104,21 @@ impl PublishProperties {
         let kept = self.iter().filter(|property| !matches!(property, PublishProperty::UserProperty(name, _) if is_left_out(name.as_str())));
         // This cannot fail, because a subset of valid properties is valid.
         Self::new(Vec::from_iter(kept)).unwrap_or_else(|_| self.clone())
+    }
+
+    /// Returns the properties sorted by their identifiers. User Properties keep their order, which is the only order with a meaning.
+    #[must_use]
+    pub fn sorted(&self) -> Self {
+        let encoded = || {
+            let mut rest = &self.0[..];
+            core::iter::from_fn(move || rest.split_off(..encoded_length(rest)?))
+        };
+        if encoded().is_sorted_by_key(<[u8]>::first) {
+            return self.clone();
+        }
+        let mut properties = Vec::from_iter(encoded());
+        properties.sort_by_key(|property| property.first().copied());
+        Self(properties.concat().into())
     }
 
     /// Validates encoded properties, in the form that [`as_bytes`](Self::as_bytes) returns, and wraps them.

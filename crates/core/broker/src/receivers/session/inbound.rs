@@ -115,6 +115,11 @@ impl Inbound {
         }
     }
 
+    /// The content of the last message with this identifier, if it is still known.
+    pub(crate) fn content_under(&self, packet_id: PacketId) -> Option<NonZeroU64> {
+        self.unreleased.get(&packet_id).or_else(|| self.deduplication()?.released.get(&packet_id))?.content
+    }
+
     /// The message that waits for PUBREL, if this PUBLISH is its duplicate.
     pub(crate) fn original_of(&self, arriving: Arriving) -> Option<KnownMessage> {
         let Arriving { packet_id, content, dup, is_standard_first, .. } = arriving;

@@ -10,7 +10,7 @@
 //! acme/plc CONNECT tenant=acme                connects in a tenant, given by name or id; names include the tenant's prefix
 //! alice DISCONNECT [expiry=0] [will]
 //! alice LOST                                  the socket closes without a DISCONNECT
-//! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87] [key=k] [pad=100]
+//! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87] [key=k] [pad=100] [properties=type:a+utf8:1+name:value]
 //!                                             `pad` appends zero bytes, which the output omits
 //! alice PUBACK 1 [2 3 …] [reason=0x80]        one command; likewise PUBREC, PUBREL, PUBCOMP, DISCARD, WITHHELD and LEFTOUT
 //! alice SUBSCRIBE a @1, b/# @2 no_local as_published handling=1 [identifier=5] [refuse=0x8F]

@@ -12,8 +12,8 @@ use quartet_broker::{
     WhenQueueFull, Will,
 };
 use quartet_packet::{
-    PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
-    Utf8String, Version,
+    PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
+    Topic, TopicFilter, Utf8String, Version,
 };
 
 use super::Stage;
@@ -416,13 +416,27 @@ fn relay_step(line: &Line) -> Outcome<RelayStep> {
     })
 }
 
+fn properties(line: &Line) -> Outcome<PublishProperties> {
+    let property = |word: &str| {
+        Ok(match word.split_once(':') {
+            Some(("type", value)) => PublishProperty::ContentType(text(value)?),
+            Some(("utf8", value)) => PublishProperty::PayloadFormatIndicator(value == "1"),
+            Some((name, value)) => PublishProperty::UserProperty(text(name)?, text(value)?),
+            None => return Err(format!("{word} has no value")),
+        })
+    };
+    let words = line.text("properties").into_iter().flat_map(|list| list.split('+'));
+    PublishProperties::new(words.map(property).collect::<Outcome<Vec<_>>>()?)
+        .map_err(|error| error.to_string())
+}
+
 fn message(line: &Line) -> Outcome<Message> {
     Ok(Message {
         topic: Topic::try_from(line.word(2)?).map_err(|error| error.to_string())?,
         qos: qos(line)?,
         retain: line.has("retain"),
         message_expiry: line.option("expiry")?.map(small).transpose()?,
-        properties: PublishProperties::default(),
+        properties: properties(line)?,
         payload: (line.words.get(3).cloned().unwrap_or_default()
             + &"\0".repeat(line.option("pad")?.map(small).transpose()?.unwrap_or(0)))
             .into(),
