@@ -29,7 +29,7 @@ const LARGE: (usize, usize) = (12, 1_000_000);
 struct Linked {
     local: LocalCluster,
     addresses: Vec<SocketAddr>,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Linked {
@@ -37,7 +37,7 @@ impl Linked {
         let directory = tempfile::Builder::new().prefix("quartet-test-").tempdir()?;
         let local = LocalCluster::start(directory.path(), &[quartet_binary()?], nodes, settings).await?;
         let addresses = local.addresses().iter().map(|address| address.parse()).collect::<Result<_, _>>()?;
-        let linked = Self { local, addresses, _directory: directory };
+        let linked = Self { local, addresses, directory };
         linked.leader(&(0..usize::from(nodes)).collect::<Vec<_>>()).await?;
         Ok(linked)
     }
@@ -135,6 +135,49 @@ fn leader_that_reaches_only_one_of_four_followers_is_replaced() -> Result<()> {
         linked.local.start(dead).await?;
         linked.leader(&[0, 1, 2, 3, 4]).await?;
         traffic.end(linked.addresses[leader]).await.map(drop)
+    })
+}
+
+/// The copy has forgotten the election. With the deposed leader it would be a majority that lacks acknowledged messages.
+#[test]
+fn disk_that_was_set_back_follows_no_deposed_leader() -> Result<()> {
+    story(LIMIT, async {
+        let linked = Linked::start(3, "").await?;
+        let deposed = linked.leader(&[0, 1, 2]).await?;
+        let (old, good) = ((deposed + 1) % 3, (deposed + 2) % 3);
+        let links = linked.local.wires().context("they can be cut")?;
+        let cut_off =
+            |others: &[usize]| {
+                let apart = |one, other| one == deposed && others.contains(&other);
+                links.set(|from, to| {
+                    if apart(from, to) || apart(to, from) { WireState::Refused } else { WireState::Open }
+                });
+            };
+        let name = format!("node-{}", old + 1);
+        let [data, snapshot] =
+            ["data", "snapshot"].map(|part| linked.directory.path().join(&name).join(part));
+        linked.local.pause(old).await?;
+        cut_off(&[old, good]);
+        ensure!(
+            tokio::process::Command::new("cp").arg("-a").args([&data, &snapshot]).status().await?.success(),
+            "no copy"
+        );
+        linked.local.resume(old).await?;
+        linked.leader(&[old, good]).await?;
+        // Any other leader would know what the copy has confirmed, and stop it.
+        let address = linked.local.grpc()[good].to_string();
+        quartet(&["cluster", "transfer-leader", &name, "--address", &address]).await?.expect_code(0)?;
+        let mut traffic = linked.traffic(&[good], 1, 20).await?;
+        traffic.goes_on(100).await?;
+        linked.local.kill(old).await?;
+        std::fs::remove_dir_all(&data)?;
+        std::fs::rename(snapshot, data)?;
+        cut_off(&[good]);
+        linked.local.start(old).await?;
+        traffic.goes_on(100).await?;
+        links.heal();
+        linked.leader(&[0, 1, 2]).await?;
+        traffic.end(linked.addresses[deposed]).await.map(drop)
     })
 }
 

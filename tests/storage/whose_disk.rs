@@ -1,6 +1,7 @@
 //! Tests disks that were emptied or set back while the cluster went on. They found no second cluster, and their votes erase nothing.
 
 use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -88,13 +89,18 @@ fn second_cluster_that_has_formed_unseen_is_an_alarm_on_both_sides() -> Result<(
     })
 }
 
+async fn take_snapshot(cluster: &mut Cluster, node: usize) -> Result<PathBuf> {
+    let snapshot = cluster.directory().join("snapshot");
+    cluster.pause(node).await?;
+    copy(&cluster.data_directory(node), &snapshot)?;
+    cluster.go_on(node)?;
+    Ok(snapshot)
+}
+
 /// Takes a snapshot of the disk of `old` while it runs. Then `away` dies, and only `old` and `good` store further messages. At the end
 /// `old` is down too, and its disk is the snapshot.
 async fn set_back(cluster: &mut Cluster, [good, old, away]: [usize; 3], leader: usize) -> Result<Ledger> {
-    let (mut ledger, snapshot) = (Ledger::open(cluster, good).await?, cluster.directory().join("snapshot"));
-    cluster.pause(old).await?;
-    copy(&cluster.data_directory(old), &snapshot)?;
-    cluster.go_on(old)?;
+    let (mut ledger, snapshot) = (Ledger::open(cluster, good).await?, take_snapshot(cluster, old).await?);
     cluster.healthy().await?;
     cluster.command(&["transfer-leader", &Cluster::name(leader)]).await?.expect_code(0)?;
     cluster.kill(away)?;
@@ -115,7 +121,7 @@ fn disk_that_lacks_what_it_has_confirmed_to_the_leader_never_starts_again() -> R
         cluster.restart(old)?;
         let line = cluster.fails(old).await?;
         ensure!(
-            line.contains("has confirmed entry") && line.contains("quartet cluster replace node-2"),
+            line.contains("has confirmed entries") && line.contains("quartet cluster replace node-2"),
             "{line}"
         );
 
@@ -160,5 +166,27 @@ fn leader_that_was_set_back_elects_no_node_that_lacks_committed_entries_also_aft
         cluster.restart(good)?;
         cluster.healthy().await?;
         ledger.judge(&cluster, old).await
+    })
+}
+
+#[test]
+fn copy_from_before_the_cluster_has_grown_stops_when_the_members_call() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster =
+            Cluster::start_with(ClusterOptions { nodes: 1, joining: 2, ..ClusterOptions::patient() }).await?;
+        let snapshot = take_snapshot(&mut cluster, 0).await?;
+        for node in [1, 2] {
+            cluster.add(node).await?;
+        }
+        let mut ledger = Ledger::open(&cluster, 1).await?;
+        empty(&mut cluster, 0)?;
+        for _ in 0..50 {
+            ledger.write(1).await?;
+        }
+        fs::rename(snapshot, cluster.data_directory(0))?;
+        cluster.restart(0)?;
+        let line = cluster.fails(0).await?;
+        ensure!(line.contains("has confirmed entries"), "{line}");
+        ledger.judge(&cluster, 2).await
     })
 }

@@ -7,7 +7,8 @@
 //! | that they take this empty node for a member | a cluster exists, and it founds none |
 //! | a boot of this node that this disk has not counted | the disk is stale for good |
 //! | that it has confirmed an entry which its log lacks | the disk is stale for good |
-//! | a committed entry | it helps to elect no node that lacks the entry |
+//! | a committed entry that it lacks, though it is the only voter | the disk is stale for good |
+//! | a committed entry | it elects no node that lacks the entry, and follows no leader of an earlier term |
 //!
 //! Only the leader of that time knows who has confirmed an entry, and only until its term ends. The last rule needs no such witness. It
 //! costs a good disk nothing, since a node that lacks a committed entry cannot win a correct election (Raft §5.4.1).
@@ -44,6 +45,13 @@ pub enum Evidence {
     ConfirmedEntryMissing(EntryId),
     /// A member knows that this entry is committed.
     Committed(EntryId),
+    /// Nothing is committed without this node, since it is the only voter.
+    OnlyVoter {
+        /// An entry that another node knows to be committed.
+        committed: EntryId,
+        /// The index at which this node's log has ended afterwards.
+        last: u64,
+    },
     /// Each member has answered the first call of this process, or has had its time for that.
     MembersAsked,
 }
@@ -58,7 +66,7 @@ pub enum Stale {
         /// The highest boot that the cluster knows.
         known: Boot,
     },
-    /// The log lacks this entry, which the node has confirmed.
+    /// The log lacks entries that the node has confirmed, up to this one.
     Entry(EntryId),
 }
 
@@ -109,6 +117,9 @@ impl OwnDisk {
             Evidence::BootKnown(known) => self.stale = self.stale.or(self.judge_boot(known)),
             Evidence::ConfirmedEntryMissing(entry) => _ = self.stale.get_or_insert(Stale::Entry(entry)),
             Evidence::Committed(entry) => self.committed = self.committed.max(entry),
+            Evidence::OnlyVoter { committed, last } => {
+                self.stale = self.stale.or((committed.index > last).then_some(Stale::Entry(committed)));
+            }
             Evidence::MembersAsked => self.has_asked_members = true,
         }
     }
@@ -146,7 +157,17 @@ impl OwnDisk {
     /// Whether this node may help to elect a node whose log ends at `last`, be it itself or another.
     #[must_use]
     pub fn may_elect(&self, last: EntryId) -> Permission {
-        match self.stale.is_some() || last < self.committed {
+        self.unless(last < self.committed)
+    }
+
+    /// Whether this node may confirm entries to a leader of `term`. An old copy may have forgotten that it has deposed that leader.
+    #[must_use]
+    pub fn may_follow(&self, term: u64) -> Permission {
+        self.unless(term < self.committed.term)
+    }
+
+    fn unless(&self, is_behind: bool) -> Permission {
+        match self.stale.is_some() || is_behind {
             true => Permission::No,
             false if self.has_asked_members => Permission::Yes,
             false => Permission::NotYet,
@@ -199,6 +220,22 @@ mod tests {
             [entry(1, 99), entry(2, 49), entry(2, 50), entry(3, 51)].map(|last| disk.may_elect(last)),
             [Permission::No, Permission::No, Permission::Yes, Permission::Yes]
         );
+    }
+
+    #[test]
+    fn node_follows_no_leader_from_before_a_committed_entry() {
+        assert_eq!(after([]).may_follow(1), Permission::NotYet);
+        let disk = after([Committed(entry(2, 50)), MembersAsked]);
+        assert_eq!(
+            [1, 2, 3].map(|term| disk.may_follow(term)),
+            [Permission::No, Permission::Yes, Permission::Yes]
+        );
+    }
+
+    #[test]
+    fn only_voter_is_stale_if_it_lacks_a_committed_entry() {
+        let is_stale = |last| after([OnlyVoter { committed: entry(2, 50), last }]).stale().is_some();
+        assert_eq!([49, 50, 51].map(is_stale), [true, false, false]);
     }
 
     proptest! {

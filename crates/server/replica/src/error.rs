@@ -121,8 +121,8 @@ pub enum Error {
         /// The highest boot number that the cluster has seen from this node.
         known: Boot,
     },
-    /// The log lacks an entry that this node has confirmed to the leader.
-    #[error("this node has confirmed entry {} to the leader, but its log lacks it: its disk was restored from \
+    /// The log lacks entries that this node has confirmed, up to this one.
+    #[error("this node has confirmed entries that its log lacks (up to entry {}): its disk was restored from \
         an old copy, or has lost synced writes, and must not vote", .0.index)]
     ConfirmedEntryMissing(EntryId),
     /// This node is not a member any more.

@@ -18,6 +18,7 @@
 
 pub(crate) mod announce;
 pub(crate) mod change;
+pub(crate) mod committed;
 pub(crate) mod complete_changes;
 pub(crate) mod fence;
 pub(crate) mod first_rules;

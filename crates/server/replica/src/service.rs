@@ -28,7 +28,7 @@ use crate::formed::{Formed, LIVENESS};
 use crate::maintenance::repair;
 use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
-use crate::members::{announce, fence, leader_gone, others_led};
+use crate::members::{announce, committed, fence, leader_gone, others_led};
 use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::pulse::{PULSE_KEY, with_pulses};
@@ -152,9 +152,21 @@ impl Peer for PeerService {
                 decoded.ok().filter(|request| request.entries.is_empty() || contact.check_room().is_ok()),
             )
         });
+        let (refuse, mut refusals) = mpsc::channel(1);
+        let follower = Arc::clone(&formed);
+        let requests = requests.take_while(move |request| {
+            let (formed, refuse) = (Arc::clone(&follower), refuse.clone());
+            let (vote, commit) = (request.vote, request.leader_commit);
+            async move {
+                committed::check_leader(&formed, vote, commit)
+                    .await
+                    .map_err(|refusal| refuse.try_send(refusal).ok())
+                    .is_ok()
+            }
+        });
         let contact = Arc::clone(&formed.contact);
         let (disk_judge, shutdown) = (formed.peers.disk_judge.clone(), formed.shutdown.clone());
-        let answers = formed.raft.stream_append(joined(requests)).map(move |result| match result {
+        let answers = formed.raft.stream_append(joined(requests.boxed())).map(move |result| match result {
             // A heartbeat names the last entry that this node has confirmed to this leader.
             Ok(Err(AppendError::Conflict { log_id, .. })) if heartbeat.is_some() => {
                 if let Some(stale) = disk_judge.weigh(Evidence::ConfirmedEntryMissing(entry_id(Some(log_id))))
@@ -179,6 +191,9 @@ impl Peer for PeerService {
                 answer.as_ref().is_ok_and(|answer| last.replace(answer.clone()).as_ref() == Some(answer));
             std::future::ready(!is_repeated)
         });
+        // Only an error makes a refused leader pause before it calls again.
+        let answers = answers
+            .chain(futures::stream::iter(std::iter::from_fn(move || refusals.try_recv().ok().map(Err))));
         let answers = if wants_pulses { with_pulses(answers.boxed()).boxed() } else { answers.boxed() };
         let mut response = formed.peers.peer_check.answer(answers);
         if heartbeat.is_some() {
@@ -237,8 +252,8 @@ impl Peer for PeerService {
         request: Request<proto::IsLedRequest>,
     ) -> Result<Response<proto::IsLedResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
-        others_led::hear_committed(&formed, request.into_inner().committed);
-        let (is_led, committed) = (others_led::is_led(&formed), others_led::committed(&formed).await);
+        committed::hear(&formed, request.into_inner().committed).await;
+        let (is_led, committed) = (others_led::is_led(&formed), committed::known(&formed).await);
         Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led, committed }))
     }
 
@@ -254,6 +269,7 @@ impl Peer for PeerService {
         };
         let vote = wire::vote(&head.vote)?;
         let meta = wire::snapshot_meta(&head)?;
+        committed::check_leader(&formed, vote, meta.last_log_id).await?;
         // The status `DataLoss` tells the leader not to resume this transfer.
         let failed = |error: crate::Error| Status::data_loss(error.to_string());
         tracing::info!("receiving a snapshot of about {} bytes", head.length);

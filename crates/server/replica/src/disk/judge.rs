@@ -34,15 +34,27 @@ impl DiskJudge {
         self.0.borrow().may_found(tick::now())
     }
 
-    /// Fails unless this node may help to elect a node whose log ends at `last`. After a start it waits for the first round of calls in
-    /// `members/others_led.rs`.
+    /// Fails unless this node may help to elect a node whose log ends at `last`.
     pub(crate) async fn check_election(&self, last: Option<LogId>) -> Result<(), Status> {
-        let (mut changes, last) = (self.0.subscribe(), entry_id(last));
-        let decided = changes.wait_for(|disk| disk.may_elect(last) != Permission::NotYet).await;
-        match decided.is_ok_and(|disk| disk.may_elect(last) == Permission::Yes) {
-            true => Ok(()),
-            false => Err(Status::unavailable("a log in this election lacks committed entries")),
+        self.check(|disk| disk.may_elect(entry_id(last)), "a log in this election lacks committed entries")
+            .await
+    }
+
+    /// Fails unless this node may follow a leader of `term`.
+    pub(crate) async fn check_leader(&self, term: u64) -> Result<(), Status> {
+        self.check(
+            |disk| disk.may_follow(term),
+            "this node's disk is stale, or a later leader has committed entries",
+        )
+        .await
+    }
+
+    /// After a start, this waits for the first round of calls in `members/others_led.rs`.
+    async fn check(&self, ask: impl Fn(&OwnDisk) -> Permission, refusal: &str) -> Result<(), Status> {
+        if ask(&self.0.borrow()) == Permission::NotYet {
+            self.0.subscribe().wait_for(|disk| ask(disk) != Permission::NotYet).await.ok();
         }
+        (ask(&self.0.borrow()) == Permission::Yes).then_some(()).ok_or_else(|| Status::unavailable(refusal))
     }
 }
 

@@ -17,11 +17,12 @@ use crate::Error;
 use crate::disk::judge::entry_id;
 use crate::disk::stale;
 use crate::formed::{Formed, LIVENESS};
+use crate::members::committed;
 use crate::peers::proto;
 use crate::tick::tick;
 
-/// How long a starting node waits for each member before it votes. That is enough for a TLS handshake across the world, and its clients
-/// wait as long for Hello (`fence.rs`).
+/// How long a starting node waits for each member before it votes or follows. That is enough for a TLS handshake across the world, and
+/// its clients wait as long for Hello (`fence.rs`).
 const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
 /// Asks the peers at the start, and then periodically while this node has no leader, until the replica stops.
@@ -63,26 +64,13 @@ pub(crate) async fn is_any_led(formed: &Formed) -> bool {
 }
 
 async fn ask_all(formed: &Formed, patience: Duration) -> bool {
-    let request = proto::IsLedRequest { committed: committed(formed).await };
+    let request = proto::IsLedRequest { committed: committed::known(formed).await };
     let answers = formed.other_members().await.into_iter().map(|(node, member)| async move {
         let mut client = formed.peers.channels(node, &member).ok()?.control.clone();
         let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
         let answer = formed.peers.answer(node, answer.ok()?).ok()?;
-        hear_committed(formed, answer.committed);
+        committed::hear(formed, answer.committed).await;
         Some(answer.is_led)
     });
     join_all(answers).await.contains(&Some(true))
-}
-
-/// The last entry that this node knows to be committed, from its own log or from a peer.
-pub(crate) async fn committed(formed: &Formed) -> Option<proto::EntryId> {
-    let own = formed.log.clone().read_committed().await.ok()?;
-    let EntryId { term, index } = entry_id(own).max(formed.peers.disk_judge.committed());
-    Some(proto::EntryId { term, index })
-}
-
-pub(crate) fn hear_committed(formed: &Formed, committed: Option<proto::EntryId>) {
-    if let Some(proto::EntryId { term, index }) = committed {
-        formed.peers.disk_judge.learn(Evidence::Committed(EntryId { term, index }));
-    }
 }
