@@ -142,7 +142,7 @@ fn disk_that_lacks_what_it_has_confirmed_to_the_leader_never_starts_again() -> R
 #[test]
 fn leader_that_was_set_back_elects_no_node_that_lacks_committed_entries_also_after_a_restart() -> Result<()> {
     story(LIMIT, async {
-        const WAITS: &[&str] = &["is committed and this node lacks it"];
+        const WAITS: &[&str] = &["it lacks committed entries"];
         let (mut cluster, roles @ [good, old, away]) =
             (Cluster::start_with(ClusterOptions::patient()).await?, [0, 1, 2]);
         let ledger = set_back(&mut cluster, roles, old).await?;
@@ -161,6 +161,7 @@ fn leader_that_was_set_back_elects_no_node_that_lacks_committed_entries_also_aft
         // These are several election timeouts. An election in them would also fail the count at the end.
         let served = timeout(Duration::from_secs(4), cluster.node_serves(away)).await;
         ensure!(served.is_err(), "two nodes without the messages have elected a leader");
+        finding(&cluster, away, "troubles", "entries-missing").await?.context("the status has no reason")?;
 
         cluster.node(good).set_environment(Vec::new());
         cluster.restart(good)?;

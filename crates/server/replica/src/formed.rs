@@ -108,6 +108,8 @@ pub(crate) struct LeaderContact {
     pub(crate) is_full: AtomicBool,
     /// Set while other nodes hear from a leader but this node does not.
     pub(crate) are_others_led: AtomicBool,
+    /// Set while no node hears from a leader, and this one lacks an entry that it knows to be committed.
+    pub(crate) waits_for_entries: AtomicBool,
 }
 
 impl LeaderContact {

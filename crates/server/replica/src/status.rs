@@ -140,6 +140,8 @@ pub struct Status {
     pub meets_other_cluster: bool,
     /// What to change, if this node's seeds alone could found a second cluster.
     pub seeds_remedy: Option<String>,
+    /// Whether there is no leader, and this node lacks an entry that it knows to be committed.
+    pub waits_for_entries: bool,
     /// Committed entries that are not applied yet, also those that have not arrived here.
     pub lag: u64,
     /// The last entry in the newest checkpoint.

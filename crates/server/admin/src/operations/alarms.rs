@@ -74,6 +74,7 @@ pub enum AlarmKind {
     TenantQuota = 37,
     TenantIsolation = 38,
     SeedsTooFew = 39,
+    EntriesMissing = 40,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -148,6 +149,7 @@ impl AlarmKind {
             Self::SecretMissing => "a link's secret is missing",
             Self::OtherCluster => "another cluster calls its member",
             Self::SeedsTooFew => "the seeds could form a second cluster",
+            Self::EntriesMissing => "committed entries are missing",
             Self::TenantQuota => "a tenant has reached a quota",
             Self::TenantIsolation => "one tenant can disturb another",
             Self::WrongClock => "a wrong clock",

@@ -6,7 +6,7 @@ use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_admin::backlog::Backlog;
 use quartet_broker::{Capability, SETTINGS, Settings};
 use quartet_link_runner::RunnerState;
-use quartet_replica::{MAX_CLOCK_SKEW, Status};
+use quartet_replica::{ENTRIES_MISSING, MAX_CLOCK_SKEW, Status};
 
 use crate::backlog::receiver;
 use crate::handle::Handle;
@@ -46,6 +46,10 @@ pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Ala
         );
         let remedy = "bring back the nodes that are missing, and check its disk; its log names the files";
         alarms.push(Alarm::new(AlarmKind::BacklogDamaged, "", cause, remedy));
+    }
+    if status.waits_for_entries {
+        let [cause, remedy] = ENTRIES_MISSING;
+        alarms.push(Alarm::new(AlarmKind::EntriesMissing, "", cause, remedy));
     }
     if status.log.syncing_for >= HANGS_AFTER {
         let cause = format!("a write to its log is not synced after {} s", status.log.syncing_for.as_secs());

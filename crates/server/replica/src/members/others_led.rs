@@ -4,6 +4,7 @@
 //! Both sides of such a call also say which entry they know to be committed. So an election is held only among nodes that know what the
 //! others know, even if a disk has forgotten it (`replica-core/own_disk.rs`).
 
+use std::mem::replace;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -25,6 +26,12 @@ use crate::tick::tick;
 /// its clients wait as long for Hello (`fence.rs`).
 const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
+/// Why a node holds up an election, and what to do.
+pub const ENTRIES_MISSING: [&str; 2] = [
+    "it lacks committed entries, so it votes only for a node that has them",
+    "start such a node, or if no voter has them any more, see: quartet cluster recover --help",
+];
+
 /// Asks the peers at the start, and then periodically while this node has no leader, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     if let Some(Err(error)) = formed.shutdown.stopping.run_until_cancelled(keep_asking(&formed)).await {
@@ -33,21 +40,19 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 }
 
 async fn keep_asking(formed: &Formed) -> Result<(), Error> {
-    let (judge, mut noted) = (&formed.peers.disk_judge, EntryId::default());
+    let (judge, mut noted, mut said) = (&formed.peers.disk_judge, EntryId::default(), EntryId::default());
     let mut are_others_led = ask_all(formed, FIRST_ANSWER).await;
     judge.learn(Evidence::MembersAsked);
     loop {
         let (committed, log) = (judge.committed(), formed.log.clone().get_log_state().await);
-        if committed > noted && log.is_ok_and(|log| entry_id(log.last_log_id) < committed) {
+        let is_lacking = log.is_ok_and(|log| entry_id(log.last_log_id) < committed);
+        if is_lacking && replace(&mut noted, committed) < committed {
             stale::note_committed(&formed.log, committed).await?;
-            noted = committed;
-            if !are_others_led && !is_led(formed) {
-                tracing::warn!(
-                    "entry {} is committed and this node lacks it, so it votes only for a node that has it; start such a node, or if \
-                     no voter has it any more, see: quartet cluster recover --help",
-                    committed.index
-                );
-            }
+        }
+        let waits = is_lacking && !are_others_led && !is_led(formed);
+        formed.contact.waits_for_entries.store(waits, Ordering::Relaxed);
+        if waits && replace(&mut said, committed) < committed {
+            tracing::warn!(entry = committed.index, "{}: {}", formed.config.name, ENTRIES_MISSING.join("; "));
         }
         tick(LIVENESS).await;
         are_others_led = !is_led(formed) && is_any_led(formed).await;
