@@ -78,7 +78,11 @@ fn second_cluster_that_has_formed_unseen_is_an_alarm_on_both_sides() -> Result<(
         [1, 2].into_iter().try_for_each(|node| cluster.kill(node))?;
         cluster.restart(0)?;
         cluster.node_serves(0).await?;
-        [1, 2].into_iter().try_for_each(|node| cluster.restart(node))?;
+        cluster.restart(1)?;
+        // A node with the wrong disk stops within this time.
+        let stopped = timeout(Duration::from_secs(10), cluster.fails(1)).await;
+        ensure!(stopped.is_err(), "the node with the good disk has given way: {stopped:?}");
+        cluster.restart(2)?;
         for node in [0, 1] {
             until("the alarm is raised", async || {
                 Ok(finding(&cluster, node, "troubles", "other-cluster").await?.is_some())

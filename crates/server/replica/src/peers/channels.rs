@@ -226,6 +226,7 @@ impl Peers {
                     self.redial(node);
                 }
                 if status.metadata().contains_key(OTHER_CLUSTER_KEY) {
+                    self.strangers.displaced.lock().insert(node);
                     self.strangers.note_call();
                 }
                 if status.metadata().contains_key(RETURNS_KEY) {
@@ -235,7 +236,9 @@ impl Peers {
                     Boot::REMOVED => Some(Error::Removed { node: self.peer_check.node().0 }),
                     _ => self.disk_judge.weigh(Evidence::BootKnown(known)),
                 });
-                let other = || self.peer_check.refused_by_other_cluster(&status);
+                // A single node of another cluster proves nothing: it may be a member that has founded that cluster on an empty disk.
+                let is_outnumbered = || self.roster.read().is_majority(&self.strangers.displaced.lock());
+                let other = || self.peer_check.refused_by_other_cluster(&status).filter(|_| is_outnumbered());
                 if let Some(error) = stale.or_else(other).or_else(|| outdated(&status)) {
                     (self.on_wrong_disk)(error);
                 }

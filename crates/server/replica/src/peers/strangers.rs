@@ -16,6 +16,8 @@ pub(crate) const RETURNS_KEY: &str = "quartet-returns";
 pub(crate) struct Strangers {
     /// Notified when a call fails because the two nodes are of different clusters.
     pub(crate) met: Notify,
+    /// The members at whose address a node of another cluster has answered.
+    pub(crate) displaced: Mutex<BTreeSet<NodeId>>,
     called: Mutex<Option<Instant>>,
     /// The members that have rejected a call with [`RETURNS_KEY`], meaning that they wait to rejoin with an empty disk. The leader drains
     /// this set.

@@ -1,7 +1,7 @@
 //! [`Roster`]: a copy of the members and their boots. Its readers do not have to wait for the entry that is being applied. Every call of
 //! a peer is checked against it, heartbeats and votes included.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_broker::{Boot, Broker, NodeId, Standing};
 use quartet_raft_log::{LogId, MemberRecord, StoredMembership};
@@ -60,6 +60,12 @@ impl Roster {
 
     pub(crate) fn member(&self, node: NodeId) -> Option<&MemberRecord> {
         self.membership.membership().get_node(&node.0)
+    }
+
+    /// Whether these nodes are more than half of the voters.
+    pub(crate) fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        let among = self.membership.voter_ids().filter(|voter| nodes.contains(&NodeId(*voter)));
+        among.count() * 2 > self.membership.voter_ids().count()
     }
 
     /// A node's name for log messages. Falls back to its id if the node is not a member yet, or was removed.
