@@ -127,7 +127,8 @@ pub enum Error {
     ConfirmedEntryMissing(EntryId),
     /// This node is not a member any more.
     #[error(
-        "this node (id {node}) was removed from its cluster, which goes on without it; to add it again, empty its data directory first"
+        "this node (id {node}) was removed from its cluster, which goes on without it; to add it again, set cluster.join = true, \
+         remove its cluster.seeds, and then empty its data directory"
     )]
     Removed {
         /// The node's Raft id.

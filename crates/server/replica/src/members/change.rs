@@ -352,7 +352,10 @@ fn refuse_used_disk(hello: &HelloResponse, formed: &Formed, address: &str) -> Re
     let ours = hello.cluster_id[..] == formed.identity.cluster_id.to_be_bytes();
     let whose = if ours { "it was a member once and was removed" } else { "it belongs to another cluster" };
     let what = format!("the node at {address} has {}: {whose}", disk(hello));
-    Err(refused(what, "a new member begins with an empty data directory"))
+    Err(refused(
+        what,
+        "a new member begins with an empty data directory, cluster.join = true and no cluster.seeds",
+    ))
 }
 
 fn disk(hello: &HelloResponse) -> String {

@@ -404,7 +404,7 @@ impl Formation {
     fn say_lost(&self, cluster_id: u128) {
         let name = &self.config.name;
         self.say(&format!(
-            "cluster {cluster_id:032x} exists and this node's disk is empty, so no new cluster is formed; restore this node's disk, \
+            "cluster {cluster_id:032x} exists and this node's disk is empty, so no new cluster is formed; mount this node's disk, \
              or give it a new node id by: quartet cluster replace {name} (after a recovery: quartet cluster add \
              {name} ADDRESS)"
         ));
@@ -418,7 +418,7 @@ impl Formation {
             "; if only a standby is left, run quartet site promote there"
         };
         self.say(&format!(
-            "a node of an existing cluster takes this node or another empty seed for its member, so no new cluster is formed; restore \
+            "a node of an existing cluster takes this node or another empty seed for its member, so no new cluster is formed; mount \
              the disk, or run at a member of that cluster: quartet cluster replace {name}{standby}; to begin empty, stop all nodes of \
              that cluster and restart the seeds"
         ));
