@@ -14,8 +14,8 @@ use crate::link::is_bad;
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let Some(database) = &cluster.database else { return Ok(()) };
     let (mut newest, mut written) = (BTreeMap::new(), BTreeSet::new());
-    // Order is not checked if nodes refuse messages: a refused message may be admitted when it is resent, after later ones.
-    let keeps_order = cluster.options.weights.refusal_changes == 0;
+    // Order is not checked if nodes or full queues refuse messages: a refused message may be admitted when it is resent, after later ones.
+    let keeps_order = cluster.options.weights.refusal_changes == 0 && !cluster.options.overflows;
     for (expected, (position, id, is_refused)) in (1..).zip(&database.rows) {
         if *position != expected {
             return Err(Finding::new(

@@ -1,8 +1,8 @@
 //! Each acknowledged message of a shared subscription goes to one consumer at QoS 2, and to at least one consumer at QoS 1.
 //!
-//! While sessions last, no message goes to two consumers. When a consumer's session ends, messages that it had not acknowledged at QoS 1 go
-//! to another consumer. Then only a QoS 2 message must not come twice: it may be lost with the session that it was sent to
-//! ([MQTT-4.8.2-5]). A message published at QoS 1 must still reach a consumer if one consumer's session lasts.
+//! When a consumer's session ends, or it is away for `return_shared_messages_after`, messages that it had not acknowledged at QoS 1 go to
+//! another consumer. Otherwise no message goes to two consumers. A QoS 2 message never comes twice: it may be lost with the session that it
+//! was sent to ([MQTT-4.8.2-5]). A message published at QoS 1 must still reach a consumer if one consumer's session lasts.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +21,8 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let history = &cluster.history;
     let consumers: Vec<&SimulatedClient> =
         cluster.clients.iter().filter(|client| client.plan.is_consumer()).collect();
+    let may_move =
+        cluster.options.sessions_end || cluster.options.settings.return_shared_messages_after < u32::MAX;
     let mut missing = 0;
     for (id, disposition) in &history.messages {
         let given: Vec<(usize, QoS)> =
@@ -30,7 +32,7 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         if remembers && disposition.message.qos == QoS::ExactlyOnce {
             let surely = given.iter().filter(|(_, qos)| *qos == QoS::ExactlyOnce).count();
             let takers: BTreeSet<usize> = given.iter().map(|(consumer, _)| *consumer).collect();
-            if surely > 1 || (takers.len() > 1 && !cluster.options.sessions_end) {
+            if surely > 1 || (takers.len() > 1 && !may_move) {
                 let detail = format!("{disposition:?} went to {given:?}");
                 return Err(Finding::new("a shared message goes to one member", detail));
             }
