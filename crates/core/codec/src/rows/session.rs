@@ -350,7 +350,31 @@ fn stored_message(reader: &mut Reader) -> Result<StoredMessage, Malformed> {
 
 #[cfg(test)]
 mod tests {
+    use quartet_broker::Deduplication;
+
     use super::*;
+
+    /// The row of an MQTT 5 session in which all else is empty, and whose next packet identifier is 1.
+    fn empty_session() -> SessionPart {
+        let mut row = BytesMut::new();
+        let out = &mut Writer::new(&mut row);
+        out.raw(&[0; 3]);
+        out.u8(5);
+        out.raw(&[0; 9]);
+        out.packet_id(PacketId::new(1).expect("not 0"));
+        out.raw(&[0; 7]);
+        session(row.freeze()).expect("it reads")
+    }
+
+    #[test]
+    fn time_of_a_misused_identifier_round_trips() {
+        let mut deduplication = Deduplication::default();
+        deduplication.times.misused = 7;
+        let (whole, mut row) =
+            (SessionPart { deduplication: Some(deduplication), ..empty_session() }, BytesMut::new());
+        put_session(&whole, &mut row);
+        assert_eq!(session(row.freeze()).expect("it reads"), whole);
+    }
 
     #[test]
     fn largest_duplicate_detection_state_round_trips_in_under_64_kib() {
