@@ -367,9 +367,10 @@ mod tests {
     }
 
     #[test]
-    fn time_of_a_misused_identifier_round_trips() {
+    fn misuse_and_density_of_identifiers_round_trip() {
         let mut deduplication = Deduplication::default();
         deduplication.times.misused = 7;
+        deduplication.count.has_been_dense = true;
         let (whole, mut row) =
             (SessionPart { deduplication: Some(deduplication), ..empty_session() }, BytesMut::new());
         put_session(&whole, &mut row);

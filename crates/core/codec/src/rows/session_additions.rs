@@ -44,6 +44,8 @@ const FREEING_ANSWERS: u8 = 18;
 const WINDOW_BYTES: u8 = 19;
 /// Tag of `DeduplicationTimes::misused`. It follows `DEDUPLICATION`.
 const MISUSED: u8 = 20;
+/// Tag of `IdCount::has_been_dense`, without a value. It follows `DEDUPLICATION`.
+const HAS_BEEN_DENSE: u8 = 21;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -145,6 +147,9 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             MISUSED if let Some(deduplication) = &mut session.deduplication => {
                 deduplication.times.misused = reader.u64()?
             }
+            HAS_BEEN_DENSE if let Some(deduplication) = &mut session.deduplication => {
+                deduplication.count.has_been_dense = true
+            }
             UNDELIVERED => session.undelivered = Some(Box::new(undelivered(reader)?)),
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
@@ -242,7 +247,7 @@ fn put_deduplication(out: &mut Writer<'_>, Deduplication { times, count, release
     for time in [now, connected, fresh, count_connected, given_up, given_up_earlier] {
         out.u64(time);
     }
-    let IdCount { now, before, length, since, idle, known_since, has_reused } = *count;
+    let IdCount { now, before, length, since, idle, known_since, has_reused, has_been_dense } = *count;
     for number in [now.top, now.chosen, before.top, before.chosen, length, since] {
         out.u64(number);
     }
@@ -253,6 +258,9 @@ fn put_deduplication(out: &mut Writer<'_>, Deduplication { times, count, release
     for (packet_id, message) in released.iter() {
         out.packet_id(*packet_id);
         put_known_message(out, *message);
+    }
+    if has_been_dense {
+        out.u8(HAS_BEEN_DENSE);
     }
     if misused > 0 {
         out.u8(MISUSED);
@@ -278,6 +286,7 @@ fn deduplication(reader: &mut Reader) -> Result<Deduplication, Malformed> {
         idle: reader.option(Reader::u64)?,
         known_since: reader.option(Reader::u64)?,
         has_reused: reader.bool()?,
+        has_been_dense: false,
     };
     let released = reader.list(12, |reader| Ok((reader.packet_id()?, known_message(reader)?)))?;
     Ok(Deduplication::new(times, count, released.into_iter().collect()))

@@ -155,6 +155,9 @@ impl Inbound {
         if may_return {
             self.deduplication.get_or_insert_default();
         }
+        if is_standard_first && let Some(deduplication) = &mut self.deduplication {
+            deduplication.count.note_density();
+        }
         let original = self.original_of(arriving);
         if is_standard_first && !(dup && original.is_some()) {
             self.check_for_misuse(packet_id);

@@ -80,6 +80,8 @@ pub struct IdCount {
     /// Whether the client has reused a packet identifier within one connection, and so probably draws from a small pool. A long series
     /// without a reuse clears the flag.
     pub has_reused: bool,
+    /// Whether this series has been dense. Later gaps do not undo that, since a library may be halfway through a shuffled backlog.
+    pub has_been_dense: bool,
 }
 
 impl IdCount {
@@ -139,11 +141,22 @@ impl IdCount {
         self.known_since.is_some_and(|since| since <= begun)
     }
 
-    /// Whether the client had used most of the 64 identifiers up to its highest when this connection began. A shorter count is judged from
-    /// `idle` on. Random identifiers can pass for a count, since gaps and order do not matter, but not for a dense one.
+    /// Whether the client has used most of these 64 identifiers. A shorter count is judged from `idle` on.
+    fn is_dense(&self, ids: RecentIds) -> bool {
+        let passed = self.idle.map_or(u64::MAX, |idle| ids.top.saturating_sub(idle) + 1);
+        u64::from(ids.chosen.count_ones()) > passed.min(64).div_ceil(2)
+    }
+
+    /// Remembers a dense stretch that is too long to be chance.
+    pub(crate) fn note_density(&mut self) {
+        self.has_been_dense |=
+            self.is_dense(self.now) && u64::from(self.now.chosen.count_ones()) >= MIN_LENGTH_WITH_GAPS;
+    }
+
+    /// Whether the client has counted densely. Random identifiers can pass for a count, since gaps and order do not matter, but not for a
+    /// dense one.
     pub(super) fn was_dense(&self) -> bool {
-        let passed = self.idle.map_or(u64::MAX, |idle| self.before.top.saturating_sub(idle) + 1);
-        u64::from(self.before.chosen.count_ones()) > passed.min(64).div_ceil(2)
+        self.has_been_dense || self.is_dense(self.before)
     }
 
     /// Whether the client's counter has wrapped around to an identifier that it chose at time `begun`, on an earlier connection.
@@ -152,7 +165,9 @@ impl IdCount {
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let Self { now, before, length, since, idle, known_since, has_reused } = *self;
+        let Self { now, before, length, since, idle, known_since, has_reused, has_been_dense } = *self;
+        // Hashed only when it is set, so that older releases get the same digest.
+        let mixer = if has_been_dense { mixer.flag(true) } else { mixer };
         [now, before]
             .into_iter()
             .flat_map(|RecentIds { top, chosen }| [top, chosen])
@@ -176,6 +191,7 @@ mod tests {
     fn after(ids: impl IntoIterator<Item = u16>) -> IdCount {
         let (mut count, mut first) = (IdCount::default(), None);
         for (packet_id, now) in ids.into_iter().zip(1..) {
+            count.note_density();
             match PacketId::new(packet_id) {
                 None => count.connect(),
                 Some(packet_id) if !count.choose(packet_id, now) => first = Some((packet_id, now)),
@@ -216,12 +232,12 @@ mod tests {
     }
 
     #[test]
-    fn count_is_dense_only_if_most_recent_ids_were_used() {
+    fn count_is_dense_once_most_ids_of_a_stretch_were_used() {
         let was_dense = |ids: &mut dyn Iterator<Item = u16>| after(ids.chain([0])).was_dense();
         assert!(was_dense(&mut (1..=3)) && was_dense(&mut (1..=500).filter(|id| id % 5 > 0)));
         assert!(!was_dense(&mut (1..=17).step_by(2)) && !was_dense(&mut (1..=500).step_by(2)));
-        assert!(!was_dense(&mut (1..=500).chain([9000])), "it has stopped counting");
-        assert!(after((1..=500).chain([0, 9000])).was_dense(), "a backlog may come in any order");
+        assert!(!was_dense(&mut (1..=500).chain([40_000])), "it has begun another count");
+        assert!(was_dense(&mut (1..=500).chain([0, 9000, 700])), "a backlog may come in any order");
     }
 
     #[test]
