@@ -82,20 +82,18 @@ impl PublishProperties {
     /// The value of the last user property with this name.
     #[must_use]
     pub fn last_user_property(&self, name: &str) -> Option<Utf8String> {
-        let (mut reader, mut last) = (PacketReader::new(self.0.clone()), None);
-        // This runs for every PUBLISH with an idempotency key, so it skips the other strings without validating them again.
-        while let Ok(id) = reader.u8("property identifier") {
-            if id == id::PAYLOAD_FORMAT_INDICATOR {
-                reader.u8("property value").ok()?;
-            } else if id == id::USER_PROPERTY
-                && reader.peek_binary("user property name").ok()? == name.as_bytes()
-            {
-                last = reader.string("user property value").ok();
-            } else {
-                reader.skip_binary("property value").ok()?;
-            }
-        }
-        last
+        // This runs for every PUBLISH with an idempotency key, so it validates no other string again.
+        let length = u16::try_from(name.len()).ok()?.to_be_bytes();
+        let values = self.encoded().filter_map(|property| {
+            property.strip_prefix(&[id::USER_PROPERTY])?.strip_prefix(&length)?.strip_prefix(name.as_bytes())
+        });
+        PacketReader::new(self.0.slice_ref(values.last()?)).string("user property value").ok()
+    }
+
+    /// The bytes of each property, with its identifier.
+    fn encoded(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.0[..];
+        core::iter::from_fn(move || rest.split_off(..encoded_length(rest)?))
     }
 
     /// Returns a copy without the User Properties for whose name `is_left_out` returns `true`. The predicate is called in property order.
@@ -106,17 +104,19 @@ impl PublishProperties {
         Self::new(Vec::from_iter(kept)).unwrap_or_else(|_| self.clone())
     }
 
+    /// Whether [`sorted`](Self::sorted) would change nothing.
+    #[must_use]
+    pub fn is_sorted(&self) -> bool {
+        self.encoded().is_sorted_by_key(<[u8]>::first)
+    }
+
     /// Returns the properties sorted by their identifiers. User Properties keep their order, which is the only order with a meaning.
     #[must_use]
     pub fn sorted(&self) -> Self {
-        let encoded = || {
-            let mut rest = &self.0[..];
-            core::iter::from_fn(move || rest.split_off(..encoded_length(rest)?))
-        };
-        if encoded().is_sorted_by_key(<[u8]>::first) {
+        if self.is_sorted() {
             return self.clone();
         }
-        let mut properties = Vec::from_iter(encoded());
+        let mut properties = Vec::from_iter(self.encoded());
         properties.sort_by_key(|property| property.first().copied());
         Self(properties.concat().into())
     }
