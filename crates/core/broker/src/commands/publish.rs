@@ -243,25 +243,21 @@ impl Publish {
         session: &Session,
         broker: &Broker,
     ) -> NonZeroU64 {
-        let hash = |keyed: Option<Keyed>, message: &Message| {
-            inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), message)
-        };
-        let properties = &self.message.properties;
-        if properties.is_empty() || !broker.cluster.has(Capability::StandardFirst) {
-            return hash(keyed, &self.message);
+        let (seed, properties) = (broker.cluster.seed, &self.message.properties);
+        let by_old_rules = || inbound::content(seed ^ keyed.map_or(0, Keyed::word), &self.message);
+        if !broker.cluster.has(Capability::StandardFirst) || (keyed.is_none() && properties.is_sorted()) {
+            return by_old_rules();
         }
         // The original may have come before the upgrade.
-        session
-            .inbound
-            .content_under(packet_id)
-            .filter(|known| *known == hash(keyed, &self.message))
-            .unwrap_or_else(|| {
-                // A key in the properties is hashed with them, so it does not matter whether `idempotency_keys` has changed meanwhile.
-                let keyed = keyed.filter(|_| {
-                    properties.last_user_property(IDEMPOTENCY_KEY).as_ref() != self.key.as_deref()
-                });
-                hash(keyed, &Message { properties: properties.sorted(), ..self.message.clone() })
-            })
+        if let Some(known) = session.inbound.content_under(packet_id).filter(|known| *known == by_old_rules())
+        {
+            return known;
+        }
+        // Only what the client has sent counts. `keyed` also depends on the user's record and on `idempotency_keys`, which can change.
+        let in_properties = properties.last_user_property(IDEMPOTENCY_KEY);
+        let in_topic = self.key.as_deref().filter(|key| Some(*key) != in_properties.as_ref());
+        let seed = seed ^ in_topic.map_or(0, |key| broker.word_of_key(key.as_bytes()));
+        inbound::content(seed, &Message { properties: properties.sorted(), ..self.message.clone() })
     }
 
     fn recognise(&self, packet_id: PacketId, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {

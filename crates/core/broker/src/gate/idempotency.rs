@@ -109,6 +109,11 @@ impl Broker {
         Keyed { key: self.hash(&[b"none", &key.0]), content: 0, user: None, holder: UNKEYED }
     }
 
+    /// A 64-bit hash of the key's text alone, without its user and topic.
+    pub(crate) fn word_of_key(&self, key: &[u8]) -> u64 {
+        low_64_bits(self.hash(&[b"text", key]))
+    }
+
     /// Checks that the key is new and fits in the table, evicting old keys if necessary. It neither stores the key nor counts a rejection.
     pub(crate) fn try_key(&mut self, keyed: Keyed) -> Result<(), KeyRefusal> {
         let (capacity, table) = (self.key_table_capacity(), &mut self.store.publish_keys.table);
