@@ -142,7 +142,7 @@ pub use receivers::stream::used_positions::UsedPositions;
 pub use receivers::stream::{MessageStream, StreamRules};
 pub use receivers::work_queue::key_queue::{Handling, KeyQueue, OpenJob, Stage};
 pub use receivers::work_queue::rules::{JobKey, WorkRules};
-pub use receivers::work_queue::{Barrier, FailedJob, JobList, WorkProgress, WorkQueue};
+pub use receivers::work_queue::{AwaitedLetters, Barrier, FailedJob, JobList, WorkProgress, WorkQueue};
 pub use stored::builder::BrokerBuilder;
 pub use stored::changes::Changes;
 pub use stored::error::Error;

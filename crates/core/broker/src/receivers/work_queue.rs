@@ -81,8 +81,10 @@ pub struct WorkQueue {
     pub letters: AwaitedLetters,
     /// The points among the waiting jobs at which an operator changed the ordering key, oldest first.
     pub barriers: Vec<Barrier>,
-    pub(crate) key_queues: BTreeMap<u64, KeyQueue>,
-    pub(crate) indexes: Indexes,
+    /// The jobs of each key that is being worked on.
+    pub key_queues: BTreeMap<u64, KeyQueue>,
+    /// Derived from the other fields, and not stored.
+    pub indexes: Indexes,
 }
 
 /// A list of jobs that a work queue keeps on disk for operators.

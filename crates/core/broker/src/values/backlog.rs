@@ -163,6 +163,24 @@ impl Backlog {
         &self.runs
     }
 
+    /// The fields that are stored. The others are derived from the runs.
+    #[must_use]
+    pub fn stored(&self) -> (BacklogId, &[BacklogRun], [u64; 4], bool) {
+        let Self {
+            id,
+            end,
+            qos0_below,
+            chain,
+            is_pulled,
+            unsampled,
+            runs,
+            size: _,
+            expires_at: _,
+            digest: _,
+        } = self;
+        (*id, runs, [*end, *qos0_below, *chain, *unsampled], *is_pulled)
+    }
+
     /// The number of items in the backlog.
     #[must_use]
     pub fn messages(&self) -> u64 {

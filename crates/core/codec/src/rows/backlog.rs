@@ -23,21 +23,21 @@ const SHARES: u8 = 2;
 const COUNTED: u64 = 1 << 53;
 
 pub(super) fn put_backlog(out: &mut Writer<'_>, backlog: &Backlog) {
-    out.u64(backlog.id.0);
-    out.length(backlog.runs().len());
-    for BacklogRun { first, count, bytes, since, expires_by, shared: _, sample: _ } in backlog.runs() {
+    let (id, runs, [end, qos0_below, chain, unsampled], is_pulled) = backlog.stored();
+    out.u64(id.0);
+    out.length(runs.len());
+    for BacklogRun { first, count, bytes, since, expires_by, shared: _, sample: _ } in runs {
         [*first, *count, *bytes, since.0].into_iter().for_each(|number| out.u64(number));
         out.option(*expires_by, |out, at| out.u64(at.0));
     }
-    out.u64(backlog.end);
-    out.u64(backlog.qos0_below);
-    out.raw(&backlog.chain.to_be_bytes());
-    let shares =
-        backlog.unsampled > 0 || backlog.runs().iter().any(|run| run.shared > 0 || run.sample.is_some());
-    out.u8(u8::from(backlog.is_pulled) | if shares { SHARES } else { 0 });
+    out.u64(end);
+    out.u64(qos0_below);
+    out.raw(&chain.to_be_bytes());
+    let shares = unsampled > 0 || runs.iter().any(|run| run.shared > 0 || run.sample.is_some());
+    out.u8(u8::from(is_pulled) | if shares { SHARES } else { 0 });
     if shares {
-        out.u64(backlog.unsampled);
-        for run in backlog.runs() {
+        out.u64(unsampled);
+        for run in runs {
             out.u64(run.bytes - run.shared);
             out.option(run.sample, put_sample);
         }

@@ -241,7 +241,8 @@ fn known_message(reader: &mut Reader) -> Result<KnownMessage, Malformed> {
     })
 }
 
-fn put_deduplication(out: &mut Writer<'_>, Deduplication { times, count, released, .. }: &Deduplication) {
+fn put_deduplication(out: &mut Writer<'_>, deduplication: &Deduplication) {
+    let (times, count, released) = deduplication.stored();
     let DeduplicationTimes { now, connected, fresh, count_connected, given_up, given_up_earlier, misused } =
         *times;
     for time in [now, connected, fresh, count_connected, given_up, given_up_earlier] {

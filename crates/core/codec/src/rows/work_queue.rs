@@ -8,8 +8,8 @@
 use alloc::boxed::Box;
 
 use quartet_broker::{
-    Barrier, Boot, ConnectionId, FailedJob, Handling, KeyQueue, NodeId, OpenJob, SessionSlot, Stage,
-    Timestamp, WorkProgress, WorkQueue, WorkRules,
+    AwaitedLetters, Barrier, Boot, ConnectionId, FailedJob, Handling, KeyQueue, NodeId, OpenJob, SessionSlot,
+    Stage, Timestamp, WorkProgress, WorkQueue, WorkRules,
 };
 use quartet_packet::PacketId;
 
@@ -44,22 +44,37 @@ const ACKNOWLEDGED_LETTERS: u8 = 9;
 const BARRIER: u8 = 10;
 
 pub(super) fn put_work_queue(out: &mut Writer<'_>, queue: &WorkQueue) {
-    let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } = queue.progress;
+    // The caller stores the name and the rules.
+    let WorkQueue {
+        name: _,
+        rules: _,
+        progress,
+        failed: failed_jobs,
+        in_doubt,
+        former_filters,
+        unanswered,
+        answered,
+        letters: AwaitedLetters { jobs, acknowledged },
+        barriers,
+        key_queues,
+        indexes: _,
+    } = queue;
+    let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } = *progress;
     out.u64(done);
     out.u64(failed);
     out.bool(is_behind);
     out.u32(last_worker);
-    out.length(queue.key_queues().len());
-    queue.key_queues().for_each(|(key, key_queue)| put_key_queue(out, key, key_queue));
+    out.length(key_queues.len());
+    key_queues.iter().for_each(|(key, key_queue)| put_key_queue(out, *key, key_queue));
     if served_at > 0 {
         out.u8(SERVED_AT);
         out.u64(served_at);
     }
-    if let Some(failed) = &queue.failed {
+    if let Some(failed) = failed_jobs {
         out.u8(FAILED_JOBS);
         put_backlog(out, failed);
     }
-    if let Some(in_doubt) = &queue.in_doubt {
+    if let Some(in_doubt) = in_doubt {
         out.u8(IN_DOUBT);
         put_backlog(out, in_doubt);
     }
@@ -67,30 +82,30 @@ pub(super) fn put_work_queue(out: &mut Writer<'_>, queue: &WorkQueue) {
         out.u8(LAST_REQUEST);
         out.u64(last_request);
     }
-    for filter in &queue.former_filters {
+    for filter in former_filters {
         out.u8(FORMER_FILTER);
         out.bytes(filter.as_bytes());
     }
-    for (attempt, job) in &queue.unanswered {
+    for (attempt, job) in unanswered {
         out.u8(UNANSWERED);
         put_attempt(out, *attempt);
         out.option(*job, put_failed_job);
     }
-    for (worker, sequence) in &queue.answered {
+    for (worker, sequence) in answered {
         out.u8(ANSWERED);
         out.u32(worker.0);
         out.u64(*sequence);
     }
-    for (number, job) in &queue.letters.jobs {
+    for (number, job) in jobs {
         out.u8(AWAITED_LETTER);
         out.u64(*number);
         put_failed_job(out, *job);
     }
-    if queue.letters.acknowledged > 0 {
+    if *acknowledged > 0 {
         out.u8(ACKNOWLEDGED_LETTERS);
-        out.u64(queue.letters.acknowledged);
+        out.u64(*acknowledged);
     }
-    for Barrier { position, number } in &queue.barriers {
+    for Barrier { position, number } in barriers {
         out.u8(BARRIER);
         out.u64(*position);
         out.u64(*number);

@@ -115,6 +115,13 @@ impl Deduplication {
         Self { times, count, released, unconfirmed }
     }
 
+    /// The fields that are stored, as [`new`](Self::new) takes them.
+    #[must_use]
+    pub fn stored(&self) -> (&DeduplicationTimes, &IdCount, &PagedMap<PacketId, KnownMessage>) {
+        let Self { times, count, released, unconfirmed: _ } = self;
+        (times, count, released)
+    }
+
     fn tick(&mut self) -> u64 {
         self.times.now += 1;
         self.times.now

@@ -16,7 +16,7 @@ use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Indexes {
+pub struct Indexes {
     /// The keys whose first job is waiting for a worker, oldest job first.
     pub(crate) ready: BTreeSet<(MessageHandle, u64)>,
     /// The ordering keys whose first job some workers cannot receive, because of the ACL or its size. Sorted by the set of those workers,
