@@ -10,6 +10,7 @@ pub(crate) mod leaks;
 pub(crate) mod linked;
 pub(crate) mod order;
 pub(crate) mod retained;
+pub(crate) mod second_tries;
 pub(crate) mod session_present;
 pub(crate) mod shared;
 pub(crate) mod subscribed;

@@ -66,6 +66,7 @@ pub(crate) struct Cluster {
     /// The state that new servers begin with.
     pub(crate) formatted: Snapshot,
     pub(crate) wills: checkers::wills::WillModel,
+    pub(crate) second_tries: checkers::second_tries::SecondTries,
     pub(crate) withdrawals: Withdrawals,
     /// The simulated database that the link (a bridge) writes to. `None` in a run without a link.
     pub(crate) database: Option<Database>,
@@ -141,6 +142,7 @@ impl Cluster {
             history: ClientHistory::default(),
             sessions: checkers::session_present::SessionModel::default(),
             wills: checkers::wills::WillModel::default(),
+            second_tries: checkers::second_tries::SecondTries::default(),
             withdrawals: Withdrawals::default(),
             raft,
             formatted,

@@ -118,6 +118,7 @@ impl Cluster {
         let effects = self.log.commit(entry)?;
         self.trace.aside(self.step, &(self.log.last(), self.log.last_commands()));
         self.wills.entry(&self.log, &effects, self.step, &mut self.history)?;
+        self.second_tries.entry(&self.log, &effects, &self.clients);
         self.withdrawals.entry(self.log.tip(), self.step);
         self.sessions.entry(&self.log, &effects)
     }

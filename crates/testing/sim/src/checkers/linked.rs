@@ -14,8 +14,6 @@ use crate::link::is_bad;
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let Some(database) = &cluster.database else { return Ok(()) };
     let (mut newest, mut written) = (BTreeMap::new(), BTreeSet::new());
-    // Order is not checked if nodes or full queues refuse messages: a refused message may be admitted when it is resent, after later ones.
-    let keeps_order = cluster.options.weights.refusal_changes == 0 && !cluster.options.overflows;
     for (expected, (position, id, is_refused)) in (1..).zip(&database.rows) {
         if *position != expected {
             return Err(Finding::new(
@@ -39,10 +37,10 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         let is_once = disposition.message.qos == QoS::ExactlyOnce
             && publisher.is_some_and(|client| client.plan.publishes_once());
         let is_new = written.insert(id);
-        let is_late = newest
-            .insert((id.publisher, disposition.message.topic, disposition.message.qos), id.sequence)
-            > Some(id.sequence);
-        if is_once && (!is_new || (keeps_order && is_late)) {
+        let stream = (id.publisher, disposition.message.topic, disposition.message.qos);
+        let is_late = !cluster.second_tries.refused.contains(id)
+            && newest.insert(stream, id.sequence) > Some(id.sequence);
+        if is_once && (!is_new || is_late) {
             return Err(Finding::new(
                 "a target has messages once and in order",
                 format!("row {expected} has {disposition:?}"),

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_packet::QoS;
 
+use crate::checkers::second_tries::SecondTries;
 use crate::checkers::subscribed::{Subscribed, subscribed};
 use crate::checkers::wills::is_will;
 use crate::cluster::Cluster;
@@ -53,7 +54,10 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
             let remembers = publisher.is_some_and(|client| client.plan.publishes_once());
             let counts = (remembers && disposition.message.qos == QoS::ExactlyOnce)
                 || (!is_consumer && first_copy_was_due(cluster, *client, &due, disposition, delivery));
-            if !counts || !seen.insert((delivery.message, copy)) {
+            let SecondTries { refused, returned, .. } = &cluster.second_tries;
+            let may_be_late =
+                refused.contains(&delivery.message) || (is_consumer && returned.contains(&delivery.message));
+            if !counts || may_be_late || !seen.insert((delivery.message, copy)) {
                 continue;
             }
             // Order is also tracked per delivery QoS: after a change of subscription, messages granted at QoS 0 bypass the queue.

@@ -21,8 +21,6 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let history = &cluster.history;
     let consumers: Vec<&SimulatedClient> =
         cluster.clients.iter().filter(|client| client.plan.is_consumer()).collect();
-    let may_move =
-        cluster.options.sessions_end || cluster.options.settings.return_shared_messages_after < u32::MAX;
     let mut missing = 0;
     for (id, disposition) in &history.messages {
         let given: Vec<(usize, QoS)> =
@@ -32,6 +30,7 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         if remembers && disposition.message.qos == QoS::ExactlyOnce {
             let surely = given.iter().filter(|(_, qos)| *qos == QoS::ExactlyOnce).count();
             let takers: BTreeSet<usize> = given.iter().map(|(consumer, _)| *consumer).collect();
+            let may_move = cluster.options.sessions_end || cluster.second_tries.returned.contains(id);
             if surely > 1 || (takers.len() > 1 && !may_move) {
                 let detail = format!("{disposition:?} went to {given:?}");
                 return Err(Finding::new("a shared message goes to one member", detail));
