@@ -32,6 +32,7 @@ use crate::peers::client::PeerNetworkFactory;
 use crate::peers::peer_identity::PeerCheck;
 use crate::peers::qos0::QoS0Sender;
 use crate::peers::qos0::receive::QoS0Receiver;
+use crate::peers::strangers::Strangers;
 use crate::proposing::gates::Gates;
 use crate::proposing::handle::MemberHandle;
 use crate::proposing::inlet::Inlet;
@@ -280,23 +281,36 @@ async fn start(
 
 fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
     let Parts { config, counters, shutdown, view, gates, disk_judge, .. } = parts.clone();
-    let roster = Arc::clone(&view.roster);
+    let (roster, strangers) = (Arc::clone(&view.roster), Arc::new(Strangers::default()));
+    let met = Arc::clone(&strangers);
     // Contact with another cluster does not stop a node that serves clients: its disk is evidently the right one, and the other side has a
     // wrong address.
     let on_wrong_disk = Box::new(move |error| {
         let Error::OtherCluster { own, theirs } = error else { return shutdown.fail(error) };
-        let (shutdown, view, gates) = (shutdown.clone(), Arc::clone(&view), Arc::clone(&gates));
+        let (shutdown, view, gates, met) =
+            (shutdown.clone(), Arc::clone(&view), Arc::clone(&gates), Arc::clone(&met));
         tokio::spawn(async move {
             tokio::time::sleep(FENCE_FIRST).await;
             let serves = view.serving.borrow().is_yes();
             let is_relative = gates.has_met_relative.load(Ordering::Acquire)
                 || view.roster.read().lineage(own).fork_point(theirs).is_some();
-            if !serves && !is_relative {
+            // If strangers have the addresses of only a minority of its voters, theirs may be the wrong disks.
+            let displaced = met.displaced.lock().clone();
+            let is_outnumbered = displaced.is_empty() || view.roster.read().is_majority(&displaced);
+            if !serves && !is_relative && is_outnumbered {
                 shutdown.fail(error);
             }
         });
     });
-    Arc::new(Peers::new(Arc::new(peer_check), disk_judge, roster, counters, &config, on_wrong_disk))
+    Arc::new(Peers::new(
+        Arc::new(peer_check),
+        disk_judge,
+        roster,
+        counters,
+        &config,
+        strangers,
+        on_wrong_disk,
+    ))
 }
 
 fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quartet_replica_core::Config {

@@ -57,7 +57,7 @@ pub(crate) struct Peers {
     pub(crate) disk_judge: DiskJudge,
     pub(crate) counters: Arc<Counters>,
     pub(crate) transfers: Transfers,
-    pub(crate) strangers: Strangers,
+    pub(crate) strangers: Arc<Strangers>,
     roster: Arc<RwLock<Roster>>,
     /// Called when peers report that this node has the wrong disk.
     on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
@@ -87,6 +87,7 @@ impl Peers {
         roster: Arc<RwLock<Roster>>,
         counters: Arc<Counters>,
         config: &Config,
+        strangers: Arc<Strangers>,
         on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
     ) -> Self {
         Self {
@@ -94,7 +95,7 @@ impl Peers {
             disk_judge,
             counters,
             transfers: Transfers::default(),
-            strangers: Strangers::default(),
+            strangers,
             roster,
             on_wrong_disk,
             dial: Arc::clone(&config.dial),
@@ -236,9 +237,7 @@ impl Peers {
                     Boot::REMOVED => Some(Error::Removed { node: self.peer_check.node().0 }),
                     _ => self.disk_judge.weigh(Evidence::BootKnown(known)),
                 });
-                // A single node of another cluster proves nothing: it may be a member that has founded that cluster on an empty disk.
-                let is_outnumbered = || self.roster.read().is_majority(&self.strangers.displaced.lock());
-                let other = || self.peer_check.refused_by_other_cluster(&status).filter(|_| is_outnumbered());
+                let other = || self.peer_check.refused_by_other_cluster(&status);
                 if let Some(error) = stale.or_else(other).or_else(|| outdated(&status)) {
                     (self.on_wrong_disk)(error);
                 }
