@@ -285,17 +285,30 @@ pub struct LeaderGoneResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IsLedRequest {
-    /// The last entry that the caller knows to be committed. Missing before 0.7.0.
+    /// Of the caller. Missing before 0.7.0.
     #[prost(message, optional, tag = "1")]
-    pub committed: ::core::option::Option<EntryId>,
+    pub commits: ::core::option::Option<Commits>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IsLedResponse {
     #[prost(bool, tag = "1")]
     pub is_led: bool,
-    /// The last entry that this node knows to be committed. Missing before 0.7.0.
+    /// Of this node. Missing before 0.7.0.
     #[prost(message, optional, tag = "2")]
-    pub committed: ::core::option::Option<EntryId>,
+    pub commits: ::core::option::Option<Commits>,
+}
+/// What a node knows to be committed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Commits {
+    /// The last committed entry of its own log.
+    #[prost(message, optional, tag = "1")]
+    pub in_log: ::core::option::Option<EntryId>,
+    /// The highest entry that others have reported to it.
+    #[prost(message, optional, tag = "2")]
+    pub reported: ::core::option::Option<EntryId>,
+    /// The index of the last membership that it has applied.
+    #[prost(uint64, tag = "3")]
+    pub members_at: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EntryId {
@@ -408,6 +421,8 @@ pub struct Vitals {
     pub declines_lead: bool,
     #[prost(uint64, optional, tag = "8")]
     pub standby_reached: ::core::option::Option<u64>,
+    #[prost(bool, tag = "9")]
+    pub lacks_majority: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProposeRequest {
@@ -458,6 +473,11 @@ pub struct FinishResponse {
 pub struct QoS0Batch {
     #[prost(message, repeated, tag = "1")]
     pub messages: ::prost::alloc::vec::Vec<QoS0Message>,
+    /// The number of the last message so far. A process counts its messages for each peer. 0 before 0.7.0.
+    #[prost(uint64, tag = "3")]
+    pub last: u64,
+    #[prost(bool, tag = "4")]
+    pub wants_receipt: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QoS0Message {
@@ -474,6 +494,9 @@ pub struct QoS0Message {
     /// The serial number of the publisher's connection.
     #[prost(uint64, optional, tag = "4")]
     pub publisher: ::core::option::Option<u64>,
+    /// Whether that connection has a will, which must come after this message.
+    #[prost(bool, tag = "5")]
+    pub has_will: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChosenConsumer {
@@ -486,7 +509,11 @@ pub struct ChosenConsumer {
     pub identifier: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct QoS0Response {}
+pub struct QoS0Receipt {
+    /// The `last` of the batch that has asked for it.
+    #[prost(uint64, tag = "1")]
+    pub last: u64,
+}
 /// Generated client implementations.
 pub mod peer_client {
     #![allow(
@@ -974,11 +1001,14 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Finish"));
             self.inner.unary(req, path, codec).await
         }
-        /// QoS 0 messages for clients of this node.
+        /// QoS 0 messages for clients of this node. A node before 0.7.0 asks for no receipts, and sends none.
         pub async fn qo_s0(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::QoS0Batch>,
-        ) -> std::result::Result<tonic::Response<super::QoS0Response>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::QoS0Receipt>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
@@ -993,7 +1023,7 @@ pub mod peer_client {
             );
             let mut req = request.into_streaming_request();
             req.extensions_mut().insert(GrpcMethod::new("quartet.peer.v1.Peer", "QoS0"));
-            self.inner.client_streaming(req, path, codec).await
+            self.inner.streaming(req, path, codec).await
         }
     }
 }
@@ -1150,11 +1180,17 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::FinishRequest>,
         ) -> std::result::Result<tonic::Response<super::FinishResponse>, tonic::Status>;
-        /// QoS 0 messages for clients of this node.
+        /// Server streaming response type for the QoS0 method.
+        type QoS0Stream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::QoS0Receipt, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// QoS 0 messages for clients of this node. A node before 0.7.0 asks for no receipts, and sends none.
         async fn qo_s0(
             &self,
             request: tonic::Request<tonic::Streaming<super::QoS0Batch>>,
-        ) -> std::result::Result<tonic::Response<super::QoS0Response>, tonic::Status>;
+        ) -> std::result::Result<tonic::Response<Self::QoS0Stream>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -1992,11 +2028,12 @@ pub mod peer_server {
                 "/quartet.peer.v1.Peer/QoS0" => {
                     #[allow(non_camel_case_types)]
                     struct QoS0Svc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::ClientStreamingService<super::QoS0Batch>
+                    impl<T: Peer> tonic::server::StreamingService<super::QoS0Batch>
                     for QoS0Svc<T> {
-                        type Response = super::QoS0Response;
+                        type Response = super::QoS0Receipt;
+                        type ResponseStream = T::QoS0Stream;
                         type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
+                            tonic::Response<Self::ResponseStream>,
                             tonic::Status,
                         >;
                         fn call(
@@ -2027,7 +2064,7 @@ pub mod peer_server {
                                 max_decoding_message_size,
                                 max_encoding_message_size,
                             );
-                        let res = grpc.client_streaming(method, req).await;
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::damage::copy;
 use super::ledger::Ledger;
+use crate::replication::sites;
 
 /// A cluster that has grown from one node to three. The first node is still its own only seed.
 async fn grown() -> Result<Cluster> {
@@ -193,5 +194,91 @@ fn copy_from_before_the_cluster_has_grown_stops_when_the_members_call() -> Resul
         let line = cluster.fails(0).await?;
         ensure!(line.contains("has confirmed entries"), "{line}");
         ledger.judge(&cluster, 2).await
+    })
+}
+
+/// The copy elects itself and commits in a later term than the good nodes have.
+#[test]
+fn copy_that_has_gone_on_alone_does_not_hold_up_the_good_majority() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster =
+            Cluster::start_with(ClusterOptions { nodes: 1, joining: 2, ..ClusterOptions::patient() }).await?;
+        let snapshot = take_snapshot(&mut cluster, 0).await?;
+        for node in [1, 2] {
+            cluster.add(node).await?;
+        }
+        let mut ledger = Ledger::open(&cluster, 1).await?;
+        ledger.write(50).await?;
+        [1, 2].into_iter().try_for_each(|node| cluster.kill(node))?;
+        empty(&mut cluster, 0)?;
+        fs::rename(snapshot, cluster.data_directory(0))?;
+        cluster.restart(0)?;
+        cluster.node_serves(0).await?;
+        [1, 2].into_iter().try_for_each(|node| cluster.restart(node))?;
+        let line = cluster.fails(0).await?;
+        ensure!(line.contains("has confirmed entries"), "{line}");
+        cluster.node_serves(2).await?;
+        ledger.judge(&cluster, 2).await
+    })
+}
+
+/// Only node-1 votes when its snapshot is taken. The copy later grows a longer log than that of node-2, which has the ledger.
+async fn only_voter_is_set_back(switches_over: bool) -> Result<()> {
+    let mut cluster = sites::start(&[sites::EAST, sites::WEST]).await?;
+    let snapshot = take_snapshot(&mut cluster, 0).await?;
+    let ledger = Ledger::open(&cluster, 0).await?;
+    sites::has_caught_up(&cluster, 1).await?;
+    if switches_over {
+        cluster.run(0, &["site", "promote", "west"]).await?.expect_code(0)?;
+    }
+    let length = cluster.metric(1, "quartet_raft_applied_index").await?;
+    cluster.kill(1)?;
+    empty(&mut cluster, 0)?;
+    fs::rename(snapshot, cluster.data_directory(0))?;
+    cluster.restart(0)?;
+    cluster.node_serves(0).await?;
+    let mut other = Ledger::open(&cluster, 0).await?;
+    for _ in 0..length as u64 {
+        other.write(1).await?;
+    }
+    cluster.restart(1)?;
+    let line = cluster.fails(0).await?;
+    ensure!(line.contains("has confirmed entries"), "{line}");
+    if !switches_over {
+        sites::promote_with_loss(&cluster, 1).await?;
+    }
+    cluster.node_serves(1).await?;
+    ledger.judge(&cluster, 1).await
+}
+
+#[test]
+fn only_voter_that_was_set_back_stops_and_its_standby_keeps_the_messages() -> Result<()> {
+    story(LIMIT, only_voter_is_set_back(false))
+}
+
+#[test]
+fn copy_from_before_a_switch_over_stops_and_the_new_main_site_goes_on() -> Result<()> {
+    story(LIMIT, only_voter_is_set_back(true))
+}
+
+#[test]
+fn one_caller_with_the_disk_of_an_earlier_cluster_stops_no_good_node() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::start_with(ClusterOptions::patient()).await?;
+        let foreign = take_snapshot(&mut cluster, 2).await?;
+        (0..3).try_for_each(|node| empty(&mut cluster, node))?;
+        (0..3).try_for_each(|node| cluster.restart(node))?;
+        cluster.healthy().await?;
+        let ledger = Ledger::open(&cluster, 0).await?;
+        [0, 1].into_iter().try_for_each(|node| cluster.kill(node))?;
+        empty(&mut cluster, 2)?;
+        fs::rename(foreign, cluster.data_directory(2))?;
+        [0, 2].into_iter().try_for_each(|node| cluster.restart(node))?;
+        let stopped = timeout(Duration::from_secs(10), cluster.fails(0)).await;
+        ensure!(stopped.is_err(), "the node with the good disk has given way: {stopped:?}");
+        cluster.restart(1)?;
+        cluster.fails(2).await?;
+        cluster.node_serves(0).await?;
+        ledger.judge(&cluster, 0).await
     })
 }

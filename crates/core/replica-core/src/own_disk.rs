@@ -12,6 +12,9 @@
 //!
 //! Only the leader of that time knows who has confirmed an entry, and only until its term ends. The last rule needs no such witness. It
 //! costs a good disk nothing, since a node that lacks a committed entry cannot win a correct election (Raft §5.4.1).
+//!
+//! A copy on which the node is the only voter commits before anybody can object, and so begins a second history. The others do not believe
+//! it, and keep their own committed entries.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -32,6 +35,34 @@ pub struct EntryId {
     pub index: u64,
 }
 
+impl EntryId {
+    /// Whether this entry is of another history than `committed`. Each later leader has a committed entry, and appends only behind it.
+    #[must_use]
+    pub fn contradicts(self, committed: Self) -> bool {
+        self.term > committed.term && self.index <= committed.index
+    }
+}
+
+/// What a node knows to be committed. Members exchange this when they start, and while they have no leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Commits {
+    /// The last committed entry of its own log.
+    pub in_log: EntryId,
+    /// The highest entry that others have reported to it.
+    pub reported: EntryId,
+    /// The index of the last membership that it has applied.
+    pub members_at: u64,
+}
+
+/// What the log of the only voter says to a member's [`Commits`]. Nothing is committed without that voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OnlyVoter {
+    /// The index of its last membership.
+    pub members_at: u64,
+    /// Whether it ends before the member's committed entry, or has another entry there.
+    pub lacks_entry: bool,
+}
+
 /// What a node learns about its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
@@ -43,14 +74,16 @@ pub enum Evidence {
     BootKnown(Boot),
     /// The leader knows that this node has confirmed the entry, and the log lacks it.
     ConfirmedEntryMissing(EntryId),
-    /// A member knows that this entry is committed.
+    /// An earlier process has noted that this entry is committed.
     Committed(EntryId),
-    /// Nothing is committed without this node, since it is the only voter.
-    OnlyVoter {
-        /// An entry that another node knows to be committed.
-        committed: EntryId,
-        /// The index at which this node's log has ended afterwards.
-        last: u64,
+    /// A member has said what it knows.
+    Report {
+        /// What the member knows.
+        theirs: Commits,
+        /// What this node knows.
+        own: Commits,
+        /// Set if this node is the only voter.
+        only_voter: Option<OnlyVoter>,
     },
     /// Each member has answered the first call of this process, or has had its time for that.
     MembersAsked,
@@ -117,8 +150,18 @@ impl OwnDisk {
             Evidence::BootKnown(known) => self.stale = self.stale.or(self.judge_boot(known)),
             Evidence::ConfirmedEntryMissing(entry) => _ = self.stale.get_or_insert(Stale::Entry(entry)),
             Evidence::Committed(entry) => self.committed = self.committed.max(entry),
-            Evidence::OnlyVoter { committed, last } => {
-                self.stale = self.stale.or((committed.index > last).then_some(Stale::Entry(committed)));
+            // A member with an older membership has nothing new to tell, unless it is a copy that has gone on alone.
+            Evidence::Report { theirs, own, .. } if theirs.members_at < own.members_at => {}
+            Evidence::Report { theirs, only_voter: Some(log), .. } => {
+                if log.lacks_entry || log.members_at < theirs.members_at {
+                    self.stale.get_or_insert(Stale::Entry(theirs.in_log));
+                }
+            }
+            Evidence::Report { theirs, own, only_voter: None } => {
+                let credible = [theirs.in_log, theirs.reported]
+                    .into_iter()
+                    .filter(|entry| !entry.contradicts(own.in_log));
+                self.committed = credible.fold(self.committed, EntryId::max);
             }
             Evidence::MembersAsked => self.has_asked_members = true,
         }
@@ -232,10 +275,31 @@ mod tests {
         );
     }
 
+    /// A report to a node that has committed entry 50 of term 2, and whose last membership is entry 10.
+    fn report(in_log: EntryId, members_at: u64, only_voter: Option<OnlyVoter>) -> OwnDisk {
+        let own = Commits { in_log: entry(2, 50), members_at: 10, ..Commits::default() };
+        after([Report { theirs: Commits { in_log, members_at, ..own }, own, only_voter }, MembersAsked])
+    }
+
     #[test]
-    fn only_voter_is_stale_if_it_lacks_a_committed_entry() {
-        let is_stale = |last| after([OnlyVoter { committed: entry(2, 50), last }]).stale().is_some();
-        assert_eq!([49, 50, 51].map(is_stale), [true, false, false]);
+    fn only_voter_is_stale_if_it_lacks_a_committed_entry_or_membership() {
+        let is_stale = |members_at, lacks_entry| {
+            report(entry(2, 40), members_at, Some(OnlyVoter { members_at: 10, lacks_entry }))
+                .stale()
+                .is_some()
+        };
+        assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, true)), [false, true, true]);
+        assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, false)), [false, false, true]);
+    }
+
+    #[test]
+    fn commits_of_a_second_history_hold_up_no_election() {
+        let holds_up =
+            |(theirs, members_at)| report(theirs, members_at, None).may_elect(entry(2, 50)) == Permission::No;
+        assert_eq!(
+            [(entry(3, 51), 10), (entry(3, 50), 10), (entry(3, 51), 9)].map(holds_up),
+            [true, false, false]
+        );
     }
 
     proptest! {

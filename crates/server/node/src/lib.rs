@@ -89,7 +89,7 @@ pub enum Error {
     Replica(quartet_replica::Error),
     /// The data directory can no longer be trusted, so the node must be rebuilt from an empty one.
     #[error(
-        "{why}; to rebuild it, empty {}, start the node, and run `quartet cluster replace {name}` (if it was the only node: \
+        "{why}; to rebuild it, save and empty {}, start the node, and run `quartet cluster replace {name}` (if it was the only node: \
          `quartet backup restore`)", .data_dir.display()
     )]
     LostDisk {

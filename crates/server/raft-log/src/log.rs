@@ -171,6 +171,12 @@ impl RaftLog {
         &self.handle.identity
     }
 
+    /// The last entry that Raft has reported as committed.
+    #[must_use]
+    pub fn committed(&self) -> Option<LogId> {
+        *self.shared.committed.lock()
+    }
+
     /// The data directory.
     #[must_use]
     pub fn dir(&self) -> &Path {

@@ -110,6 +110,8 @@ pub(crate) struct LeaderContact {
     pub(crate) are_others_led: AtomicBool,
     /// Set while no node hears from a leader, and this one lacks an entry that it knows to be committed.
     pub(crate) waits_for_entries: AtomicBool,
+    /// The last term whose leader was refused because it lacks entries that this node has committed.
+    pub(crate) refused_term: AtomicU64,
 }
 
 impl LeaderContact {
@@ -179,6 +181,10 @@ impl Formed {
             })
             .await;
         all.into_iter().flatten().filter(|(node, _)| *node != self.node()).collect()
+    }
+
+    pub(crate) fn is_only_voter(&self) -> bool {
+        self.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([self.node().0])
     }
 
     /// Checks the state now and after each entry, until `look` returns a value.

@@ -156,9 +156,16 @@ impl Peer for PeerService {
         let follower = Arc::clone(&formed);
         let requests = requests.take_while(move |request| {
             let (formed, refuse) = (Arc::clone(&follower), refuse.clone());
-            let (vote, commit) = (request.vote, request.leader_commit);
+            let named = request
+                .entries
+                .iter()
+                .map(|entry| entry.log_id)
+                .chain(request.prev_log_id)
+                .chain(request.leader_commit);
+            let (vote, commit, contradicts_log) =
+                (request.vote, request.leader_commit, others_led::contradicts_log(&formed, named));
             async move {
-                committed::check_leader(&formed, vote, commit)
+                others_led::check_leader(&formed, vote, commit, contradicts_log)
                     .await
                     .map_err(|refusal| refuse.try_send(refusal).ok())
                     .is_ok()
@@ -252,9 +259,9 @@ impl Peer for PeerService {
         request: Request<proto::IsLedRequest>,
     ) -> Result<Response<proto::IsLedResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
-        committed::hear(&formed, request.into_inner().committed).await;
-        let (is_led, committed) = (others_led::is_led(&formed), committed::known(&formed).await);
-        Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led, committed }))
+        committed::hear(&formed, request.into_inner().commits).await;
+        let (is_led, commits) = (others_led::is_led(&formed), committed::known(&formed));
+        Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led, commits }))
     }
 
     async fn snapshot(
@@ -269,7 +276,13 @@ impl Peer for PeerService {
         };
         let vote = wire::vote(&head.vote)?;
         let meta = wire::snapshot_meta(&head)?;
-        committed::check_leader(&formed, vote, meta.last_log_id).await?;
+        others_led::check_leader(
+            &formed,
+            vote,
+            meta.last_log_id,
+            others_led::contradicts_log(&formed, meta.last_log_id),
+        )
+        .await?;
         // The status `DataLoss` tells the leader not to resume this transfer.
         let failed = |error: crate::Error| Status::data_loss(error.to_string());
         tracing::info!("receiving a snapshot of about {} bytes", head.length);

@@ -1,60 +1,78 @@
 //! Holds this node's log against the entries that other nodes know to be committed (`replica-core/own_disk.rs`).
 
-use openraft::async_runtime::WatchReceiver;
+use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
-use quartet_raft_log::{LogId, Vote};
-use quartet_replica_core::own_disk::{EntryId, Evidence};
-use tonic::Status;
+use quartet_replica_core::own_disk::{Commits, EntryId, Evidence, OnlyVoter};
 
 use crate::disk::judge::entry_id;
 use crate::formed::Formed;
 use crate::peers::proto;
 
-/// The last entry that this node knows to be committed, from its own log or from a peer.
-pub(crate) async fn known(formed: &Formed) -> Option<proto::EntryId> {
-    let own = formed.log.clone().read_committed().await.ok()?;
-    let EntryId { term, index } = entry_id(own).max(formed.peers.disk_judge.committed());
-    Some(proto::EntryId { term, index })
+fn own(formed: &Formed) -> Commits {
+    Commits {
+        in_log: entry_id(formed.log.committed()),
+        reported: formed.peers.disk_judge.committed(),
+        members_at: entry_id(formed.peers.membership_at()).index,
+    }
+}
+
+/// What this node tells its peers.
+pub(crate) fn known(formed: &Formed) -> Option<proto::Commits> {
+    let Commits { in_log, reported, members_at } = own(formed);
+    let [in_log, reported] =
+        [in_log, reported].map(|EntryId { term, index }| Some(proto::EntryId { term, index }));
+    Some(proto::Commits { in_log, reported, members_at })
 }
 
 /// Takes in what a peer has as [`known`].
-pub(crate) async fn hear(formed: &Formed, committed: Option<proto::EntryId>) {
-    if let Some(proto::EntryId { term, index }) = committed {
-        formed.peers.disk_judge.learn(Evidence::Committed(EntryId { term, index }));
-        check_only_voter(formed, EntryId { term, index }).await;
-    }
+pub(crate) async fn hear(formed: &Formed, commits: Option<proto::Commits>) {
+    let Some(proto::Commits { in_log, reported, members_at }) = commits else { return };
+    let [in_log, reported] = [in_log, reported]
+        .map(Option::unwrap_or_default)
+        .map(|proto::EntryId { term, index }| EntryId { term, index });
+    weigh(formed, Commits { in_log, reported, members_at }).await;
 }
 
-/// Fails unless Raft may see a request of the leader with this `vote`, which has `committed` that entry.
-pub(crate) async fn check_leader(
-    formed: &Formed,
-    vote: Vote,
-    committed: Option<LogId>,
-) -> Result<(), Status> {
-    check_only_voter(formed, entry_id(committed)).await;
-    // If this node has the later term, Raft refuses the leader itself, and tells it why.
-    let term = vote.leader_id.term.max(formed.leadership.borrow().term);
-    formed.peers.disk_judge.check_leader(term).await
+/// Takes in the commit of a leader that this node cannot ask, since its disk may be from before that leader has joined.
+pub(crate) async fn hear_unknown_leader(formed: &Formed, committed: EntryId) {
+    weigh(formed, Commits { in_log: committed, ..own(formed) }).await;
 }
 
-/// The only voter elects itself and commits without asking anybody, so it can only be stopped.
-async fn check_only_voter(formed: &Formed, committed: EntryId) {
-    let alone = [formed.node().0];
-    if !formed.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq(alone) {
-        return;
-    }
-    // The metrics can lag behind what Raft has sent, which must not condemn a good disk.
-    let last = formed.raft.with_raft_state(move |state| {
-        state
-            .membership_state
-            .effective()
-            .voter_ids()
-            .eq(alone)
-            .then(|| entry_id(state.log_ids.last().copied()).index)
-    });
-    if let Ok(Some(last)) = last.await
-        && let Some(stale) = formed.peers.disk_judge.weigh(Evidence::OnlyVoter { committed, last })
+async fn weigh(formed: &Formed, theirs: Commits) {
+    let only_voter = as_only_voter(formed, theirs.in_log).await;
+    if let Some(stale) =
+        formed.peers.disk_judge.weigh(Evidence::Report { theirs, own: own(formed), only_voter })
     {
         formed.shutdown.fail(stale);
     }
+}
+
+/// The only voter elects itself and commits without asking anybody, so it can only be stopped.
+async fn as_only_voter(formed: &Formed, committed: EntryId) -> Option<OnlyVoter> {
+    if !formed.is_only_voter() {
+        return None;
+    }
+    // The metrics can lag behind what Raft has sent, which must not condemn a good disk.
+    let alone = [formed.node().0];
+    let asked = formed.raft.with_raft_state(move |state| {
+        let members = state.membership_state.effective();
+        members
+            .voter_ids()
+            .eq(alone)
+            .then(|| [*members.log_id(), state.log_ids.last().copied()].map(|id| entry_id(id).index))
+    });
+    let [members_at, last] = asked.await.ok()??;
+    // A purged entry proves nothing.
+    let found = formed
+        .log
+        .clone()
+        .get_log_reader()
+        .await
+        .try_get_log_entries(committed.index..=committed.index)
+        .await;
+    let has_another = found.iter().flatten().any(|entry| entry_id(Some(entry.log_id)) != committed);
+    Some(OnlyVoter {
+        members_at,
+        lacks_entry: committed.index > last || (committed.index > 0 && has_another),
+    })
 }
