@@ -1,6 +1,7 @@
 //! Lints for the source tree: file headers, dependencies between crates and modules, file names, citations of the MQTT standard, and
 //! markers of unfinished work.
 
+mod host;
 mod modules;
 mod statements;
 
@@ -94,7 +95,9 @@ fn no_source_path_has_a_vague_name_such_as_util_or_misc() -> Result<()> {
 /// Each crate may depend only on the workspace crates that are listed for it here.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 32] = [
+    let allowed: [(&str, &[&str]); 34] = [
+        ("host", &[]),
+        ("node-sim", &["admin", "client", "configuration", "host", "node", "operators", "packet"]),
         ("kafka-ffi", &[]),
         ("sparkplug", &["packet"]),
         ("egress", &[]),
@@ -105,16 +108,17 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("codec", &["acl", "broker", "packet"]),
         ("connection", &["acl", "broker", "packet"]),
         ("replica-core", &["broker", "codec", "packet"]),
-        ("raft-log", &["replica-core"]),
+        ("raft-log", &["host", "replica-core"]),
         ("import", &["acl", "broker", "link", "packet"]),
         ("link", &["broker", "packet", "sparkplug"]),
         ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress"]),
-        ("replica", &["acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
+        ("replica", &["host", "acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
         ("text-file", &["acl"]),
-        ("metrics", &["admin", "broker", "connection", "link", "link-runner", "packet", "replica"]),
+        ("metrics", &["host", "admin", "broker", "connection", "link", "link-runner", "packet", "replica"]),
         (
             "edge",
             &[
+                "host",
                 "admin",
                 "broker",
                 "connection",
@@ -129,6 +133,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         (
             "authentication",
             &[
+                "host",
                 "acl",
                 "admin",
                 "broker",
@@ -145,6 +150,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         (
             "configuration",
             &[
+                "host",
                 "acl",
                 "authentication",
                 "broker",
@@ -159,6 +165,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         (
             "clients",
             &[
+                "host",
                 "acl",
                 "admin",
                 "authentication",
@@ -179,6 +186,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         (
             "operators",
             &[
+                "host",
                 "acl",
                 "admin",
                 "authentication",
@@ -201,6 +209,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         (
             "node",
             &[
+                "host",
                 "authentication",
                 "broker",
                 "clients",
@@ -212,11 +221,12 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "replica",
             ],
         ),
-        ("admin", &[]),
+        ("admin", &["host"]),
         ("client", &["packet", "egress"]),
         (
             "quartet",
             &[
+                "host",
                 "sparkplug",
                 "acl",
                 "admin",
@@ -461,7 +471,7 @@ fn a_crate_has_one_integration_test_program() -> Result<()> {
 fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
     let script = fs::read_to_string(root().join("scripts/test-all.sh"))?;
     let named: BTreeSet<&str> =
-        script.split("--test ").skip(1).filter_map(|rest| modules::words(rest).next()).collect();
+        script.split("--test ").skip(1).filter_map(|rest| rest.split([' ', ')', '\n']).next()).collect();
     let mut left_out = Vec::new();
     for (_, text) in sources("Cargo.toml")? {
         let manifest: toml::Table = text.parse()?;

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use nix::unistd::{Uid, User};
+use quartet_host::net::TcpStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tonic::client::Grpc;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{self, Channel, Endpoint};
@@ -206,7 +206,7 @@ impl Address {
         let endpoint =
             Endpoint::from_shared(format!("http://{self}")).map_err(|_| Error::Address(self.at.clone()))?;
         let channel = match &self.tls {
-            None => endpoint.connect_timeout(within).connect().await,
+            None => quartet_host::grpc::connect(endpoint.connect_timeout(within)).await,
             Some(tls) => tls.connect(endpoint.connect_timeout(within)).await,
         };
         channel.map_err(|error| self.unreachable(within, &error))

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use quartet_host::thread::spawn_blocking;
 use quartet_packet::ReasonCode;
 use tokio::sync::Semaphore;
 
@@ -22,7 +23,7 @@ pub(super) struct Hashing {
 
 impl Hashing {
     pub(super) fn new(counters: AuthenticationMetrics) -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
+        let cores = quartet_host::machine::cores();
         let places = (cores / 2).max(1);
         let most_waiting = u64::try_from(places).unwrap_or(1).saturating_mul(MOST_WAITING);
         Self { places: Arc::new(Semaphore::new(places)), most_waiting, counters }
@@ -43,7 +44,7 @@ impl Hashing {
         let place = Arc::clone(&self.places).acquire_owned().await.map_err(|_| ReasonCode::ServerBusy)?;
         drop(waiting);
         self.counters.hashes.inc();
-        let done = tokio::task::spawn_blocking(move || {
+        let done = spawn_blocking(move || {
             let done = work();
             drop(place);
             done

@@ -44,6 +44,7 @@ pub use quartet_acl::OPERATOR_PREFIX;
 use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::{AuthenticationResult, ClientCredentials, ClientIdentity};
+use quartet_host::thread::spawn_blocking;
 use quartet_packet::{ReasonCode, Utf8String};
 use quartet_replica::Replica;
 
@@ -256,7 +257,7 @@ impl Authentication {
             }
             let all = Arc::clone(&self);
             // Use a blocking thread, so that a hanging disk delays only the next check of the files.
-            tokio::task::spawn_blocking(move || all.look()).await.ok();
+            spawn_blocking(move || all.look()).await.ok();
         }
     }
 

@@ -14,6 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quartet_egress::web_client::WebClient;
+use quartet_host::thread::spawn_blocking;
 use quartet_text_file as text_file;
 use serde_json::Value;
 
@@ -127,10 +128,8 @@ impl<'a> Provider<'a> {
     /// Fails if the provider is unreachable, or reports a different issuer than the configured one.
     pub async fn discover(config: &'a Config) -> Result<Self, LoginError> {
         let (copy, issuer) = (config.clone(), config.issuer.whole());
-        let client = tokio::task::spawn_blocking(move || copy.client())
-            .await
-            .map_err(unavailable)?
-            .map_err(unavailable)?;
+        let client =
+            spawn_blocking(move || copy.client()).await.map_err(unavailable)?.map_err(unavailable)?;
         let (mut provider, issuer) =
             (Self { config, client, document: Value::Null }, issuer.trim_end_matches('/'));
         let url = Url::read(&format!("{issuer}/.well-known/openid-configuration")).map_err(unavailable)?;

@@ -46,9 +46,9 @@ use futures::future::BoxFuture;
 use quartet_admin::session_messages::{ConnectionReport, ConnectionTimes};
 use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
+use quartet_host::net::TcpStream;
 use quartet_packet::{ReasonCode, Topic};
 use quartet_replica::ProposalPermit;
-use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 

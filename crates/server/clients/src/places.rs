@@ -1,7 +1,6 @@
 //! The node's connection slots. Their number is fixed or derived from the machine's resources, depending on the cluster setting
 //! `limits_follow_machine`.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -32,7 +31,7 @@ pub struct LentSocket {
 
 impl Places {
     pub(super) fn new(limits: &Limits) -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let cores = quartet_host::machine::cores();
         let machine = Capacity::of_machine(memory::mark_or_usual(limits.memory_mark), cores);
         let [fixed, of_machine] =
             [Capacity::FIXED, machine].map(|usual| limits.capacity.or(usual).within(open_files::limit()));

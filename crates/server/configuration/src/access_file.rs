@@ -127,7 +127,7 @@ impl AccessFile {
 
     async fn read(&self) -> Result<AccessText, Vec<String>> {
         let path = self.path.clone();
-        let read = tokio::task::spawn_blocking(move || read(&path)).await;
+        let read = quartet_host::thread::spawn_blocking(move || read(&path)).await;
         read.unwrap_or_else(|error| Err(vec![error.to_string()]))
     }
 

@@ -93,7 +93,7 @@ impl Tokens {
     /// What is wrong with the file, if no valid version has been read before.
     pub async fn operators(&self) -> Result<Arc<[TokenLine]>, String> {
         let path = self.path.clone();
-        let read = tokio::task::spawn_blocking(move || read(&path)).await;
+        let read = quartet_host::thread::spawn_blocking(move || read(&path)).await;
         Ok(match (read.unwrap_or_else(|error| Err(error.to_string())), &mut *self.last.lock()) {
             (Ok(operators), last) => Arc::clone(last.insert(operators.into())),
             (Err(fault), Some(last)) => {

@@ -15,11 +15,12 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::poll_fn;
+use quartet_host::net::Port;
 use quartet_replica::{CONNECTION_WINDOW, Replica, STREAM_WINDOW};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -27,7 +28,7 @@ use tonic::codegen::InterceptedService;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
-use crate::listener::tcp::{self, ListenError};
+use crate::listener::tcp::ListenError;
 use crate::tls::TlsIdentity;
 use acceptor::Acceptor;
 use quartet_metrics::Metrics;
@@ -51,7 +52,7 @@ const INSIDE: usize = 16;
 /// The cluster port after it is bound, and before the gRPC server starts on it.
 #[derive(Debug)]
 pub struct GrpcPort {
-    listener: TcpListener,
+    listener: Port,
     address: SocketAddr,
 }
 
@@ -69,7 +70,7 @@ impl GrpcPort {
     /// [`ListenError`] if the address cannot be bound.
     pub fn bind(address: SocketAddr) -> Result<Self, ListenError> {
         let listener =
-            tcp::bind(address).map_err(|source| ListenError { what: "cluster address", address, source })?;
+            Port::bind(address).map_err(|source| ListenError { what: "cluster address", address, source })?;
         Ok(Self { listener, address })
     }
 
@@ -90,11 +91,7 @@ impl GrpcPort {
         let listener = {
             let _on = runtime.enter();
             let what = "cluster address";
-            tokio::net::TcpListener::from_std(listener).map_err(|source| ListenError {
-                what,
-                address,
-                source,
-            })?
+            listener.listen().map_err(|source| ListenError { what, address, source })?
         };
         let (close, closed) = oneshot::channel::<()>();
         let routes =

@@ -4,12 +4,13 @@
 
 mod control_group;
 
+use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
-use std::{fs, io};
 
+use quartet_host::machine::system_file;
 use quartet_metrics::process_memory::kibibytes;
 
 const IS_LINUX: bool = cfg!(target_os = "linux");
@@ -40,7 +41,7 @@ pub fn free_bytes(directory: &Path) -> io::Result<u64> {
 
 /// The anonymous memory of this process in bytes. Only Linux reports it.
 pub fn anonymous_memory() -> Option<u64> {
-    kibibytes(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
+    kibibytes(&system_file("/proc/self/status")?, "RssAnon:")
 }
 
 /// The bytes of memory that this process may use: the machine's memory, or its cgroup limit if that is lower.
@@ -49,8 +50,8 @@ pub(crate) fn allowed_memory() -> Option<u64> {
     if !IS_LINUX {
         return *OF_A_MAC;
     }
-    let machine = fs::read_to_string("/proc/meminfo").ok().and_then(|text| kibibytes(&text, "MemTotal:"));
-    let group = control_group::memory_limit(|path| fs::read_to_string(path).ok());
+    let machine = system_file("/proc/meminfo").and_then(|text| kibibytes(&text, "MemTotal:"));
+    let group = control_group::memory_limit(|path| system_file(path.to_str()?));
     [machine, group].into_iter().flatten().min()
 }
 

@@ -1,10 +1,10 @@
 //! The memory of this process, as the system reports it.
 
-use std::fs;
+use quartet_host::machine::system_file;
 
 /// The resident memory in bytes, now and at its highest; 0 where the system does not report it.
 pub fn resident() -> (u64, u64) {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let status = system_file("/proc/self/status").unwrap_or_default();
     let bytes = |name| kibibytes(&status, name).unwrap_or_default();
     (bytes("VmRSS:"), bytes("VmHWM:"))
 }

@@ -47,7 +47,7 @@ use quartet_edge::grpc::GrpcPort;
 use quartet_edge::grpc::connector::TlsDial;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_edge::listener::OpenListener;
-use quartet_edge::listener::tcp::{self, ListenError};
+use quartet_edge::listener::tcp::{ListenError, TcpAcceptor};
 use quartet_edge::tls::{self, Certificates, ClientCertificate};
 use quartet_metrics::Metrics;
 use quartet_operators::admin::{Services, verified};
@@ -137,7 +137,7 @@ pub async fn run(
     let mut listeners = Vec::new();
     for listener in &config.listeners {
         let (what, address) = (listener.protocol.what(), listener.address);
-        let socket = tcp::bind(address).and_then(tcp::TcpAcceptor::new);
+        let socket = TcpAcceptor::bind(address);
         let socket = socket.map_err(|source| ListenError { what, address, source })?;
         let identity = listener.tls.as_ref().map(|tls| certificates.load(tls.config.clone())).transpose()?;
         listeners.push((socket, Arc::new(OpenListener { listener: listener.clone(), identity })));
@@ -162,7 +162,7 @@ pub async fn run(
     if let Some(identity) = &identity {
         replica_config.dial = Arc::new(TlsDial::new(Arc::clone(identity)));
     }
-    let replica = tokio::task::block_in_place(|| Replica::start(replica_config, sink));
+    let replica = quartet_host::thread::block_in_place(|| Replica::start(replica_config, sink));
     let replica = replica.map_err(|error| Error::of_replica(error, &config.replica))?;
     qos0.start(&replica);
     authentication.attach(&replica);
@@ -183,6 +183,7 @@ pub async fn run(
         context: Arc::clone(&context),
         certificates: Arc::clone(&certificates),
         life: Arc::clone(&life),
+        probes: Arc::clone(&probes),
         links: Arc::new(RunningLinks::new(&config)),
         backlog: Arc::default(),
         rates: Arc::default(),

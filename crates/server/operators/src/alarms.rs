@@ -25,6 +25,7 @@ use quartet_admin::backlog::Backlog;
 use quartet_broker::Settings;
 use quartet_configuration::access_file::AccessFileState;
 use quartet_edge::file_watch::FileWatch;
+use quartet_host::thread::spawn_blocking;
 use quartet_replica::{Status, tick};
 
 use crate::handle::Handle;
@@ -118,9 +119,7 @@ async fn watch_secrets(handle: &Handle) {
     loop {
         tick(LOOK).await;
         let missing = match handle.replica.may_run_links_later().then(|| handle.clone()) {
-            Some(handle) => {
-                tokio::task::spawn_blocking(move || sites::missing_secrets(&handle)).await.unwrap_or_default()
-            }
+            Some(handle) => spawn_blocking(move || sites::missing_secrets(&handle)).await.unwrap_or_default(),
             None => Vec::new(),
         };
         *handle.alarms.missing_secrets.lock() = missing;
@@ -133,7 +132,7 @@ async fn watch_queues(handle: &Handle) {
         let (replica, names) = (handle.replica.clone(), readings::queue_names(&handle.replica));
         let stalls = match names.is_empty() {
             true => Vec::new(),
-            false => tokio::task::spawn_blocking(move || {
+            false => spawn_blocking(move || {
                 names.iter().filter_map(|name| readings::stalled(&replica, name)).collect()
             })
             .await

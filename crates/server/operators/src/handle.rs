@@ -10,6 +10,7 @@ use quartet_replica::{Replica, Status};
 use crate::alarms::{self, Alarms};
 use crate::backlog::BacklogHistory;
 use crate::life::Life;
+use crate::probes::Probes;
 use crate::rates::RateHistory;
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
@@ -33,6 +34,8 @@ pub struct Handle {
     pub certificates: Arc<Certificates>,
     /// The phase of the process. A stop is requested here.
     pub life: Arc<Life>,
+    /// What balancers and orchestrators are told.
+    pub probes: Arc<Probes>,
     /// The links (bridges to other systems) that run on this node.
     pub links: Arc<RunningLinks>,
     /// The recent growth of the queued messages.

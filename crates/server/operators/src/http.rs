@@ -27,13 +27,14 @@ use std::time::Duration;
 
 use futures::future::select_all;
 use hyper_util::service::TowerToHyperService;
+use quartet_host::net::bind_real;
 use tokio::sync::oneshot;
 
 use crate::admin::Service;
 use crate::handle::Handle;
 use crate::probes::Probes;
 use quartet_configuration::for_node::{ApiConfig, HttpConfig};
-use quartet_edge::listener::tcp::{self, ListenError};
+use quartet_edge::listener::tcp::ListenError;
 use quartet_edge::tls::TlsIdentity;
 
 use api::Api;
@@ -101,7 +102,7 @@ impl Http {
     /// [`ListenError`] if the configured address cannot be bound.
     pub fn bind(config: &HttpConfig) -> Result<Self, ListenError> {
         let address = config.address;
-        let listener = tcp::bind(address).map_err(|source| ListenError { what: NAME, address, source })?;
+        let listener = bind_real(address).map_err(|source| ListenError { what: NAME, address, source })?;
         let mut later = config.on_loopback;
         let now = later.take_if(|_| config.api.tokens.is_some()).and_then(bind_loopback);
         Ok(Self { listeners: [listener].into_iter().chain(now).collect(), later, address })
@@ -151,7 +152,7 @@ fn bind_loopback(loopback: SocketAddr) -> Option<TcpListener> {
             "{NAME} {loopback}: {error}; this machine cannot use the API and the console there: give http.address another port"
         )
     };
-    tcp::bind(loopback).inspect_err(warn).ok()
+    bind_real(loopback).inspect_err(warn).ok()
 }
 
 /// Waits until the API is enabled, as happens when the first token is added.
@@ -213,7 +214,7 @@ mod tests {
 
     #[tokio::test]
     async fn idle_connections_are_evicted_so_that_probes_are_answered() {
-        let listener = tcp::bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
+        let listener = bind_real(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
         let address = listener.local_addr().expect("bound");
         let sources = Sources::new(Arc::new(Probes::new(Arc::default())), None);
         let serving =

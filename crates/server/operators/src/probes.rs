@@ -120,6 +120,11 @@ impl Probes {
         check::chain(NAMES, fault)
     }
 
+    /// Whether `/readyz` succeeds.
+    pub fn is_ready(&self) -> bool {
+        self.ready().iter().all(Check::is_good)
+    }
+
     /// Runs the checks of `/readyz`: whether load balancers should send clients here.
     pub(crate) fn ready(&self) -> Vec<Check> {
         let serving = self.serving.lock().reported(Instant::now());

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_admin::Address;
+use quartet_host::thread::spawn_blocking;
 
 use crate::admin::address;
 use crate::handle::Handle;
@@ -78,7 +79,7 @@ impl Reload {
                 }
             };
             // Read on a blocking thread, so that a hanging disk delays only the next check.
-            tokio::task::spawn_blocking(look).await.ok();
+            spawn_blocking(look).await.ok();
         }
     }
 

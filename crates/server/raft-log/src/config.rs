@@ -39,9 +39,10 @@ impl Config {
             queue_bytes: 64 << 20,
             batch_bytes: 4 << 20,
             memtable_bytes: 16 << 20,
-            sync_delay: TestSwitch::SyncDelay
-                .value()
-                .and(Some(|| Duration::from_millis(TestSwitch::SyncDelay.number()))),
+            sync_delay: match TestSwitch::SyncDelay.value() {
+                Some(_) => Some(|| Duration::from_millis(TestSwitch::SyncDelay.number())),
+                None => quartet_host::machine::simulated_sync_time(),
+            },
         }
     }
 }

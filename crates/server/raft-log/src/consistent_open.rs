@@ -10,9 +10,11 @@
 //! write-ahead log to a table file and deleted the log. This data would be missing without an error. But the other process has to change
 //! the manifest for that. If all table files are opened at once, they can still be read after they were deleted.
 
+use quartet_host::thread::sleep;
+
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use std::{fs, thread};
 
 /// Number of attempts and the time between them. The files of a busy node change about once a second, and opening them takes less.
 const TRIES: usize = 50;
@@ -25,7 +27,7 @@ pub fn open_consistently<T, E>(
 ) -> Option<Result<T, E>> {
     (0..TRIES).find_map(|again| {
         if again > 0 {
-            thread::sleep(RETRY_INTERVAL);
+            sleep(RETRY_INTERVAL);
         }
         let before = manifest(database);
         let opened = open();

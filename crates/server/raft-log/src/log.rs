@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use openraft::OptionalSend;
 use openraft::storage::{LogState, RaftLogStorage};
 use parking_lot::{Mutex, RwLock};
+use quartet_host::thread::Thread;
 use tokio::sync::{oneshot, watch};
 
 use crate::codec::{decode_log_id, decode_number, decode_vote, encode_number};
@@ -47,8 +47,7 @@ const WORTH_FREEING: u64 = 16 << 20;
 /// [`Error::DamagedEntry`], [`Error::DiskFull`], [`Error::Io`].
 pub fn open(config: &Config) -> Result<OpenedLog, Error> {
     assemble(config, |writer| {
-        let thread = thread::Builder::new().name("raft-log".to_owned());
-        let started = thread.spawn(move || writer.run());
+        let started = Thread::spawn("raft-log", move || writer.run());
         let io = |e| explain(&config.dir, "starting the writer thread", &e);
         started.map(Some).map_err(io)
     })
@@ -57,7 +56,7 @@ pub fn open(config: &Config) -> Result<OpenedLog, Error> {
 /// Does everything in [`open`] except for starting the writer, which some tests do themselves.
 pub(crate) fn assemble(
     config: &Config,
-    start: impl FnOnce(Writer) -> Result<Option<JoinHandle<()>>, Error>,
+    start: impl FnOnce(Writer) -> Result<Option<Thread>, Error>,
 ) -> Result<OpenedLog, Error> {
     let checked = directory::check(&config.dir, config.cluster_id)?;
     let database = checked.database(config.memtable_bytes)?;
@@ -146,7 +145,7 @@ pub struct RaftLog {
 struct Handle {
     /// The queue of requests to the writer thread. `None` only during the drop.
     queue: Option<Queue>,
-    thread: Option<JoinHandle<()>>,
+    thread: Option<Thread>,
     identity: Identity,
     boot: tokio::sync::Mutex<u64>,
     /// Serializes calls of `add_poisoned`, which reads the list of panicking commands before adding to it.
@@ -158,8 +157,7 @@ impl Drop for Handle {
         // Dropping the queue makes the writer thread exit once it has written all queued requests.
         self.queue = None;
         if let Some(thread) = self.thread.take() {
-            // Ignore a panic of the writer thread: it was reported when it happened.
-            thread.join().ok();
+            thread.join();
         }
     }
 }

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::RwLockWriteGuard;
+use quartet_host::thread::block_on;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::error::Error;
@@ -76,7 +77,7 @@ pub(crate) struct Requests(mpsc::Receiver<Request>);
 impl Requests {
     /// Waits for a request; `None` after the [`Queue`] was dropped and all requests were taken.
     pub(crate) fn wait(&mut self) -> Option<Request> {
-        self.0.blocking_recv()
+        block_on(self.0.recv())
     }
 
     /// Takes a request without waiting.

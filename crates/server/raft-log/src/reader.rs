@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures::stream::{self, Stream, TryStreamExt};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
+use quartet_host::thread::spawn_blocking;
 
 use crate::database::Entries;
 use crate::error::Error;
@@ -48,7 +49,7 @@ impl LogReader {
         }
         self.shared.counters.read_from_disk();
         let shared = Arc::clone(&self.shared);
-        let read = tokio::task::spawn_blocking(move || read_disk(&shared, range, room));
+        let read = spawn_blocking(move || read_disk(&shared, range, room));
         let entries = match read.await {
             Ok(entries) => entries,
             Err(ended) => Err(Error::Io {
@@ -183,7 +184,6 @@ mod tests {
     use crate::log::assemble;
     use crate::type_config::{IOFlushed, LogId};
     use openraft::storage::RaftLogStorage;
-    use std::thread;
 
     fn blanks(term: u64, range: Range<u64>) -> Vec<Entry> {
         let entry =
@@ -202,7 +202,7 @@ mod tests {
         let mut shared = None;
         let opened = assemble(&config, |writer| {
             shared = Some(writer.shared());
-            Ok(Some(thread::spawn(move || writer.run())))
+            Ok(quartet_host::thread::Thread::spawn("writer", move || writer.run()).ok())
         });
         let (mut log, shared) = (opened.unwrap().log, shared.unwrap());
         let vote = Vote::new(1, 1);

@@ -23,6 +23,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quartet_host::thread::sleep;
 use rocksdb::WriteBatch;
 
 use crate::chain::WriteChain;
@@ -276,7 +277,7 @@ impl Writer {
         self.shared.counters.syncing_since(Some(begun));
         if let Some(delay) = self.sync_delay {
             // Sleep before the write: data that a slow disk has not written yet may be lost in a power cut.
-            thread::sleep(delay());
+            sleep(delay());
         }
         self.payloads.sync().map_err(|error| self.payload_failed(&error))?;
         database.write(batch)?;

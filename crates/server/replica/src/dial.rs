@@ -20,7 +20,7 @@ pub(crate) struct PlainDial;
 
 impl Dial for PlainDial {
     fn channel(&self, endpoint: &Endpoint, _name: &str) -> Channel {
-        endpoint.connect_lazy()
+        quartet_host::grpc::connect_lazily(endpoint)
     }
 }
 

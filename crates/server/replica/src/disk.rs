@@ -17,11 +17,13 @@ pub(crate) mod new_cluster;
 pub(crate) mod recovery;
 pub(crate) mod stale;
 
+use quartet_host::thread::spawn_blocking;
+
 use crate::Error;
 
 /// Runs blocking work on its own thread, so that it does not delay heartbeats.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| Error::Raft { why: error.to_string() })
+    spawn_blocking(work).await.map_err(|error| Error::Raft { why: error.to_string() })
 }

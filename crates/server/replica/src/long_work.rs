@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quartet_codec::batch::BatchReader;
-use tokio::runtime::{Handle, RuntimeFlavor};
+use quartet_host::thread::block_in_place;
 
 /// Work with more deliveries than this counts as long. This many take some tens of milliseconds, far below the heartbeat interval.
 const DELIVERIES: u64 = 100_000;
@@ -51,13 +51,7 @@ pub(crate) fn batch_may_be_long(batch: &Bytes, subscriptions: SubscriptionCounts
 
 /// Does `work` on this thread. If it `is_long`, the other tasks continue on another one.
 pub(crate) fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
-    // Commands that only read a data directory may have a runtime without workers.
-    if is_long
-        && Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
-    {
-        return tokio::task::block_in_place(work);
-    }
-    work()
+    if is_long { block_in_place(work) } else { work() }
 }
 
 /// How long a task has worked since it last yielded. Many short steps in a row delay other tasks as much as one long step.

@@ -20,6 +20,7 @@ use quartet_broker::{
     Broker, ClusterCommand, ConnectionCommand, ConnectionId, Faults, LogIndex, Message, MessageHandle,
     NodeId, Origin, Routes,
 };
+use quartet_host::thread::spawn_blocking;
 use quartet_packet::{Topic, Utf8String};
 use quartet_replica_core::apply::MessageLocation;
 use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult};
@@ -544,7 +545,7 @@ impl Replica {
             }
         }
         // Close the databases on a blocking thread. That may wait for a slow disk, which in an async task would delay time-outs too.
-        tokio::task::spawn_blocking(move || drop(formed)).await.ok();
+        spawn_blocking(move || drop(formed)).await.ok();
         self.lifetime.end().await;
     }
 }

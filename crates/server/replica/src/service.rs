@@ -11,6 +11,7 @@ use futures::{Stream, StreamExt};
 use openraft::raft::{AppendError, TransferLeaderRequest};
 use openraft::storage::Snapshot;
 use quartet_broker::{Boot, ConnectionId, NodeId};
+use quartet_host::thread::{block_on, spawn_blocking};
 use quartet_raft_log::codec::{decode_lineage, decode_predecessor};
 use quartet_raft_log::{Identity, Vote};
 use quartet_replica_core::Input;
@@ -494,8 +495,8 @@ async fn send_state(
     let (parts, sent) = mpsc::channel(4);
     let vote = wire::put_vote(&Vote::new(0, formed.identity.node_id));
     let counters = Arc::clone(&formed.counters);
-    tokio::task::spawn_blocking(move || {
-        let give = |part| parts.blocking_send(snapshot_part(part, &vote, 0, &counters)).is_ok();
+    spawn_blocking(move || {
+        let give = |part| block_on(parts.send(snapshot_part(part, &vote, 0, &counters))).is_ok();
         if let Err(error) = checkpoint::send(&database, give) {
             // The stream ends early, and the peer detects that.
             tracing::warn!("a peer did not receive this node's state: {error}");
@@ -510,5 +511,5 @@ fn not_leading() -> Status {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Status> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))
+    spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{Boot, LogIndex, Mutants, NodeId};
+use quartet_host::thread::spawn_blocking;
 use quartet_replica_core::own_disk::Evidence;
 use quartet_replica_core::{Input, Member};
 
@@ -184,9 +185,7 @@ async fn start(
     let member = Member::new(rules, boot, &loaded.broker);
     let member = Arc::new(MemberHandle::new(member, inlet, view.clone(), sink.clone(), counters.clone()));
     let (earlier, told) = (log.clone(), Arc::clone(&member));
-    tokio::task::spawn_blocking(move || {
-        told.tell(Input::EarlierLog(&earlier.measure_back_from(checkpoint.0, log_kept)))
-    });
+    spawn_blocking(move || told.tell(Input::EarlierLog(&earlier.measure_back_from(checkpoint.0, log_kept))));
     long_work::run(true, || view.replace(&loaded));
     view.set_performed(loaded.last_applied.map_or(0, |last| last.index));
     *applier.lock() = loaded;

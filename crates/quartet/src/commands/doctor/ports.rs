@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use quartet_admin::nodes::GetNode;
 use quartet_configuration::Config;
-use quartet_edge::listener::tcp;
+use quartet_host::net::bind_real;
 use quartet_operators::admin::address;
 
 use super::finding::{Finding, Severity};
@@ -30,7 +30,7 @@ impl Holders {
 
 pub(super) async fn check(config: &Config, holders: &Holders) -> Vec<Finding> {
     let running = is_running(config).await;
-    let judge = |(key, address)| judge(key, address, tcp::bind(address).map(drop), running, holders);
+    let judge = |(key, address)| judge(key, address, bind_real(address).map(drop), running, holders);
     let for_console = config.http.on_loopback().map(|address| {
         let finding = judge(("http.address, for the console".to_owned(), address));
         // A problem with the console's loopback address is not fatal, because the node starts without that listener.
@@ -93,13 +93,13 @@ mod tests {
         let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = holder.local_addr().expect("its address");
         let judge = |key, address, bound, running| judge(key, address, bound, running, &Holders::default());
-        let bound = || tcp::bind(address).map(drop);
+        let bound = || bind_real(address).map(drop);
         assert_eq!(judge("a".into(), address, bound(), true).severity, Severity::Good);
         let finding = judge("a".into(), address, bound(), false);
         assert_eq!(finding.severity, Severity::Bad);
         assert!(finding.found.contains(&format!("(pid {})", std::process::id())), "{finding:?}");
         let elsewhere = "192.0.2.1:1883".parse().expect("an address");
-        let finding = judge("a".into(), elsewhere, tcp::bind(elsewhere).map(drop), false);
+        let finding = judge("a".into(), elsewhere, bind_real(elsewhere).map(drop), false);
         assert!(finding.found.ends_with("is no address of this machine"), "{finding:?}");
     }
 }

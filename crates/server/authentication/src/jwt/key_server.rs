@@ -11,6 +11,7 @@ use arc_swap::ArcSwapOption;
 use hyper::header::LOCATION;
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use quartet_egress::web_client::WebClient;
+use quartet_host::thread::spawn_blocking;
 use quartet_replica::Replica;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -186,9 +187,7 @@ impl KeyServer {
             text_file::read(&path, LONGEST_TOKEN)
                 .map_err(|fault| format!("authentication.jwt.jwks_token {}", fault.at(&path)))
         };
-        Ok(Some(
-            tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())??.trim().to_owned(),
-        ))
+        Ok(Some(spawn_blocking(read).await.map_err(|error| error.to_string())??.trim().to_owned()))
     }
 
     /// Downloads the key set, following redirects and `jwks_uri`. The result includes the issuer if an OpenID configuration led to the

@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use quartet_broker::{Message, MessageHandle, ServerPacket};
 use quartet_connection::StopReason;
 use quartet_edge::limits::payloads::{Charge, LARGE, Purpose};
+use quartet_host::thread::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Task;
@@ -73,7 +74,7 @@ impl Batch {
                 replica.read_messages(&self.handles)
             }
         };
-        tokio::task::spawn_blocking(read).await.unwrap_or_default()
+        spawn_blocking(read).await.unwrap_or_default()
     }
 }
 

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use quartet_broker::{ConnectionCommand, FilterRequest, Principal, QUEUE_PREFIX, TokenRole};
 use quartet_connection::{AuthenticationResult, ClientCredentials};
+use quartet_host::net::TcpStream;
 use quartet_packet::{QoS, ReasonCode, TopicFilter, Utf8String};
-use tokio::net::TcpStream;
 
 use super::{Entrance, Task};
 use crate::context::ClientContext;

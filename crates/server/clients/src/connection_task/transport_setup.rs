@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use tokio::net::TcpStream;
+use quartet_host::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::unanswered_connect::UnansweredConnect;

@@ -14,6 +14,7 @@ use quartet_broker::{
 };
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
+use quartet_host::thread::{BlockingWork, spawn_blocking};
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::sparkplug::Scope;
@@ -35,7 +36,7 @@ const URGENT_ACKS: usize = 64;
 /// the bytes per read.
 const READ: usize = 4096;
 
-type Reading = tokio::task::JoinHandle<Vec<Option<Arc<Message>>>>;
+type Reading = BlockingWork<Vec<Option<Arc<Message>>>>;
 
 /// A link that this node currently owns. Dropping the value releases the link for other nodes.
 pub struct TakenLink {
@@ -157,7 +158,7 @@ fn start_reading(context: &ClientContext, items: &VecDeque<MailboxItem>) -> Read
         .iter()
         .filter_map(|item| if let MailboxItem::Stored { handle, .. } = item { Some(*handle) } else { None });
     let (handles, replica) = (Vec::from_iter(handles.take(READ)), context.replica.clone());
-    tokio::task::spawn_blocking(move || replica.find_messages(&handles))
+    spawn_blocking(move || replica.find_messages(&handles))
 }
 
 impl LinkSession for TakenLink {
@@ -261,9 +262,7 @@ impl LinkSession for TakenLink {
 
     fn payload(&self, handle: MessageHandle) -> BoxFuture<'static, Option<Bytes>> {
         let replica = self.context.replica.clone();
-        let read = tokio::task::spawn_blocking(move || {
-            Some(replica.find_messages(&[handle]).pop()??.payload.clone())
-        });
+        let read = spawn_blocking(move || Some(replica.find_messages(&[handle]).pop()??.payload.clone()));
         read.map(|payload| payload.ok().flatten()).boxed()
     }
 

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use quartet_broker::{LinkView, LogIndex};
+use quartet_host::{Runtime, machine};
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::LinkLost;
 use quartet_packet::Utf8String;
 use quartet_replica::{Status, tick};
-use tokio::runtime::{Builder, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::session::TakenLink;
@@ -128,20 +128,18 @@ impl Supervisor {
             }
         };
         if self.runtime.is_none() {
-            let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4));
-            let built =
-                Builder::new_multi_thread().worker_threads(threads).thread_name("links").enable_all().build();
+            let built = Runtime::start("links", machine::cores().div_ceil(4));
             self.runtime =
                 built.inspect_err(|error| tracing::warn!("this node cannot run links: {error}")).ok();
         }
-        Some(AbortOnDropHandle::new(self.runtime.as_ref()?.spawn(task)))
+        Some(AbortOnDropHandle::new(self.runtime.as_ref()?.handle().spawn(task)))
     }
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
+            runtime.end(Duration::ZERO);
         }
     }
 }

@@ -12,11 +12,11 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use hyper_util::rt::TokioIo;
+use quartet_host::net::{TcpStream, lookup_host};
 use quartet_replica::Dial;
 use rustls::client::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::codegen::{Service, http::Uri};
@@ -75,9 +75,7 @@ impl Connector {
 
     async fn open(self, uri: Uri) -> io::Result<Connection> {
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
-        let socket =
-            connect_to_any(tokio::net::lookup_host((host, uri.port_u16().unwrap_or_default())).await?)
-                .await?;
+        let socket = connect_to_any(lookup_host((host, uri.port_u16().unwrap_or_default())).await?).await?;
         socket.set_nodelay(true)?;
         let config = match &self.shown {
             ClientTls::Followed(identity) => identity.client(),
@@ -217,9 +215,7 @@ mod tests {
         }
         let socket =
             tokio::time::timeout(Duration::from_secs(30), connect_to_any(addresses.into_iter())).await;
-        assert_eq!(
-            socket.expect("in time").expect("connected").peer_addr().expect("an address"),
-            addresses[1]
-        );
+        let Ok(Ok(TcpStream::Real(socket))) = socket else { panic!("not connected in time: {socket:?}") };
+        assert_eq!(socket.peer_addr().expect("an address"), addresses[1]);
     }
 }

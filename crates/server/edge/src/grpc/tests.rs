@@ -39,7 +39,10 @@ impl Port {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         let (accepted, inside) = mpsc::channel(4);
-        tokio::spawn(Acceptor::new(identity, Arc::clone(&metrics)).accept(listener, accepted));
+        tokio::spawn(
+            Acceptor::new(identity, Arc::clone(&metrics))
+                .accept(quartet_host::net::TcpListener::Real(listener), accepted),
+        );
         Self { authority, address, inside, metrics }
     }
 

@@ -12,9 +12,9 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use ppp::{v1, v2};
+use quartet_host::net::TcpStream;
 use quartet_metrics::ProxyRefused;
 use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 
 /// The number of bytes read first, to tell the two versions apart. No valid header is shorter.
 const BEGINNING: usize = 12;
@@ -140,7 +140,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
         let address = listener.local_addr().expect("bound");
         let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let (mut client, (mut server, _)) = (client.expect("connects"), accepted.expect("accepts"));
+        let (mut client, mut server) =
+            (client.expect("connects"), TcpStream::Real(accepted.expect("accepts").0));
         client.set_nodelay(true).expect("open");
         let writing = async {
             for piece in pieces {

@@ -9,16 +9,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quartet_broker::LogIndex;
+use quartet_host::net::{Port, TcpListener, TcpStream};
 use quartet_replica::Replica;
-use socket2::{Domain, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
 
 use super::keepalive;
 use crate::system;
-
-/// The length of the kernel's accept queue. It is large because all clients of a cluster may connect at once after a failover. Linux caps
-/// it at `net.core.somaxconn`.
-const BACKLOG: i32 = 4096;
 
 /// The delay between applying a log entry and checking again whether the accept queue is empty. If a client moves between nodes within this
 /// time, sends everything in one write and closes, its new connection may be mistaken for a stale one.
@@ -39,24 +34,6 @@ pub struct ListenError {
     pub source: io::Error,
 }
 
-/// Binds a non-blocking socket.
-///
-/// # Errors
-/// The error of the system: the address is in use, or not an address of this machine.
-pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-    if address.is_ipv6() {
-        // Always use IPv6 only, whatever the system's default. Then `[::]` and `0.0.0.0` can use the same port, and IPv4 clients never
-        // appear with mapped addresses.
-        socket.set_only_v6(true)?;
-    }
-    socket.set_reuse_address(true)?;
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
-    Ok(socket.into())
-}
-
 /// The maximum unsent bytes that the kernel buffers for a slow client. Without a limit it would buffer megabytes towards a load balancer,
 /// and a PINGRESP would have to wait for all of them.
 const MOST_UNSENT: u32 = 128 << 10;
@@ -65,8 +42,6 @@ const MOST_UNSENT: u32 = 128 << 10;
 #[derive(Debug)]
 pub struct TcpAcceptor {
     socket: TcpListener,
-    /// A handle to `socket` that bypasses the runtime, because the runtime may learn of new clients late.
-    direct: std::net::TcpListener,
     /// The last log index applied while the accept queue was empty. Every client accepted from now on connected after that entry.
     pub backlog_empty_at: LogIndex,
     /// Clients accepted since the last yield.
@@ -76,26 +51,24 @@ pub struct TcpAcceptor {
 }
 
 impl TcpAcceptor {
-    /// Wraps a listening socket, which must be non-blocking.
+    /// Listens on `address`.
     ///
     /// # Errors
-    /// Fails if the socket cannot be duplicated or registered with the runtime.
-    pub fn new(socket: std::net::TcpListener) -> io::Result<Self> {
-        system::limit_unsent(&socket, MOST_UNSENT);
-        let direct = socket.try_clone()?;
-        Ok(Self {
-            socket: TcpListener::from_std(socket)?,
-            direct,
-            backlog_empty_at: LogIndex(0),
-            accepted: 0,
-            keepalive: Duration::ZERO,
-        })
+    /// The error of the system: the address is in use, or not an address of this machine.
+    pub fn bind(address: SocketAddr) -> io::Result<Self> {
+        let socket = Port::bind(address)?.listen()?;
+        if let TcpListener::Real(socket) = &socket {
+            system::limit_unsent(socket, MOST_UNSENT);
+        }
+        Ok(Self { socket, backlog_empty_at: LogIndex(0), accepted: 0, keepalive: Duration::ZERO })
     }
 
     /// Connections that are silent for this time are probed; zero: never.
     pub fn set_keepalive(&mut self, after: Duration) {
-        if system::INHERITS_KEEPALIVE {
-            keepalive::set(&self.socket, after);
+        if system::INHERITS_KEEPALIVE
+            && let TcpListener::Real(socket) = &self.socket
+        {
+            keepalive::set(socket, after);
         } else {
             self.keepalive = after;
         }
@@ -103,7 +76,11 @@ impl TcpAcceptor {
 
     /// Waits for the next client.
     pub async fn accept(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
-        self.next_client(replica).await.inspect(|(socket, _)| keepalive::set(socket, self.keepalive))
+        let accepted = self.next_client(replica).await?;
+        if let (TcpStream::Real(socket), _) = &accepted {
+            keepalive::set(socket, self.keepalive);
+        }
+        Ok(accepted)
     }
 
     async fn next_client(&mut self, replica: &Replica) -> io::Result<(TcpStream, SocketAddr)> {
@@ -113,11 +90,10 @@ impl TcpAcceptor {
                 tokio::task::yield_now().await;
             }
             let applied = replica.applied();
-            match self.direct.accept() {
-                Ok((socket, peer)) => {
+            match self.socket.accept_now() {
+                Ok(accepted) => {
                     self.accepted += 1;
-                    socket.set_nonblocking(true)?;
-                    return Ok((TcpStream::from_std(socket)?, peer));
+                    return Ok(accepted);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.backlog_empty_at = applied,
                 Err(error) => return Err(error),

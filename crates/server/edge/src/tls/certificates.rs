@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use quartet_admin::alarms::LoginFile;
+use quartet_host::thread::spawn_blocking;
 use x509_parser::time::ASN1Time;
 
 use super::ends::{self, CertificateEnd};
@@ -122,7 +123,7 @@ impl Certificates {
             }
             let all = Arc::clone(&self);
             // Read on a blocking thread, so that a hanging disk delays only the next check.
-            tokio::task::spawn_blocking(move || all.look(ASN1Time::now())).await.ok();
+            spawn_blocking(move || all.look(ASN1Time::now())).await.ok();
         }
     }
 

@@ -84,8 +84,8 @@ impl<S: Stream> Transport for Plain<S> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use quartet_host::net::TcpStream;
     use tokio::io::AsyncReadExt;
-    use tokio::net::TcpStream;
 
     use super::*;
 
@@ -95,7 +95,7 @@ mod tests {
         let address = listener.local_addr().expect("bound");
         let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
         let (mut client, (server, _)) = (client.expect("connects"), accepted.expect("accepts"));
-        let mut server = Plain::new(server);
+        let mut server = Plain::new(TcpStream::Real(server));
         let mut outgoing = WriteBuffer::default();
         let chunk = Bytes::from(vec![7; 1 << 20]);
         let mut total = 0;

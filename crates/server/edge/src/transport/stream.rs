@@ -1,13 +1,12 @@
 //! A stream of bytes: a TCP socket, or TLS over it.
 
 use std::future::Future;
-use std::io::{self, ErrorKind, IoSlice, Read};
-use std::os::fd::AsFd;
+use std::io::{self, ErrorKind, IoSlice};
 
 use bytes::{BufMut, BytesMut};
 use futures::FutureExt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
-use tokio::net::TcpStream;
+use quartet_host::net::TcpStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::ReadOutcome;
 
@@ -55,7 +54,7 @@ impl Stream for TcpStream {
     }
 
     async fn writable(&self) -> io::Result<()> {
-        Self::writable(self).await
+        std::future::poll_fn(|context| self.poll_write_ready(context)).await
     }
 
     fn read(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome {
@@ -83,36 +82,25 @@ impl Stream for TcpStream {
     }
 
     fn read_slice(&mut self, into: &mut [u8], now: bool) -> io::Result<usize> {
-        // Read through a duplicate descriptor, to bypass tokio's cached readiness. If duplicating fails, fall back to a normal read.
-        if now && let Ok(second) = self.as_fd().try_clone_to_owned() {
-            let mut second = std::net::TcpStream::from(second);
-            loop {
-                match Read::read(&mut second, into) {
-                    Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                    result => return result,
-                }
-            }
+        if now {
+            return self.read_from_kernel(into);
         }
         AsyncReadExt::read(self, into).now_or_never().unwrap_or_else(|| Err(ErrorKind::WouldBlock.into()))
     }
 
     fn has_heard_close(&self) -> bool {
-        match self.ready(Interest::READABLE).now_or_never() {
-            Some(Ok(ready)) => ready.is_read_closed(),
-            Some(Err(_)) => true,
-            None => false,
-        }
+        self.is_read_closed()
     }
 
     fn delivered_bytes(&self) -> Option<u64> {
-        crate::system::delivered_bytes(self)
+        match self {
+            Self::Real(socket) => crate::system::delivered_bytes(socket),
+            Self::Simulated(socket) => Some(socket.delivered_bytes()),
+        }
     }
 
     fn write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        // For one slice, `send` takes a shorter way through the kernel than `writev`.
-        let written =
-            if let [slice] = slices { self.try_write(slice) } else { self.try_write_vectored(slices) };
-        match written {
+        match self.try_write_vectored(slices) {
             Ok(0) => Err(ErrorKind::WriteZero.into()),
             result => result,
         }
@@ -160,7 +148,7 @@ mod tests {
     async fn read_much_out() -> io::Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let mut peer = TcpStream::connect(listener.local_addr()?).await?;
-        let (mut own, _) = listener.accept().await?;
+        let mut own = TcpStream::Real(listener.accept().await?.0);
         let sending = tokio::spawn(async move { peer.write_all(&vec![0; MUCH]).await });
         shut_and_read_out(&mut own).await?;
         sending.await?

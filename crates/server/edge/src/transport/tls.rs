@@ -14,11 +14,11 @@ use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use quartet_host::net::TcpStream;
 use quartet_metrics::TlsHandshakeFailure;
 use rustls::pki_types::CertificateDer;
 use rustls::server::{ServerConfig, ServerConnection};
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::task::coop::consume_budget;
 
 use super::stream::shut_and_read_out;

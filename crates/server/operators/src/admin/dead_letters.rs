@@ -10,6 +10,7 @@ use quartet_admin::links::{
 use quartet_broker::{
     Capability, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
 };
+use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::message_json::MessageJson;
 use quartet_link::note;
@@ -54,8 +55,7 @@ impl Perform<ListRefused> for Service {
                 .extend(replica.read_items(request).await.map_err(refused)?.iter().map(|item| item.handle));
         }
         let replica = replica.clone();
-        let messages =
-            tokio::task::spawn_blocking(move || shown(&replica, &page.handles)).await.map_err(refused)?;
+        let messages = spawn_blocking(move || shown(&replica, &page.handles)).await.map_err(refused)?;
         Ok(RefusedMessages { total: link.dead_letters, messages, next: page.next })
     }
 }

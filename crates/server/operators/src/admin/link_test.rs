@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quartet_admin::Perform;
 use quartet_admin::links::{LinkTest, LinkTested, TestLink};
 use quartet_broker::{Broker, Message, PublishedBy};
+use quartet_host::thread::spawn_blocking;
 use quartet_link::message_json::MessageJson;
 use quartet_link::{LinkDefinition, LinkPlan, Record, TargetPlan};
 use quartet_link_runner::{LinkProgress, Trial};
@@ -62,7 +63,7 @@ impl Perform<TestLink> for Service {
             }
             runtime.block_on(runner.try_out(record.as_ref().filter(|_| matches_filters)))
         };
-        let Trial { target, outputs } = tokio::task::spawn_blocking(work).await.map_err(refused)?;
+        let Trial { target, outputs } = spawn_blocking(work).await.map_err(refused)?;
         let target = target.map(|found| match earlier {
             Some(link) => format!(
                 "{found}; but what the link {link} publishes on this topic is filtered: no message is \

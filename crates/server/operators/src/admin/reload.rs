@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quartet_admin::Perform;
 use quartet_admin::nodes::{ConfigChange, Reload, Reloaded, TakesEffect};
+use quartet_host::thread::spawn_blocking;
 use tonic::Status;
 
 use super::service::{Service, refused};
@@ -14,7 +15,7 @@ impl Perform<Reload> for Service {
     async fn perform(&self, _: Reload) -> Result<Reloaded, Status> {
         let reload = Arc::clone(&self.reload);
         // The reload reads files, so run it on a blocking thread.
-        let read = tokio::task::spawn_blocking(move || reload.now()).await;
+        let read = spawn_blocking(move || reload.now()).await;
         let read = read.map_err(|error| Status::internal(error.to_string()))?.map_err(refused)?;
         Ok(Reloaded { changes: read.changes.into_iter().map(change).collect(), files_read: read.files_read })
     }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quartet_broker::{Broker, Page};
+use quartet_host::thread::spawn_blocking;
 use quartet_replica::Replica;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -19,7 +20,7 @@ pub(super) async fn in_turn<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
     let turn = TURN.acquire().await;
-    let done = tokio::task::spawn_blocking(move || (work(), turn).0).await;
+    let done = spawn_blocking(move || (work(), turn).0).await;
     done.map_err(|error| Status::internal(error.to_string()))
 }
 

@@ -18,6 +18,7 @@ use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::type_config::alias::SnapshotOf;
 use quartet_broker::Capability;
+use quartet_host::thread::spawn_blocking;
 use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, RaftLog, StoredMembership, TypeConfig};
 use quartet_replica_core::{AppliedEntry, Failure, Input, Member};
 
@@ -146,7 +147,7 @@ impl StateMachine {
             let applier = applier.with_rules_of(&current);
             std::mem::replace(&mut *current, applier)
         };
-        tokio::task::spawn_blocking(move || drop(before));
+        spawn_blocking(move || drop(before));
     }
 
     /// Makes the replica fail, and returns the error that stops Raft.
@@ -216,7 +217,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // Mark the old state as unusable, so that no checkpoint writes its changes into the new database. A checkpoint waits until the
         // state is replaced.
         self.applier.lock().torn = true;
-        let adopted = tokio::task::spawn_blocking(move || checkpoints.adopt(&wanted, &snapshot)).await;
+        let adopted = spawn_blocking(move || checkpoints.adopt(&wanted, &snapshot)).await;
         let applier = match adopted.map_err(io::Error::other)? {
             Ok(applier) => applier,
             Err(error) => return Err(self.give_up(error)),
@@ -260,7 +261,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
                 checkpoints.write(&CheckpointSource { applier: &applier, stopped: &stopped })?;
             Ok((meta, CheckpointData::Own(database)))
         };
-        match tokio::task::spawn_blocking(write).await.map_err(io::Error::other)? {
+        match spawn_blocking(write).await.map_err(io::Error::other)? {
             Ok((meta, snapshot)) => Ok(Snapshot { meta, snapshot }),
             Err(error) => {
                 let error: Error = error;

@@ -13,13 +13,14 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File, TryLockError};
+use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 
 use openraft::storage::RaftLogStorage;
+use quartet_host::thread::sleep;
 use quartet_raft_log::{Identity, OpenedLog, RaftLog};
 
 use crate::Error;
@@ -115,13 +116,13 @@ pub(crate) fn hold(dir: &Path) -> Result<File, Error> {
     loop {
         match held.try_lock() {
             Ok(()) if waited => {
-                thread::sleep(RETRY_INTERVAL);
+                sleep(RETRY_INTERVAL);
                 return Ok(held);
             }
             Ok(()) => return Ok(held),
             Err(TryLockError::WouldBlock) if began.elapsed() < LET_GO => {
                 waited = true;
-                thread::sleep(RETRY_INTERVAL);
+                sleep(RETRY_INTERVAL);
             }
             Err(TryLockError::WouldBlock) => {
                 return Err(quartet_raft_log::Error::Locked { dir: dir.to_owned() }.into());

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::NodeId;
+use quartet_host::thread::{block_on, spawn_blocking};
 use quartet_raft_log::MemberRecord;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -100,7 +101,7 @@ async fn fetch(
         formed.peers.answer(node, timeout(SILENCE, client.fetch_backlog(request)).await.map_err(silent)?)?;
     let (blocks, mut received) = mpsc::channel(WAITING);
     let (writer, old) = (FilesWriter::new(files, FILE_BYTES), old.to_vec());
-    let written = blocking(move || merge(writer, &old, std::iter::from_fn(|| received.blocking_recv())));
+    let written = blocking(move || merge(writer, &old, std::iter::from_fn(|| block_on(received.recv()))));
     let receive = async move {
         loop {
             let answer = timeout(SILENCE, answers.message()).await.map_err(silent)??;
@@ -179,8 +180,8 @@ pub(crate) async fn supply(
     }
     let (blocks, sent) = mpsc::channel(WAITING);
     let held = files.within(&numbers);
-    tokio::task::spawn_blocking(move || {
-        let give = |messages| blocks.blocking_send(Ok(proto::BacklogBlock { messages })).is_ok();
+    spawn_blocking(move || {
+        let give = |messages| block_on(blocks.send(Ok(proto::BacklogBlock { messages }))).is_ok();
         for file in &held {
             for block in file.blocks(*numbers.start()) {
                 match block.map(|block| block.part(&numbers)) {
@@ -188,7 +189,7 @@ pub(crate) async fn supply(
                     Ok(_) => {}
                     Err(damage) => {
                         let status = Status::data_loss(files.found(file, damage).to_string());
-                        return drop(blocks.blocking_send(Err(status)));
+                        return drop(block_on(blocks.send(Err(status))));
                     }
                 }
             }

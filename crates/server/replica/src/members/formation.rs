@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{Capability, NEWEST_CLUSTER_VERSION};
+use quartet_host::thread::spawn_blocking;
 use quartet_raft_log::{Identity, MemberRecord};
 use quartet_replica_core::own_disk::{Evidence, Permission};
 use quartet_replica_core::sites::fence::Greeting;
@@ -208,7 +209,7 @@ impl Formation {
         }
         let dir = data_directory::log_dir(&self.config);
         let written = identity.clone();
-        let formatted = tokio::task::spawn_blocking(move || quartet_raft_log::format(&dir, &written)).await;
+        let formatted = spawn_blocking(move || quartet_raft_log::format(&dir, &written)).await;
         formatted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         tracing::info!(
             "the empty data directory now belongs to {} of cluster {:032x}",

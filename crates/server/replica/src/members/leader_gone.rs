@@ -34,8 +34,8 @@ use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use quartet_broker::NodeId;
+use quartet_host::net::{TcpStream, lookup_host};
 use quartet_raft_log::{LogId, StoredMembership, Vote};
-use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quartet_broker::{LogIndex, NodeId};
+use quartet_host::thread::{block_on, spawn_blocking};
 use quartet_raft_log::Vote;
 use quartet_raft_log::codec::encode_stored_membership;
 use tokio::sync::{mpsc, oneshot};
@@ -62,7 +63,7 @@ impl SnapshotSender<'_> {
         let (jobs, taken) = mpsc::channel(1);
         let (tell, told) = oneshot::channel();
         let (vote, counters) = (wire::put_vote(vote), Arc::clone(&self.peers.counters));
-        let mut reading = tokio::task::spawn_blocking(move || read(&database, tell, taken, &vote, &counters));
+        let mut reading = spawn_blocking(move || read(&database, tell, taken, &vote, &counters));
         let attempts = async {
             match told.await {
                 Ok(offer) => self.attempts(offer, expected, &jobs).await,
@@ -171,9 +172,9 @@ fn read(
     let dead = outgoing.dead().iter().flat_map(|range| [*range.start(), *range.end()]).collect();
     tell.send(proto::OfferSnapshotRequest { transfer, index, has_backlog: outgoing.has_backlog(), dead })
         .ok();
-    while let Some(Job { from, transfer, parts }) = jobs.blocking_recv() {
+    while let Some(Job { from, transfer, parts }) = block_on(jobs.recv()) {
         let sent = outgoing
-            .send(&from, |part| parts.blocking_send(snapshot_part(part, vote, transfer, counters)).is_ok());
+            .send(&from, |part| block_on(parts.send(snapshot_part(part, vote, transfer, counters))).is_ok());
         if !parts.is_closed() {
             sent?;
         }

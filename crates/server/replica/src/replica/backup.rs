@@ -4,11 +4,11 @@
 //! database open, but only for a limited time.
 
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quartet_broker::{Broker, ConnectionCommand, ConnectionId, Disconnect, SessionSlot};
+use quartet_host::thread::sleep;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -188,7 +188,7 @@ fn wait_and_give(
         if let Some(why) = too_slow(begun.elapsed()) {
             return Err(Some(why));
         }
-        thread::sleep(CHECK_INTERVAL);
+        sleep(CHECK_INTERVAL);
     }
 }
 

@@ -6,13 +6,13 @@
 //! A tokio runtime must not be dropped inside another runtime, where the server's tasks run. So a separate thread owns it and drops it.
 
 use std::fs::File;
-use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, Handle};
-use tokio::sync::watch;
+use quartet_host::Runtime;
+use quartet_host::thread::{Thread, block_on};
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
@@ -23,7 +23,7 @@ const LAST_WORK: Duration = Duration::from_secs(5);
 pub(super) struct Lifetime {
     runtime: Handle,
     stopping: CancellationToken,
-    end: Mutex<Option<mpsc::Sender<()>>>,
+    end: Mutex<Option<oneshot::Sender<()>>>,
     ended: watch::Receiver<bool>,
 }
 
@@ -31,19 +31,18 @@ impl Lifetime {
     /// Starts the replica's runtime. `disk` is the lock on the data directory, which is released after all threads have ended.
     pub(super) fn begin(stopping: CancellationToken, disk: File) -> Result<Self, Error> {
         let failed = |error: std::io::Error| Error::Threads { why: error.to_string() };
-        let mut builder = Builder::new_multi_thread();
-        let runtime = builder.worker_threads(1).thread_name("raft").enable_all().build().map_err(failed)?;
+        let runtime = Runtime::start("raft", 1).map_err(failed)?;
         let handle = runtime.handle().clone();
-        let (end, told) = mpsc::channel();
+        let (end, told) = oneshot::channel();
         let (tell, ended) = watch::channel(false);
         let keep = move || {
             // An error means that the last handle was dropped, which also ends the runtime.
-            told.recv().ok();
-            runtime.shutdown_timeout(LAST_WORK);
+            block_on(told).ok();
+            runtime.end(LAST_WORK);
             drop(disk);
             tell.send_replace(true);
         };
-        thread::Builder::new().name("raft-keeper".to_owned()).spawn(keep).map_err(failed)?;
+        Thread::spawn("raft-keeper", keep).map_err(failed)?;
         Ok(Self { runtime: handle, stopping, end: Mutex::new(Some(end)), ended })
     }
 

@@ -1,10 +1,10 @@
 //! Reads messages from disk for a connection or a link.
 
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quartet_broker::Message;
+use quartet_host::thread::sleep;
 use quartet_replica_core::apply::MessageLocation;
 
 use crate::Error;
@@ -28,7 +28,7 @@ pub(super) fn read(formed: &Formed, locations: &[MessageLocation]) -> Vec<Option
     loop {
         match up_to_damage(formed, locations) {
             Ok(messages) if !messages.is_empty() || locations.is_empty() => return messages,
-            Ok(_) if begun.elapsed() < REPAIR_TIMEOUT && !formed.shutdown.is_over() => thread::sleep(AGAIN),
+            Ok(_) if begun.elapsed() < REPAIR_TIMEOUT && !formed.shutdown.is_over() => sleep(AGAIN),
             Ok(_) => return vec![None],
             Err(error) => {
                 formed.shutdown.fail(error);

@@ -24,7 +24,8 @@ async fn shaken(configurations: &TlsConfigs) -> (TlsStream<TcpStream>, TlsSocket
     let address = listener.local_addr().expect("bound");
     let (socket, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
     let (socket, (accepted, _)) = (socket.expect("connects"), accepted.expect("accepts"));
-    let mut own = TlsSocket::new(accepted, Arc::clone(&configurations.server)).expect("taken");
+    let mut own =
+        TlsSocket::new(TcpStream::Real(accepted), Arc::clone(&configurations.server)).expect("taken");
     let name = ServerName::try_from("localhost").expect("a name");
     let connector = TlsConnector::from(Arc::clone(&configurations.client));
     let (client, done) = tokio::join!(connector.connect(name, socket), own.handshake());

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use quartet_broker::CloseReason;
 use quartet_connection::{ConnectRefusal, StopReason};
+use quartet_host::net::TcpStream;
 use quartet_packet::ReasonCode;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use super::*;
 
@@ -14,7 +14,7 @@ async fn pair() -> (WebSocket<TcpStream>, TcpStream) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("loopback");
     let address = listener.local_addr().expect("bound");
     let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-    (WebSocket::new(accepted.expect("accepts").0, 1000), client.expect("connects"))
+    (WebSocket::new(TcpStream::Real(accepted.expect("accepts").0), 1000), client.expect("connects"))
 }
 
 /// A short frame of a client, with a zero mask.

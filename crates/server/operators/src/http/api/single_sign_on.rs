@@ -19,6 +19,7 @@ use quartet_admin::exchanges::{BeginOidcLogin, FinishOidcLogin};
 use quartet_authentication::oidc::{Config, LoginError, LoginValues, Person, PersonRules, Provider};
 use quartet_broker::{Broker, TokenRole};
 use quartet_configuration::tokens::Operator;
+use quartet_host::thread::spawn_blocking;
 use quartet_replica::Replica;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -157,7 +158,7 @@ impl SingleSignOn {
 
     async fn secret(&self) -> Result<String, LoginError> {
         let config = self.config.clone();
-        let read = tokio::task::spawn_blocking(move || config.secret().ok()).await.unwrap_or_default();
+        let read = spawn_blocking(move || config.secret().ok()).await.unwrap_or_default();
         let mut last = self.last_secret.lock();
         *last = read.or(last.take());
         last.clone().ok_or_else(|| {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quartet_broker::{Changes, Message, MessageHandle};
+use quartet_host::thread::sleep;
 use quartet_replica_core::apply::MessageLocation;
 use quartet_replica_core::backlog::UnwrittenBacklog;
 
@@ -65,7 +66,7 @@ impl Checkpoints {
             if (source.stopped)() {
                 return Err(Error::Stopped);
             }
-            std::thread::sleep(CHECK_INTERVAL);
+            sleep(CHECK_INTERVAL);
         }
     }
 
