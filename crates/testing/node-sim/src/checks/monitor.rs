@@ -1,0 +1,185 @@
+//! Progress and truth, which are checked while the faults last. So is guarantee 5: nodes without a majority refuse clients.
+//!
+//! Each check has the same form. A *doubt* arises when a promise is made and not kept just now. It is a finding if it lasts for [`WITHIN`].
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use quartet_admin::members::Health;
+
+use super::WITHIN;
+use crate::cluster::Cluster;
+use crate::history;
+use crate::node::Node;
+use crate::process::fail;
+use crate::world::machine::{Hardware, Machine};
+use crate::world::network::{self, Line};
+use crate::world::{now, threads};
+
+/// A line or a disk is good up to this delay. That covers the zones of one region, and a hard disk.
+const GOOD_DELAY: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Promise {
+    /// These good nodes are a majority, and can talk.
+    Progress(Vec<Machine>),
+    Ready(Machine),
+    Healthy,
+    ToleratesALoss,
+    /// The node reaches no majority.
+    RefusesClients(Machine),
+}
+
+#[derive(Default)]
+pub(crate) struct Monitor {
+    /// The promises that hold now: since when, and when each was last seen to be kept.
+    promises: BTreeMap<Promise, (Duration, Duration)>,
+    /// The moments at which a fault was in place.
+    faulty: Vec<Duration>,
+}
+
+impl Monitor {
+    pub(crate) fn check(&mut self, cluster: &Cluster) {
+        for node in cluster.nodes.values().filter(|node| node.has_own_disk) {
+            if let Some(error) = &node.failure {
+                fail("a node with a good disk keeps running", format!("{}: {error}", node.machine));
+            }
+        }
+        if !can_talk(&cluster.voters) || !cluster.voters.iter().all(|voter| is_good(&cluster.nodes[voter])) {
+            self.note_fault();
+        }
+        let before = std::mem::take(&mut self.promises);
+        for (promise, kept) in promises(cluster) {
+            let (since, kept_before) = before.get(&promise).copied().unwrap_or((now(), now()));
+            if let Promise::RefusesClients(node) = promise
+                && acknowledged_up_to(node) > since
+            {
+                fail(
+                    "nodes without a majority acknowledge nothing",
+                    format!("{node} has none since {since:.3?}"),
+                );
+            }
+            let kept = kept.max(kept_before);
+            if now() > kept + WITHIN {
+                let property = match promise {
+                    Promise::Progress(_) => "a majority of good nodes acknowledges",
+                    Promise::Ready(_) => "a ready node acknowledges",
+                    Promise::Healthy => "all nodes of a healthy cluster acknowledge",
+                    Promise::ToleratesALoss => "a cluster tolerates the loss that its status names",
+                    Promise::RefusesClients(_) => "nodes without a majority refuse clients",
+                };
+                fail(
+                    property,
+                    format!("{promise:?} is not kept since {kept:.3?}; {}", cluster.health.sentence()),
+                );
+            }
+            self.promises.insert(promise, (since, kept));
+        }
+    }
+
+    pub(super) fn has_no_doubt_from_before(&self, time: Duration) -> bool {
+        self.promises.values().all(|(_, kept)| *kept > time)
+    }
+
+    pub(crate) fn note_fault(&mut self) {
+        self.faulty.push(now());
+    }
+
+    /// Whether all nodes and lines were good in this time.
+    pub(super) fn was_calm(&self, time: Range<Duration>) -> bool {
+        !self.faulty.iter().any(|at| time.contains(at))
+    }
+}
+
+fn acknowledged_up_to(node: Machine) -> Duration {
+    history::with(|history| history.acknowledged_up_to.get(&node).copied().unwrap_or_default())
+}
+
+/// What is promised now, each with the last time at which it was kept.
+fn promises(cluster: &Cluster) -> Vec<(Promise, Duration)> {
+    let now_if = |is_kept: bool| if is_kept { now() } else { Duration::ZERO };
+    let having = |quality: fn(&Node) -> bool| {
+        Vec::from_iter(cluster.nodes.values().filter(|node| quality(node)).map(|node| node.machine))
+    };
+    let (good, running, voter_sets) =
+        (having(is_good), having(Node::runs), [&cluster.voters, &cluster.next_voters]);
+    let mut served = Vec::from_iter(cluster.nodes.keys().copied().map(acknowledged_up_to));
+    served.sort_by(|a, b| b.cmp(a));
+    let mut made = Vec::new();
+
+    // Any majority will do: if only the line between two good nodes is bad, one of them may leave service.
+    for group in groups(&good)
+        .filter(|group| voter_sets.iter().all(|voters| is_majority(group, voters)) && can_talk(group))
+    {
+        made.push((
+            Promise::Progress(group),
+            served[cluster.voters.len().min(cluster.next_voters.len()) / 2],
+        ));
+    }
+    // A short disk refuses publishers and leaves nodes ready, so that subscribers can empty their queues (docs/operations.md).
+    if running.iter().all(|node| has_room(node.hardware())) {
+        made.extend(
+            having(Node::is_ready).into_iter().map(|node| (Promise::Ready(node), acknowledged_up_to(node))),
+        );
+    }
+    if let Health::Healthy { .. } = cluster.health {
+        let lasting = cluster.voters.iter().filter(|voter| cluster.next_voters.contains(voter));
+        made.push((Promise::Healthy, lasting.copied().map(acknowledged_up_to).min().unwrap_or_default()));
+    }
+    if let Health::Healthy { tolerates: 1.. } | Health::Degraded { tolerates: 1.., .. } = cluster.health {
+        let survives = |lost: &Machine| {
+            let rest = Vec::from_iter(running.iter().copied().filter(|node| node != lost));
+            rest.iter().any(|leader| {
+                voter_sets.iter().any(|voters| is_majority(&reached(&[*leader], &rest), voters))
+            })
+        };
+        made.push((Promise::ToleratesALoss, now_if(running.iter().all(survives))));
+    }
+    for node in &running {
+        // A follower needs only its leader, and the leader a majority.
+        let around = reached(&reached(&[*node], &running), &running);
+        if !voter_sets.iter().any(|voters| is_majority(&around, voters)) {
+            let has_clients = history::with(|history| {
+                history.connections.iter().any(|open| open.node == *node && open.is_open())
+            });
+            made.push((Promise::RefusesClients(*node), now_if(!has_clients || threads::is_held(*node))));
+        }
+    }
+    made
+}
+
+fn has_room(hardware: Hardware) -> bool {
+    (hardware.free_disk, hardware.used_memory) == (Hardware::GOOD.free_disk, Hardware::GOOD.used_memory)
+}
+
+fn is_good(node: &Node) -> bool {
+    let hardware = node.machine.hardware();
+    node.stays()
+        && node.has_own_disk
+        && !threads::is_held(node.machine)
+        && hardware.sync_time <= GOOD_DELAY
+        && has_room(hardware)
+}
+
+fn can_talk(group: &[Machine]) -> bool {
+    let is_good = |line: Line| line.delay <= GOOD_DELAY && line == Line { delay: line.delay, ..Line::GOOD };
+    group.iter().all(|from| group.iter().all(|to| is_good(network::line(*from, *to))))
+}
+
+/// Those of `nodes` to which one of `from` can open a connection.
+fn reached(from: &[Machine], nodes: &[Machine]) -> Vec<Machine> {
+    let is_open = |a, b| network::line(a, b) != Line::CUT && network::line(b, a) != Line::CUT;
+    nodes.iter().copied().filter(|to| from.iter().any(|from| is_open(*from, *to))).collect()
+}
+
+fn is_majority(group: &[Machine], voters: &[Machine]) -> bool {
+    voters.iter().filter(|voter| group.contains(voter)).count() * 2 > voters.len()
+}
+
+/// All subsets.
+fn groups(nodes: &[Machine]) -> impl Iterator<Item = Vec<Machine>> {
+    (0..1_u32 << nodes.len()).map(move |bits| {
+        (0..).zip(nodes).filter(|(nth, _)| bits >> nth & 1 == 1).map(|(_, node)| *node).collect()
+    })
+}

@@ -1,0 +1,125 @@
+//! What a client does.
+
+use std::time::Duration;
+
+use quartet_client::IdentifierOrder;
+use quartet_packet::{QoS, Version};
+
+use crate::world::machine::Machine;
+
+/// What a client does. Each keeps to the standard, and has a session that lasts.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The node to which it connects. Without one, it goes through the balancer.
+    pub node: Option<Machine>,
+    /// Whether it speaks over a WebSocket.
+    pub has_websocket: bool,
+    /// Its version of MQTT.
+    pub version: Version,
+    /// How it chooses packet identifiers.
+    pub identifiers: IdentifierOrder,
+    /// In seconds. It sends PINGREQ at the last moment.
+    pub keep_alive: u16,
+    /// How long it waits for CONNACK or PINGRESP.
+    pub patience: Duration,
+    /// The QoS of its will, if it has one.
+    pub will: Option<QoS>,
+    /// What it publishes.
+    pub publishing: Option<Publishing>,
+    /// Its subscription to the topics of all clients.
+    pub subscription: Option<Subscription>,
+    /// How it comes and goes. Without this, it stays.
+    pub hopping: Option<Hopping>,
+}
+
+/// What a client publishes.
+#[derive(Clone, Copy, Debug)]
+pub struct Publishing {
+    /// The QoS of all its messages.
+    pub qos: QoS,
+    /// The mean time between two bursts.
+    pub interval: Duration,
+    /// The messages of a burst, and the most that it has in flight.
+    pub burst: usize,
+    /// Some payloads have up to so many bytes.
+    pub largest: usize,
+    /// The percentage of its messages that are retained. They have a topic of their own.
+    pub retained: u64,
+    /// Whether the subscriptions match its topics.
+    pub has_subscribers: bool,
+}
+
+/// A subscription to the topics of all clients.
+#[derive(Clone, Copy, Debug)]
+pub struct Subscription {
+    /// The highest QoS.
+    pub qos: QoS,
+    /// Whether it is the one shared subscription.
+    pub is_shared: bool,
+}
+
+/// How a client comes and goes.
+#[derive(Clone, Copy, Debug)]
+pub struct Hopping {
+    /// The mean time of a connection. A publisher leaves right after a burst.
+    pub stays: Duration,
+    /// The mean time between two connections.
+    pub away: Duration,
+    /// How it leaves.
+    pub farewell: Farewell,
+}
+
+/// How a client leaves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Farewell {
+    /// It sends DISCONNECT, and waits until the node closes.
+    Disconnect,
+    /// It closes the socket.
+    Close,
+    /// Its socket stays open and silent, as when its network changes.
+    Vanish,
+}
+
+impl Plan {
+    /// A client that only stays connected, through the balancer.
+    pub const IDLE: Self = Self {
+        node: None,
+        has_websocket: false,
+        version: Version::V5,
+        identifiers: IdentifierOrder::Next,
+        keep_alive: 5,
+        patience: Duration::from_secs(10),
+        will: None,
+        publishing: None,
+        subscription: None,
+        hopping: None,
+    };
+
+    /// A subscriber at QoS 2.
+    pub const SUBSCRIBER: Self =
+        Self { subscription: Some(Subscription { qos: QoS::ExactlyOnce, is_shared: false }), ..Self::IDLE };
+
+    /// A publisher.
+    pub const fn publisher(publishing: Publishing) -> Self {
+        Self { publishing: Some(publishing), ..Self::IDLE }
+    }
+
+    /// The same client, always at this node.
+    pub const fn at(self, node: Machine) -> Self {
+        Self { node: Some(node), ..self }
+    }
+}
+
+impl Publishing {
+    /// One small message at a time, about every so many milliseconds.
+    pub const fn every(millis: u64, qos: QoS) -> Self {
+        Self {
+            qos,
+            interval: Duration::from_millis(millis),
+            burst: 1,
+            largest: 0,
+            retained: 0,
+            has_subscribers: true,
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! A simulated cluster with its balancer and its clients. Time passes only in its methods, which check it meanwhile.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::FutureExt;
+use quartet_admin::members::Health;
+use quartet_packet::QoS;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+use crate::checks::Monitor;
+use crate::client::{self, Plan, Publishing};
+use crate::node::Node;
+use crate::process::fail;
+use crate::world::machine::Machine;
+use crate::world::{self, now, threads};
+use crate::{balancer, history, operator};
+
+/// The interval of the checks, and of the looks at a condition.
+const TICK: Duration = Duration::from_millis(100);
+
+/// How often the operator asks for the status.
+const STATUS_INTERVAL: Duration = Duration::from_secs(4);
+
+/// The longest wait for a condition. A node that was sick several times stays out of service for 80 s.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A simulated cluster.
+pub struct Cluster {
+    /// The installed nodes.
+    pub nodes: BTreeMap<Machine, Node>,
+    /// The voters. During a change, these are the old ones.
+    pub voters: Vec<Machine>,
+    /// The voters after the change that is under way.
+    pub next_voters: Vec<Machine>,
+    /// What `quartet status` has said last.
+    pub health: Health,
+    pub(crate) seeds: Vec<Machine>,
+    keys: String,
+    outside: Handle,
+    status: Option<JoinHandle<Health>>,
+    next_status: Duration,
+    next_balancer_check: Duration,
+    pub(crate) monitor: Monitor,
+}
+
+impl Cluster {
+    /// Starts so many seeds, and does not wait for them. `keys` are lines for the configuration of each node.
+    pub fn forming(size: u8, keys: &str) -> Self {
+        let seeds = Vec::from_iter((1..=size).map(Machine));
+        let mut cluster = Self {
+            nodes: BTreeMap::new(),
+            voters: seeds.clone(),
+            next_voters: seeds.clone(),
+            health: Health::Forming,
+            seeds: seeds.clone(),
+            keys: keys.to_owned(),
+            outside: threads::start_runtime().1,
+            status: None,
+            next_status: now(),
+            next_balancer_check: now(),
+            monitor: Monitor::default(),
+        };
+        seeds.into_iter().for_each(|machine| cluster.install(machine));
+        cluster
+    }
+
+    /// Like [`forming`](Self::forming), and waits until all nodes serve.
+    pub fn start(size: u8, keys: &str) -> Self {
+        let mut cluster = Self::forming(size, keys);
+        cluster.until_all_serve();
+        cluster
+    }
+
+    /// Starts a node on a new machine, and a client that shows whether that node acknowledges messages.
+    pub fn install(&mut self, machine: Machine) {
+        self.nodes.entry(machine).or_insert(Node::install(machine, &self.seeds, &self.keys)).start();
+        let publishing =
+            Publishing { has_subscribers: false, largest: 4000, ..Publishing::every(1500, QoS::AtLeastOnce) };
+        self.add_client(Plan {
+            keep_alive: 3,
+            patience: Duration::from_secs(5),
+            ..Plan::publisher(publishing).at(machine)
+        });
+    }
+
+    /// An installed node.
+    pub fn node(&mut self, machine: Machine) -> &mut Node {
+        self.nodes.get_mut(&machine).expect("an installed node")
+    }
+
+    /// The node that leads in the latest term.
+    pub fn leader(&self) -> Option<Machine> {
+        let term = |node: &Node| {
+            let status = node.ask(|node| node.replica.status())?;
+            (status.leader? == status.node?).then_some((status.term, node.machine))
+        };
+        self.nodes.values().filter_map(term).max().map(|(_, machine)| machine)
+    }
+
+    /// The leader, and then the other voters.
+    pub fn roles<const N: usize>(&self) -> [Machine; N] {
+        let (leader, mut voters) = (self.leader().expect("a leader"), self.voters.clone());
+        voters.sort_by_key(|voter| *voter != leader);
+        voters.try_into().expect("so many voters")
+    }
+
+    /// Starts a client, and returns its place in the history.
+    pub fn add_client(&mut self, plan: Plan) -> usize {
+        history::with(|history| {
+            let client = history.clients.len();
+            tracing::debug!("client {client} has {plan:?}");
+            history.clients.push(history::Client {
+                plan,
+                subscribed: None,
+                deliveries: Vec::new(),
+                connection: None,
+                in_flight: 0,
+            });
+            self.outside.spawn(client::run(client));
+            client
+        })
+    }
+
+    /// Starts a task on the operator's machine.
+    pub fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+        self.outside.spawn(task.boxed())
+    }
+
+    /// Waits for a task's result.
+    pub fn finish<T>(&mut self, what: &str, task: JoinHandle<T>) -> T {
+        self.until(what, |_| task.is_finished());
+        task.now_or_never().and_then(Result::ok).expect("the task has ended")
+    }
+
+    /// Lets this time pass.
+    pub fn run_for(&mut self, time: Duration) {
+        let end = now() + time;
+        while now() < end {
+            self.look();
+            world::run_for(TICK.min(end - now()));
+        }
+    }
+
+    /// Lets time pass until `condition` holds. It is a finding if that takes too long.
+    pub fn until(&mut self, what: &str, mut condition: impl FnMut(&mut Self) -> bool) {
+        let begun = now();
+        while !condition(self) {
+            if now() > begun + PATIENCE {
+                fail(what, format!("not since {begun:.3?}; {}", self.health.sentence()));
+            }
+            self.run_for(TICK);
+        }
+    }
+
+    /// Waits until each voter has acknowledged a new message.
+    pub fn until_all_serve(&mut self) {
+        let begun = now();
+        self.until("all nodes serve", |cluster| {
+            let has_served =
+                |node| history::with(|history| history.acknowledged_up_to.get(node) > Some(&begun));
+            cluster.voters.iter().all(|voter| has_served(voter) && cluster.nodes[voter].is_ready())
+        });
+    }
+
+    fn look(&mut self) {
+        self.nodes.values_mut().for_each(Node::reap);
+        if now() >= self.next_balancer_check {
+            self.next_balancer_check += balancer::CHECK_INTERVAL;
+            self.nodes.values().for_each(|node| balancer::note_check(node.machine, node.is_ready()));
+        }
+        if let Some(status) = self.status.take_if(|status| status.is_finished()) {
+            let health = self.finish("the status is known", status);
+            if std::mem::replace(&mut self.health, health) != self.health {
+                tracing::info!("status: {}", self.health.sentence());
+            }
+        }
+        if self.status.is_none() && now() >= self.next_status {
+            self.next_status = now() + STATUS_INTERVAL;
+            self.status =
+                Some(self.spawn(operator::status(self.voters.clone()).map(|members| Health::of(&members))));
+        }
+        let mut monitor = std::mem::take(&mut self.monitor);
+        monitor.check(self);
+        self.monitor = monitor;
+    }
+}

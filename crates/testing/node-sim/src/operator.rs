@@ -1,0 +1,125 @@
+//! What an operator does, with the admin client that the command line uses.
+
+use std::time::Duration;
+
+use quartet_admin::members::{self, Member};
+use quartet_admin::membership::{NewMember, RemoveMember, ReplaceMember, TransferLeader};
+use quartet_admin::{Address, Error, Operation};
+use tokio::task::JoinHandle;
+
+use crate::cluster::Cluster;
+use crate::node::CLUSTER_PORT;
+use crate::world::machine::Machine;
+
+/// The pause before the operator repeats a command.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// A change of the members.
+#[derive(Clone, Copy, Debug)]
+pub enum Change {
+    /// `quartet cluster add`, for a new machine.
+    Add(Machine),
+    /// `quartet cluster remove`
+    Remove(Machine),
+    /// `quartet cluster replace`, for a node with an empty disk.
+    Replace(Machine),
+}
+
+/// Where a node takes operators' requests. They carry no login name, so that a seed runs the same for every user.
+pub fn address(node: Machine) -> Address {
+    Address::plain(node.address(CLUSTER_PORT).to_string()).for_node()
+}
+
+/// What `quartet status` finds at these nodes.
+pub async fn status(nodes: Vec<Machine>) -> Vec<Member> {
+    members::ask(&Vec::from_iter(nodes.into_iter().map(|node| (Some(node.to_string()), address(node))))).await
+}
+
+impl Cluster {
+    /// Sends a request to a node, and does not wait.
+    pub fn request<O: Operation + Sync>(
+        &self,
+        node: Machine,
+        request: O,
+    ) -> JoinHandle<Result<O::Answer, Error>> {
+        self.spawn(async move {
+            address(node).ask(request).await.inspect_err(|error| tracing::info!("{node} {error}"))
+        })
+    }
+
+    /// Sends a request to a node, and waits for its answer.
+    pub fn ask<O: Operation + Sync>(&mut self, node: Machine, request: O) -> Result<O::Answer, Error> {
+        self.finish("a request ends", self.request(node, request))
+    }
+
+    /// Gives the command for a change once, and does not wait.
+    pub fn begin(&mut self, change: Change) -> JoinHandle<impl Sized + use<>> {
+        tracing::info!("operator: {change:?}");
+        let leader = self.leader().unwrap_or(self.voters[0]);
+        match change {
+            Change::Add(node) => {
+                if !self.next_voters.contains(&node) {
+                    self.next_voters.push(node);
+                    self.install(node);
+                }
+                self.request(
+                    leader,
+                    NewMember {
+                        name: node.to_string(),
+                        address: node.address(CLUSTER_PORT).to_string(),
+                        learner: false,
+                    },
+                )
+            }
+            Change::Remove(node) if node == leader => {
+                self.request(leader, TransferLeader { name: String::new() })
+            }
+            Change::Remove(node) => {
+                self.next_voters.retain(|voter| *voter != node);
+                self.node(node).has_own_disk = false;
+                self.request(leader, RemoveMember { name: node.to_string(), force: false })
+            }
+            Change::Replace(node) => self.request(
+                leader,
+                ReplaceMember { name: node.to_string(), address: String::new(), force: false },
+            ),
+        }
+    }
+
+    /// Repeats the command for a change until the status shows its result.
+    pub fn complete(&mut self, change: Change) {
+        self.until("a change of the members ends", |cluster| {
+            cluster.shows(change) || {
+                let command = cluster.begin(change);
+                cluster.finish("a request ends", command);
+                cluster.run_for(AGAIN);
+                false
+            }
+        });
+        match change {
+            Change::Add(node) | Change::Replace(node) => self.node(node).has_own_disk = true,
+            Change::Remove(node) => self.node(node).stop(),
+        }
+        self.voters.clone_from(&self.next_voters);
+    }
+
+    fn shows(&self, change: Change) -> bool {
+        let status = |node: Machine| self.nodes.get(&node)?.ask(|node| node.replica.status());
+        let Some(leader) = self
+            .leader()
+            .and_then(status)
+            .filter(|leader| leader.voter_sets.len() <= 1 && leader.serving.is_yes())
+        else {
+            return false;
+        };
+        let named = |node: Machine| {
+            Vec::from_iter(leader.members.iter().filter(|member| member.name == node.to_string()))
+        };
+        match change {
+            Change::Remove(node) => named(node).is_empty(),
+            Change::Add(node) | Change::Replace(node) => {
+                matches!(named(node)[..], [member] if member.voter && status(node).is_some_and(|own| own.node == Some(member.node)))
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! A simulated operating system for several machines: clocks, threads, TCP and disks. It knows nothing of MQTT or Raft.
+//!
+//! Everything runs on one real thread, and so the state is in that thread's variables. A seed makes each choice. Time passes only in
+//! [`run_for`], and jumps to the next event.
+
+mod c_library;
+mod coroutine;
+pub mod disk;
+pub mod machine;
+pub mod network;
+pub mod random;
+pub mod threads;
+
+use std::cell::Cell;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use quartet_host::simulator::{self, Listener, Simulator, Socket, ThreadId};
+use tokio::runtime::Handle;
+
+pub(crate) use c_library::exit;
+
+static HAS_MOVED: AtomicBool = AtomicBool::new(true);
+
+thread_local! {
+    static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// The time that one step of a thread takes. Without it, a task that yields in a loop would stop the clock.
+const STEP: Duration = Duration::from_micros(5);
+
+/// Turns this thread into a simulation. A process can do that once, and must then not use the real network.
+pub(crate) fn begin(seed: u64) {
+    random::seed(seed);
+    simulator::install(&World);
+    c_library::take_over();
+}
+
+/// The true time since the simulation began. Machines have clocks of their own.
+pub fn now() -> Duration {
+    NOW.get()
+}
+
+/// Whether time has passed since the last call. Another thread may ask.
+pub(crate) fn has_moved() -> bool {
+    HAS_MOVED.swap(false, Ordering::Relaxed)
+}
+
+/// Lets all machines run for this time.
+pub fn run_for(time: Duration) {
+    let end = now() + time;
+    while now() < end {
+        HAS_MOVED.store(true, Ordering::Relaxed);
+        let next_packet = network::advance();
+        NOW.set(match threads::step() {
+            Ok(()) => now() + STEP,
+            Err(idle_until) => idle_until.min(next_packet).min(end),
+        });
+    }
+}
+
+struct World;
+
+impl Simulator for World {
+    fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
+        network::handles::listen(address.port())
+    }
+
+    fn connect(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Socket>>> {
+        Box::pin(network::handles::connect(address))
+    }
+
+    fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> ThreadId {
+        threads::spawn(work)
+    }
+
+    fn join(&self, thread: ThreadId) {
+        threads::join(thread);
+    }
+
+    fn block_on(&self, future: Pin<&mut (dyn Future<Output = ()> + '_)>) {
+        coroutine::block_on(future);
+    }
+
+    fn sleep(&self, time: Duration) {
+        coroutine::suspend(now() + time);
+    }
+
+    fn start_runtime(&self) -> (ThreadId, Handle) {
+        threads::start_runtime()
+    }
+
+    fn end_runtime(&self, runtime: ThreadId) {
+        threads::end_runtime(runtime);
+    }
+
+    fn sync_time(&self) -> Duration {
+        machine::current().draw_sync_time()
+    }
+
+    fn system_file(&self, path: &str) -> Option<String> {
+        let used = machine::current().hardware().used_memory >> 10;
+        match path {
+            "/proc/meminfo" => Some(format!("MemTotal: {} kB\n", machine::MEMORY >> 10)),
+            "/proc/self/status" => Some(format!("VmHWM: {used} kB\nVmRSS: {used} kB\nRssAnon: {used} kB\n")),
+            _ => None,
+        }
+    }
+}
