@@ -29,6 +29,9 @@ use crate::tick::tick;
 /// its clients wait as long for Hello (`fence.rs`).
 const FIRST_ANSWER: Duration = Duration::from_secs(2);
 
+/// So many rounds of calls may pass in an ordinary election. A node that is behind meanwhile is no cause for alarm.
+const ELECTION_ROUNDS: u32 = 2;
+
 /// Why a node holds up an election, and what to do.
 pub const ENTRIES_MISSING: [&str; 2] = [
     "it lacks committed entries, so it votes only for a node that has them",
@@ -46,6 +49,7 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
     let (judge, mut noted, mut said) = (&formed.peers.disk_judge, EntryId::default(), EntryId::default());
     let mut are_others_led = ask_all(formed, FIRST_ANSWER).await;
     judge.learn(Evidence::MembersAsked);
+    let mut rounds = 0_u32;
     loop {
         let (committed, log) = (judge.committed(), formed.log.clone().get_log_state().await);
         let is_lacking = log.is_ok_and(|log| entry_id(log.last_log_id) < committed);
@@ -53,7 +57,12 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
             stale::note_committed(&formed.log, committed).await?;
         }
         let is_standby = formed.view.roster.read().stands_by(formed.node()) == Some(true);
-        let waits = is_lacking && !is_standby && !are_others_led && !is_led(formed);
+        rounds = if is_lacking && !is_standby && !are_others_led && !is_led(formed) {
+            rounds.saturating_add(1)
+        } else {
+            0
+        };
+        let waits = rounds > ELECTION_ROUNDS;
         formed.contact.waits_for_entries.store(waits, Ordering::Relaxed);
         if waits && replace(&mut said, committed) < committed {
             tracing::warn!(entry = committed.index, "{}: {}", formed.config.name, ENTRIES_MISSING.join("; "));
