@@ -266,7 +266,8 @@ impl Task {
         }
         match self.permit() {
             Ok(permit) => {
-                self.read(transport, permit, ReadSource::Runtime);
+                // After a pause of the process, the runtime runs its timers before it hears of the bytes that have come meanwhile.
+                self.read(transport, permit, ReadSource::System);
                 true
             }
             Err(_) => false,
