@@ -166,8 +166,11 @@ impl Driver {
             }
             Output::NextBoot => work.answers.push(self.next_boot().boxed()),
             Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(stopped)?,
-            Output::HandOver(to, why) => {
-                let why = match why {
+            Output::HandOver(to, reason) => {
+                let why = match reason {
+                    HandOverReason::Stuck => {
+                        "most nodes answer, but their requests or its entries do not arrive; check the network and its MTU"
+                    }
                     HandOverReason::Unreachable => {
                         "most nodes cannot call this one; check the firewall and the network"
                     }
@@ -176,7 +179,15 @@ impl Driver {
                     HandOverReason::Sick => "this node has left service",
                 };
                 tracing::warn!("handing the leadership to {}: {why}", formed.view.name_of(to));
-                formed.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
+                if reason != HandOverReason::Stuck {
+                    formed.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
+                }
+                if reason != HandOverReason::Outranked {
+                    tokio::spawn(calls::give_way(
+                        Arc::clone(&self.formed),
+                        (reason == HandOverReason::Stuck).then_some(to),
+                    ));
+                }
             }
             Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(stopped)?,
             Output::ReadBacklog(read) => {

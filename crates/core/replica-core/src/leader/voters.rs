@@ -39,6 +39,8 @@ pub enum LeadRank {
 pub enum HandOverReason {
     /// The proposals of a majority of the voters do not reach the leader.
     Unreachable,
+    /// Heartbeats pass, but no majority gets its commands applied. The next leader may lack the last entries, and must not wait for them.
+    Stuck,
     /// The leader applies the log far later than a follower.
     Slow,
     /// The leader has stopped serving clients because it is unhealthy.
@@ -147,8 +149,28 @@ impl Voters {
                 },
             ))
         });
+        let transfer = transfer.or_else(|| {
+            self.successor_if_stuck(beat, leader, local).map(|to| Output::HandOver(to, HandOverReason::Stuck))
+        });
         let is_due = self.transfer.update(transfer.is_some(), now) >= Some(beat) && self.next_attempt <= now;
         transfer.filter(|_| is_due).inspect(|_| self.next_attempt = now + beat * RETRY_BEATS)
+    }
+
+    /// A voter that might do better, if this leader serves no majority. That happens when its lines lose only large packets, for example.
+    /// A node that has failed as leader gets no second try soon. So if all lines are thin, the last leader has the time that it needs.
+    fn successor_if_stuck(&self, beat: Duration, leader: NodeId, local: Vitals) -> Option<NodeId> {
+        let waits = |vitals: &Vitals| vitals.lag.max(vitals.stall).max(local.lag) >= beat * MAX_DELAY_BEATS;
+        let heard = || self.all.iter().filter_map(|(_, vitals)| vitals.as_ref());
+        let is_stuck = heard().any(waits)
+            && !self.is_majority(heard().filter(|vitals| vitals.is_healthy && !waits(vitals)).count());
+        if !is_stuck || !self.is_majority(self.without(leader).count()) {
+            return None;
+        }
+        // Such a voter applies what it gets, so its own disk and processor are not the cause.
+        let fit = self.without(leader).filter(|(_, vitals)| {
+            vitals.lag < beat && (vitals.is_healthy || vitals.stall >= beat) && !vitals.declines_lead
+        });
+        fit.map(|(node, _)| node).min_by_key(|node| self.rank(*node))
     }
 
     fn without(&self, node: NodeId) -> impl Iterator<Item = (NodeId, Vitals)> {
@@ -193,6 +215,23 @@ mod tests {
         assert_eq!(lead(&[fit(0, 0), fit(0, 9), fit(0, 0)]).1, [], "one follower is cut off");
         assert_eq!(lead(&[fit(0, 0), fit(0, 9), None]).1, [], "that follower could not win an election");
         assert_eq!(lead(&[fit(5, 5); 3]).1, [], "all are slow");
+    }
+
+    #[test]
+    fn leader_that_serves_no_majority_gives_way_to_a_voter_that_has_not_failed_yet() {
+        let successor = |all: [Option<Vitals>; 3]| {
+            lead(&all).0.successor_if_stuck(BEAT, NodeId(0), all[0]?).map(|node| node.0)
+        };
+        let failed = fit(0, 0).map(|vitals| Vitals { declines_lead: true, ..vitals });
+        assert_eq!(successor([fit(5, 0), failed, fit(0, 0)]), Some(2), "its entries reach nobody");
+        assert_eq!(
+            successor([fit(0, 0), fit(5, 0), fit(0, 5)]),
+            Some(2),
+            "each follower fails in one direction"
+        );
+        assert_eq!(successor([fit(5, 0), failed, failed]), None);
+        assert_eq!(successor([fit(5, 0), None, fit(0, 0)]), None, "one voter cannot be elected");
+        assert_eq!(successor([fit(0, 0), fit(5, 5), fit(0, 0)]), None, "a majority is served");
     }
 
     #[test]

@@ -110,7 +110,10 @@ impl DelayRule {
         if self.sickness.is_some() {
             let is_healthy =
                 local < (beat * MAX_DELAY_BEATS).max(baseline.unwrap_or_default() * SLOW_FACTOR) / 2;
-            if self.contradicted.update(is_healthy, now) >= Some(beat * self.quarantine) {
+            // A bad leader can have made most nodes sick. They must not all sit out their quarantines.
+            let is_needed = leader.is_some_and(|leader| leader.is_dispensable == Some(false));
+            let quarantine = if is_needed { QUARANTINE_BEATS[0] } else { self.quarantine };
+            if self.contradicted.update(is_healthy, now) >= Some(beat * quarantine) {
                 *self = Self { quarantine: self.quarantine, returned: now, ..Self::default() };
             }
         } else if self.contradicted.update(
@@ -190,6 +193,17 @@ mod tests {
         assert_eq!(
             with_stall(|second| if second % 30 < 10 { second % 30 } else { 0 }, Some(0)),
             [5, 15, 35, 50, 65, 90, 95]
+        );
+    }
+
+    #[test]
+    fn node_that_the_majority_needs_has_only_the_shortest_quarantine() {
+        let (mut rule, leader) =
+            (DelayRule::default(), Some(Vitals { is_dispensable: Some(false), ..Vitals::default() }));
+        let stall = |second| if second % 30 < 10 { BEAT * (second % 30) } else { Duration::ZERO };
+        assert_eq!(
+            changes(|second, now| rule.check(now, BEAT, Duration::ZERO, stall(second), leader)),
+            [5, 15, 35, 45, 65, 75, 95]
         );
     }
 

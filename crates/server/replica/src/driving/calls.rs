@@ -1,8 +1,10 @@
 //! The RPCs to peers that the `Member` state machine requests.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use openraft::async_runtime::WatchReceiver;
 use quartet_broker::{ConnectionId, LogIndex, NodeId};
 use quartet_replica_core::{DRAIN_TIMEOUT, PeerAnswer};
 use tokio::sync::mpsc;
@@ -11,11 +13,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use crate::formed::Formed;
-use crate::peers::proto;
+use crate::peers::{proto, wire};
 use crate::tick;
 
 /// The stream is given up after this time without an answer. The leader answers every second.
 const SILENCE: Duration = Duration::from_secs(4);
+
+/// A leader that gives way does not stand for so many election timeouts. With its longer log it would often win again.
+const ABSTINENCE: u32 = 6;
 
 /// Streams proposals to the leader, whose answers only show that it is alive. Returns the reason why the stream ended.
 pub(super) async fn propose(
@@ -53,4 +58,26 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
         Ok(Err(_)) => PeerAnswer::Failed,
         Err(_) => PeerAnswer::Late,
     }
+}
+
+/// Keeps a leader that has failed out of the next election. A `successor` starts that at once: Raft's own transfer would wait until it has
+/// all entries of this leader.
+///
+/// That is as safe as any election: a voter wins only with all committed entries, and the other commands are proposed again.
+pub(super) async fn give_way(formed: Arc<Formed>, successor: Option<NodeId>) {
+    let (peers, vote) = (&formed.peers, formed.raft.server_metrics().borrow_watched().vote);
+    let ask = async {
+        let to = if vote.leader_id.voted_for == formed.node().0 { successor? } else { return None };
+        let mut client = peers.channels(to, &peers.member(to)?).ok()?.control.clone();
+        let request = proto::TransferLeaderRequest {
+            vote: wire::put_vote(&vote),
+            to: to.0,
+            last: wire::put_log_id(None),
+        };
+        peers.answer(to, client.transfer_leader(peers.request(request)).await).ok()
+    };
+    formed.raft.runtime_config().elect(false);
+    timeout(SILENCE, ask).await.ok();
+    tokio::time::sleep(formed.config.timing.election_max * ABSTINENCE).await;
+    formed.raft.runtime_config().elect(true);
 }
