@@ -360,6 +360,7 @@ impl Member {
         LocalState {
             applied: self.facts.applied,
             is_live: self.boot.is_live,
+            is_stalled: self.window.stall(now) >= self.config.silence,
             stall: self.stream.as_ref().map_or(Duration::ZERO, |stream| stall.min(now - stream.since)),
             leader: self.stream.as_ref().and_then(|stream| self.vitals_of(stream.leader)),
         }

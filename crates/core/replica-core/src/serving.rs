@@ -39,6 +39,8 @@ pub enum Serving {
     Sick(Sickness),
     /// There is a leader, but this node has too many entries to apply, or one has waited too long.
     Behind,
+    /// There is a leader, but none of the commands that wait here has been applied for the time [`silence`](Config::silence).
+    Stalled,
     /// The `NodeUp` command that announces this node's start to the cluster is not applied yet.
     BootNotApplied,
     /// The node has just started, and asks the other members whether a site failover or a recovery has replaced its cluster.
@@ -77,6 +79,7 @@ impl Serving {
             Self::NoLeader => "no leader is heard",
             Self::Sick(sickness) => sickness.reason(),
             Self::Behind => "behind in applying the log",
+            Self::Stalled => "the requests of its clients are not committed",
             Self::BootNotApplied => "the start of this node is not committed yet",
             Self::AskingMembers => "asking the other members whether this cluster has been replaced",
             Self::Replaced => "its cluster has given way to another, which it joins when it can",
@@ -95,6 +98,8 @@ pub(crate) struct LocalState {
     pub(crate) is_live: bool,
     /// How long this node's proposals have made no progress. See [`Vitals::stall`].
     pub(crate) stall: Duration,
+    /// Whether that has lasted too long, under this leader and earlier ones.
+    pub(crate) is_stalled: bool,
     /// The health data of the leader, which may be this node. `None` if there is no recent data.
     pub(crate) leader: Option<Vitals>,
 }
@@ -161,7 +166,7 @@ impl ServingRule {
         &mut self,
         now: Moment,
         report: &Report,
-        LocalState { applied, is_live, stall, leader }: LocalState,
+        LocalState { applied, is_live, stall, is_stalled, leader }: LocalState,
         outputs: &mut Vec<Output>,
     ) -> Duration {
         self.led =
@@ -199,6 +204,8 @@ impl ServingRule {
             Serving::Sick(sickness)
         } else if is_behind {
             Serving::Behind
+        } else if is_stalled {
+            Serving::Stalled
         } else if !is_live {
             Serving::BootNotApplied
         } else {
@@ -215,7 +222,8 @@ impl ServingRule {
                 outputs.push(Output::CloseAll(CloseAllReason::Sick));
             }
         }
-        self.has_clients = serving.is_yes() || self.has_clients && serving == Serving::Behind;
+        self.has_clients =
+            serving.is_yes() || self.has_clients && matches!(serving, Serving::Behind | Serving::Stalled);
         self.vitals = Vitals {
             // Let a high lag decay slowly, because a check just after an entry was applied would see no lag even on a slow node.
             lag: lag
@@ -224,6 +232,7 @@ impl ServingRule {
             stall,
             is_healthy: self.has_clients && report.shortage.is_none(),
             out_for: self.out.update(self.is_sick() && is_live, now).unwrap_or_default(),
+            lacks_majority: self.led.is_some() && silent >= self.leaderless,
             wall: report.wall,
             ..Vitals::default()
         };

@@ -26,6 +26,8 @@ pub struct Vitals {
     pub is_dispensable: Option<bool>,
     /// Whether the node recently gave up the leadership because it was unhealthy, and should not get it back yet.
     pub declines_lead: bool,
+    /// From a leader: no majority has answered it for so long that it has closed its clients. Its heartbeat then counts for nothing.
+    pub lacks_majority: bool,
     /// Set by the leader: the last log index of the slowest standby. Followers keep the log after this index.
     pub standby_reached: Option<LogIndex>,
     /// The node's wall clock.

@@ -184,7 +184,7 @@ impl Peer for PeerService {
                 Err(Status::unavailable("this node's disk is stale"))
             }
             Ok(result) => {
-                if result.is_ok() {
+                if result.is_ok() && !heartbeat.is_some_and(|leader| leader.lacks_majority) {
                     contact.hear();
                 }
                 Ok(wire::put_append_result(result))

@@ -72,7 +72,7 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
     let at = match serving {
         Serving::Yes | Serving::Stopping => None,
         Serving::Forming => Some(0),
-        Serving::NoLeader | Serving::Behind | Serving::Sick(_) => {
+        Serving::NoLeader | Serving::Behind | Serving::Stalled | Serving::Sick(_) => {
             Some(if serving.is_leaderless() { 1 } else { 2 })
         }
         Serving::BootNotApplied

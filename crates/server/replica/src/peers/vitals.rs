@@ -22,6 +22,7 @@ pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap
         out_for,
         is_dispensable: is_spared,
         declines_lead,
+        lacks_majority,
         standby_reached,
         wall: _,
     } = member.read(|member| member.vitals_for(to));
@@ -37,6 +38,7 @@ pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap
                 out_for,
                 is_spared,
                 declines_lead,
+                lacks_majority,
                 standby_reached: standby_reached.map(|index| index.0),
                 wall: crate::tick::wall_clock().0,
             }
@@ -47,8 +49,17 @@ pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap
 
 /// Reads the peer's health report from `metadata`, if it has sent one.
 pub(crate) fn read(metadata: &MetadataMap) -> Option<Vitals> {
-    let proto::Vitals { lag, stall, is_fit, out_for, is_spared, declines_lead, standby_reached, wall } =
-        Message::decode(metadata.get_bin(KEY)?.to_bytes().ok()?).ok()?;
+    let proto::Vitals {
+        lag,
+        stall,
+        is_fit,
+        out_for,
+        is_spared,
+        declines_lead,
+        lacks_majority,
+        standby_reached,
+        wall,
+    } = Message::decode(metadata.get_bin(KEY)?.to_bytes().ok()?).ok()?;
     let [lag, stall, out_for] = [lag, stall, out_for].map(|time| Duration::from_millis(time.into()));
     Some(Vitals {
         lag,
@@ -57,6 +68,7 @@ pub(crate) fn read(metadata: &MetadataMap) -> Option<Vitals> {
         out_for,
         is_dispensable: is_spared,
         declines_lead,
+        lacks_majority,
         standby_reached: standby_reached.map(LogIndex),
         wall: Timestamp(wall),
     })
