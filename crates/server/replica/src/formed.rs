@@ -112,6 +112,8 @@ pub(crate) struct LeaderContact {
     pub(crate) waits_for_entries: AtomicBool,
     /// The last term whose leader was refused because it lacks entries that this node has committed.
     pub(crate) refused_term: AtomicU64,
+    /// The names of the voters that the leader hears, and that this node cannot call.
+    pub(crate) unreachable: Mutex<Vec<String>>,
 }
 
 impl LeaderContact {

@@ -28,6 +28,7 @@ pub(crate) mod leader_gone;
 pub(crate) mod membership_view;
 pub(crate) mod others_led;
 mod quorum;
+pub(crate) mod reach;
 pub(crate) mod seeds;
 pub(crate) mod switch_over;
 pub(crate) mod twin;

@@ -27,7 +27,9 @@ use crate::disk::{blocking, fenced, stale};
 use crate::driving::Driver;
 use crate::formed::{Formed, Raft};
 use crate::members::formation::{Formation, InitialCluster};
-use crate::members::{announce, complete_changes, fence, first_rules, leader_gone, others_led, seeds, twin};
+use crate::members::{
+    announce, complete_changes, fence, first_rules, leader_gone, others_led, reach, seeds, twin,
+};
 use crate::peers::channels::Peers;
 use crate::peers::client::PeerNetworkFactory;
 use crate::peers::peer_identity::PeerCheck;
@@ -269,6 +271,7 @@ async fn start(
     tokio::spawn(maintenance::run(formed.clone()));
     tokio::spawn(maintenance::purged_log::run(formed.clone()));
     tokio::spawn(maintenance::repair::run(formed.clone()));
+    tokio::spawn(reach::run(formed.clone()));
     tokio::spawn(seeds::run(formed.clone()));
     // These tasks wait for rare events, and then call peers.
     tokio::spawn(others_led::run(formed.clone()));

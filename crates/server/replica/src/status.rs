@@ -142,6 +142,8 @@ pub struct Status {
     pub seeds_remedy: Option<String>,
     /// Whether there is no leader, and this node lacks an entry that it knows to be committed.
     pub waits_for_entries: bool,
+    /// The names of the voters that the leader hears, and that this node cannot call.
+    pub unreachable: Vec<String>,
     /// Committed entries that are not applied yet, also those that have not arrived here.
     pub lag: u64,
     /// The last entry in the newest checkpoint.

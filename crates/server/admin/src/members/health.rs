@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use super::Member;
 use super::alarms::{alarms, summaries};
+use crate::alarms::AlarmKind;
 use crate::nodes::{Node, Role};
 
 /// The health of a cluster.
@@ -55,8 +56,10 @@ impl Health {
         if !members.iter().any(|member| member.role() == Some(Role::Leader)) {
             return Self::NoLeader;
         }
-        let dependable = voters.iter().filter(|member| member.status.as_ref().is_ok_and(Node::is_dependable));
-        let tolerates = dependable.count().saturating_sub(majority);
+        let dependable = Vec::from_iter(
+            voters.iter().flat_map(|member| &member.status).filter(|node| node.is_dependable()),
+        );
+        let tolerates = tolerated_losses(&dependable, majority);
         let mut faults: Vec<String> = members.iter().filter_map(Member::fault).collect();
         faults.extend(summaries(&alarms(members)));
         if faults.is_empty() { Self::Healthy { tolerates } } else { Self::Degraded { faults, tolerates } }
@@ -110,6 +113,19 @@ impl Health {
             Self::Unreachable => "unreachable: no node answers".to_owned(),
         }
     }
+}
+
+/// How many of these voters can be lost, whichever they are, so that one of the rest still reaches a majority.
+fn tolerated_losses(voters: &[&Node], majority: usize) -> usize {
+    let fails = |from: &Node, to: &Node| {
+        from.alarms.iter().any(|alarm| alarm.kind() == AlarmKind::PeerUnreachable && alarm.subject == to.name)
+    };
+    let reached =
+        |leader: &&Node| voters.iter().filter(|other| !fails(leader, other) && !fails(other, leader)).count();
+    let mut reach = Vec::from_iter(voters.iter().map(reached));
+    reach.sort_by(|a, b| b.cmp(a));
+    // At worst, those that reach the most are lost, and the next one has counted on all of them.
+    (0..).zip(reach).take_while(|(lost, reached)| *reached >= majority + lost).count().saturating_sub(1)
 }
 
 /// Returns how many voters are missing for a quorum. During joint consensus, both the old and the new voter set need a majority.
@@ -174,6 +190,32 @@ mod tests {
                 "degraded: node-3 does not serve (behind in applying the log); tolerates the loss of 0 more nodes"
                     .into()
             )
+        );
+    }
+
+    #[test]
+    fn cut_lines_between_followers_reduce_the_fault_tolerance() {
+        let tolerated = |voters: u64, cuts: &[(usize, u64)]| {
+            let mut nodes =
+                Vec::from_iter((1..=voters).flat_map(|number| member(number, Role::Follower).status));
+            for (from, to) in cuts {
+                nodes[from - 1].alarms.push(crate::alarms::Alarm::new(
+                    AlarmKind::PeerUnreachable,
+                    &format!("node-{to}"),
+                    "",
+                    "",
+                ));
+            }
+            tolerated_losses(&Vec::from_iter(&nodes), nodes.len() / 2 + 1)
+        };
+        assert_eq!([tolerated(3, &[]), tolerated(3, &[(2, 3)])], [1, 0]);
+        assert_eq!(
+            [
+                tolerated(5, &[(2, 3)]),
+                tolerated(5, &[(2, 3), (2, 4)]),
+                tolerated(5, &[(2, 4), (2, 5), (3, 4), (3, 5)])
+            ],
+            [2, 1, 0]
         );
     }
 

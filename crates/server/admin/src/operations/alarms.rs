@@ -75,6 +75,7 @@ pub enum AlarmKind {
     TenantIsolation = 38,
     SeedsTooFew = 39,
     EntriesMissing = 40,
+    PeerUnreachable = 41,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -149,6 +150,7 @@ impl AlarmKind {
             Self::SecretMissing => "a link's secret is missing",
             Self::OtherCluster => "another cluster calls its member",
             Self::SeedsTooFew => "the seeds could form a second cluster",
+            Self::PeerUnreachable => "calls to a peer fail",
             Self::EntriesMissing => "committed entries are missing",
             Self::TenantQuota => "a tenant has reached a quota",
             Self::TenantIsolation => "one tenant can disturb another",

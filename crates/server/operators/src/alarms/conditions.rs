@@ -47,6 +47,17 @@ pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Ala
         let remedy = "bring back the nodes that are missing, and check its disk; its log names the files";
         alarms.push(Alarm::new(AlarmKind::BacklogDamaged, "", cause, remedy));
     }
+    for peer in &status.unreachable {
+        let cause = format!(
+            "it cannot call {peer}, so QoS 0 messages for that node's clients are lost, and an election may fail"
+        );
+        alarms.push(Alarm::new(
+            AlarmKind::PeerUnreachable,
+            peer,
+            cause,
+            "check the firewall and the network between them",
+        ));
+    }
     if status.waits_for_entries {
         let [cause, remedy] = ENTRIES_MISSING;
         alarms.push(Alarm::new(AlarmKind::EntriesMissing, "", cause, remedy));

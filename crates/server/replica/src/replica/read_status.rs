@@ -63,6 +63,7 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         waits_for_entries: formed.is_some_and(|formed| {
             formed.contact.waits_for_entries.load(Ordering::Relaxed) && !others_led::is_led(formed)
         }),
+        unreachable: formed.map(|formed| formed.contact.unreachable.lock().clone()).unwrap_or_default(),
         lag: 0,
         checkpoint: LogIndex(0),
         purged: LogIndex(0),

@@ -1,0 +1,75 @@
+//! Finds voters that this voter cannot call, although the leader hears them. Raft itself needs those lines only when the leader is gone,
+//! so nothing else would show that the cluster does not survive that.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use quartet_broker::NodeId;
+use quartet_raft_log::MemberRecord;
+use tokio::time::timeout;
+
+use crate::formed::{Formed, LIVENESS};
+use crate::members::others_led::is_led;
+use crate::peers::proto;
+use crate::tick::tick;
+
+/// The interval of the calls while all are answered. Otherwise it is [`LIVENESS`].
+const INTERVAL: Duration = Duration::from_secs(3);
+
+/// How long an answer may take. That is enough for a TLS handshake across the world.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Calls the other followers until the replica stops.
+pub(crate) async fn run(formed: Arc<Formed>) {
+    formed.shutdown.stopping.run_until_cancelled(keep_calling(&formed)).await;
+}
+
+async fn keep_calling(formed: &Formed) {
+    // Since when each voter has failed to answer under each leader's term.
+    let mut silent = BTreeMap::<(NodeId, u64), Instant>::new();
+    loop {
+        tick(if silent.is_empty() { INTERVAL } else { LIVENESS }).await;
+        let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
+        let answers = join_all(peers.iter().map(|(node, member)| answers(formed, *node, member))).await;
+        let failed =
+            peers.iter().zip(answers).filter(|((node, _), answers)| !answers && is_up(formed, *node));
+        silent = failed
+            .map(|((node, _), _)| ((*node, term), silent.get(&(*node, term)).copied().unwrap_or(asked)))
+            .collect();
+        // The leader declares a dead node down within `silence`.
+        let lasting =
+            silent.iter().filter(|(_, since)| since.elapsed() >= formed.config.timing.silence + LIVENESS);
+        let names = Vec::from_iter(lasting.map(|((node, _), _)| formed.view.name_of(*node)));
+        if std::mem::replace(&mut *formed.contact.unreachable.lock(), names.clone()) != names
+            && !names.is_empty()
+        {
+            tracing::warn!(
+                "this node cannot call {}, although the leader can; check the firewall and the network",
+                names.join(", ")
+            );
+        }
+    }
+}
+
+/// None unless this node is a voter that follows a leader.
+fn other_followers(formed: &Formed) -> Vec<(NodeId, MemberRecord)> {
+    let leader = formed.leadership.borrow().leader.as_ref().map(|(leader, _)| *leader);
+    let followers =
+        formed.members().into_iter().filter(|(node, member)| Some(*node) != leader && !member.stays_learner);
+    let (own, others): (Vec<_>, Vec<_>) = followers.partition(|(node, _)| *node == formed.node());
+    if own.is_empty() || !is_led(formed) { Vec::new() } else { others }
+}
+
+fn is_up(formed: &Formed, node: NodeId) -> bool {
+    formed.view.roster.read().highest_boot(node).is_some_and(|(_, is_alive)| is_alive)
+}
+
+async fn answers(formed: &Formed, node: NodeId, member: &MemberRecord) -> bool {
+    let Ok(mut client) = formed.peers.channels(node, member).map(|channels| channels.control.clone()) else {
+        return false;
+    };
+    let answer = timeout(PATIENCE, client.is_led(formed.peers.request(proto::IsLedRequest::default()))).await;
+    answer.is_ok_and(|answer| formed.peers.answer(node, answer).is_ok())
+}
