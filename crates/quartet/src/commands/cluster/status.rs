@@ -257,5 +257,6 @@ mod tests {
         let json = json!(overview(&members, &Health::of(&members)));
         assert_eq!(json["digests"]["verdict"], "minority");
         assert_eq!(json["digests"]["differing"][0], 1);
+        assert_eq!(json["health"], "degraded");
     }
 }

@@ -14,6 +14,7 @@ pub(super) fn alarms(members: &[Member]) -> Vec<Alarm> {
     all.extend(short_of_disk(&nodes));
     all.extend(differing_login_files(&nodes));
     all.extend(split(members));
+    all.extend(differing_states(members, &nodes));
     all.extend(sites(members).iter().filter_map(sites::behind));
     all.extend(sites::unlike_layout(members));
     each_once(all)
@@ -93,6 +94,21 @@ fn differing_login_files(nodes: &[&Node]) -> Vec<Alarm> {
         Alarm::new(AlarmKind::LoginFilesDiffer, setting, cause, remedy)
     };
     differing.map(alarm).collect()
+}
+
+fn differing_states(members: &[Member], nodes: &[&Node]) -> Option<Alarm> {
+    let digests = verdict(members).filter(|digests| digests.verdict() == Verdict::Minority)?;
+    let names = Vec::from_iter(
+        nodes.iter().filter(|node| digests.differing.contains(&node.node_id)).map(|node| node.name.as_str()),
+    );
+    let cause = format!(
+        "the state of {} differed from the majority's after entry {}",
+        names.join(", "),
+        digests.index
+    );
+    let remedy =
+        "report this; such a node is rebuilt at its next start, and the states are compared every 10 s";
+    (!names.is_empty()).then(|| Alarm::new(AlarmKind::StatesDiffer, "", cause, remedy))
 }
 
 fn split(members: &[Member]) -> Option<Alarm> {
