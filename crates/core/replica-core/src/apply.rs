@@ -209,6 +209,11 @@ impl<H: Host> Applying<'_, H> {
         {
             self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
         }
+        if let ConnectionCommand::Disconnect(disconnect) = &command
+            && !disconnect.will_due
+        {
+            self.outcome.left_in_order.insert(disconnect.connection);
+        }
         if let ConnectionCommand::Publish(publish) = &mut command {
             publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
         }

@@ -4,6 +4,7 @@
 mod tests;
 pub(crate) mod turns;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem::take;
 use core::ops::AddAssign;
@@ -37,6 +38,8 @@ pub enum Pushed {
     /// The command waits for its turn, because it or an earlier command of its connection has many receivers and would slow down other
     /// clients.
     Held,
+    /// The command waits until its connection is [resumed](Outbox::resume).
+    Paused,
     /// The command was dropped, because the node is not registered as up in the incarnation that accepted the connection. So it could never
     /// be applied.
     Dropped,
@@ -84,7 +87,17 @@ pub struct Outbox {
     parcels: Vec<Parcel>,
 
     turns: FairQueue,
+    /// By the serial number of their connection.
+    paused: BTreeMap<u64, PausedCommands>,
     mutants: Mutants,
+}
+
+/// The commands that a connection has pushed since [`Outbox::pause`].
+#[derive(Debug, Default)]
+struct PausedCommands {
+    pauses: usize,
+    commands: Vec<HeldCommand>,
+    bytes: usize,
 }
 
 impl Outbox {
@@ -117,6 +130,13 @@ impl Outbox {
         let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
         let (steps, receivers) = (steps(command) + counted, if receivers < WIDE { 0 } else { receivers });
         let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(put_numbered_command(command, out)) };
+        if let Some(paused) = self.paused.get_mut(&connection.serial) {
+            let mut bytes = BytesMut::new();
+            let cost = encode(&mut bytes);
+            paused.bytes += bytes.len();
+            paused.commands.push(HeldCommand { bytes, steps, cost });
+            return Pushed::Paused;
+        }
         if self.turns.try_bypass(connection.serial, receivers)
             || receivers == 0 && mutant!(self.mutants, TurnOvertaken)
         {
@@ -130,6 +150,25 @@ impl Outbox {
         Pushed::Held
     }
 
+    /// Holds back the further commands of a connection, until each such call has had its [`resume`](Self::resume).
+    pub fn pause(&mut self, serial: u64) {
+        self.paused.entry(serial).or_default().pauses += 1;
+    }
+
+    /// Ends one [`pause`](Self::pause). Returns whether a command became ready to be proposed.
+    pub fn resume(&mut self, serial: u64, now: Moment) -> bool {
+        match self.paused.remove(&serial) {
+            Some(PausedCommands { pauses: 1, commands, .. }) => {
+                commands.into_iter().for_each(|command| self.turns.hold(serial, command))
+            }
+            Some(paused) => {
+                _ = self.paused.insert(serial, PausedCommands { pauses: paused.pauses - 1, ..paused })
+            }
+            None => {}
+        }
+        self.release(now, FairQueue::is_due)
+    }
+
     /// Releases the capacity of applied commands. Call it for each [`Output::Free`](crate::Output::Free). Returns whether a delayed command
     /// became ready to be proposed.
     pub fn free(&mut self, cost: WindowCost, now: Moment) -> bool {
@@ -137,16 +176,20 @@ impl Outbox {
         self.release(now, FairQueue::is_due)
     }
 
-    /// Makes all commands that were delayed for their high fan-out ready to be proposed. Call it before the node declares itself down, so
+    /// Makes all commands that were delayed or paused ready to be proposed. Call it before the node declares itself down, so
     /// that none is left behind.
     pub fn flush_delayed(&mut self, now: Moment) {
+        for (serial, paused) in take(&mut self.paused) {
+            paused.commands.into_iter().for_each(|command| self.turns.hold(serial, command));
+        }
         self.release(now, |_| true);
     }
 
-    /// The bytes of a connection's commands that are delayed because it publishes to many receivers. `serial` identifies the connection.
+    /// The bytes of a connection's commands that are delayed or paused. A pause itself counts as one, so that a takeover waits for it.
     #[must_use]
     pub fn delayed_bytes(&self, serial: u64) -> usize {
         self.turns.bytes_of(serial)
+            + self.paused.get(&serial).map_or(0, |paused| paused.bytes + paused.pauses)
     }
 
     fn release(&mut self, now: Moment, is_due: impl Fn(&FairQueue) -> bool) -> bool {
@@ -179,7 +222,11 @@ impl Outbox {
     #[must_use]
     pub fn held(&self) -> (u64, u64) {
         let parcels = self.parcels.iter().map(|parcel| (parcel.count.into(), parcel.commands.len() as u64));
-        parcels.chain(self.turns.sizes()).fold((0, 0), |sum, more| (sum.0 + more.0, sum.1 + more.1))
+        let paused = self.paused.values().map(|paused| (paused.commands.len() as u64, paused.bytes as u64));
+        parcels
+            .chain(self.turns.sizes())
+            .chain(paused)
+            .fold((0, 0), |sum, more| (sum.0 + more.0, sum.1 + more.1))
     }
 }
 

@@ -198,6 +198,8 @@ struct Task {
     session: Option<SessionSlot>,
     /// The topic of the client's will message, if it has one.
     will_topic: Option<Topic>,
+    /// Whether a QoS 0 message has bypassed the log, and nothing has waited for it yet.
+    has_sent_directly: bool,
     handshake_clock: HandshakeClock,
     open_handshakes: OpenHandshakes,
     send_window: SendWindow,
@@ -279,6 +281,7 @@ impl Task {
             protocol,
             session: None,
             will_topic: None,
+            has_sent_directly: false,
             handshake_clock: HandshakeClock::default(),
             open_handshakes: OpenHandshakes::default(),
             send_window: SendWindow::default(),
@@ -526,11 +529,25 @@ impl Task {
         let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
         let logged = match behind || message.retain {
             true => Some(message),
-            false => self.context.qos0.publish(session, self.id.serial, &self.mailbox, message),
+            false => self.context.qos0.publish(
+                session,
+                self.id.serial,
+                &self.mailbox,
+                self.will_topic.is_some(),
+                message,
+            ),
         };
+        self.has_sent_directly |= logged.is_none();
         if let Some(message) = logged {
             let command = self.connection.through_log(session, message);
             self.propose(command, permit);
+        }
+    }
+
+    /// Keeps what goes through the log next from overtaking the QoS 0 messages that went directly to other nodes.
+    fn follow_direct_messages(&mut self) {
+        if std::mem::take(&mut self.has_sent_directly) {
+            self.context.replica.hold_behind_qos0(self.id.serial);
         }
     }
 
@@ -587,6 +604,15 @@ impl Task {
             self.count_proposed(publish);
         }
         self.remember_command(&command);
+        match &command {
+            ConnectionCommand::Publish(publish) if publish.packet_id.is_none() => {
+                self.follow_direct_messages()
+            }
+            ConnectionCommand::Disconnect(end) if end.will_due && self.will_topic.is_some() => {
+                self.follow_direct_messages()
+            }
+            _ => {}
+        }
         if let ConnectionCommand::Subscribe(subscribe) = &mut command {
             self.judge_workers(subscribe);
         }

@@ -89,6 +89,7 @@ impl Qos0Router {
         session: SessionSlot,
         serial: u64,
         mailbox: &Mailbox,
+        has_will: bool,
         message: Message,
     ) -> Option<Message> {
         // Drop the message under severe memory pressure, unless it may be a Sparkplug birth: later data would then be decoded with outdated
@@ -113,7 +114,7 @@ impl Qos0Router {
         };
         // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
         // message back until they have applied that entry.
-        let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox) };
+        let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox), has_will };
         for (node, chosen) in receivers.nodes {
             replica.send_qos0(node, &message, &chosen, publisher);
         }

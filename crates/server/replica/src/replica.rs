@@ -298,6 +298,15 @@ impl Replica {
         formed.qos0.send(node, message, chosen, publisher);
     }
 
+    /// Holds back the further commands of a connection, and its takeover, until the peers have the QoS 0 messages that were sent so far.
+    /// That takes a round trip, and some seconds at most.
+    pub fn hold_behind_qos0(&self, serial: u64) {
+        if let Some(arrival) = self.formation.formed().and_then(|formed| formed.qos0.arrival()) {
+            let _on = self.lifetime.runtime().enter();
+            self.parts.inlet.pause_during(serial, arrival);
+        }
+    }
+
     /// A message of the state, from memory or from disk; `None` if it was released in the meantime. Blocks.
     #[must_use]
     pub fn message(&self, handle: MessageHandle) -> Option<Arc<Message>> {

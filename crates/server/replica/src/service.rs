@@ -77,6 +77,7 @@ impl Peer for PeerService {
     type CopyStateStream = Answers<proto::SnapshotRequest>;
     type PulseStream = Answers<proto::PulseResponse>;
     type FetchBacklogStream = Answers<proto::BacklogBlock>;
+    type QoS0Stream = Answers<proto::QoS0Receipt>;
     type ProposeStream = Answers<proto::ProposeResponse>;
 
     async fn hello(
@@ -427,10 +428,10 @@ impl Peer for PeerService {
     async fn qo_s0(
         &self,
         request: Request<Streaming<proto::QoS0Batch>>,
-    ) -> Result<Response<proto::QoS0Response>, Status> {
+    ) -> Result<Response<Self::QoS0Stream>, Status> {
         let (formed, node) = self.enter(&request)?;
-        qos0::receive::receive(&formed.qos0_receiver, node, request.into_inner()).await?;
-        Ok(formed.peers.peer_check.answer(proto::QoS0Response {}))
+        let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), node, request.into_inner());
+        Ok(formed.peers.peer_check.answer(receipts.map(Ok).boxed()))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The result of applying one log entry: what this node has to send, close, count and report.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -27,6 +28,8 @@ pub struct EntryOutcome {
     /// Publisher and topic of the entry's QoS 0 messages from other nodes. Used to keep them in order with the QoS 0 messages that bypass
     /// the log.
     pub peers_qos0: Vec<(ConnectionId, Topic)>,
+    /// The connections whose DISCONNECT has discarded their will. Their direct QoS 0 messages may still follow.
+    pub left_in_order: BTreeSet<ConnectionId>,
     /// The current ACL, if the entry changed either the ACL or the groups of a user who has sessions. Otherwise `None`.
     pub access: Option<AccessState>,
     /// Clients whose sessions an operator has ended.

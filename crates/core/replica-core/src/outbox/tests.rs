@@ -11,8 +11,13 @@ const LOCAL: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 
 /// Builds an outbox with one command for each pair of (connection serial, number of receivers).
 fn filled(commands: &[(u64, u64)]) -> Outbox {
+    filled_after_pauses(&[], commands)
+}
+
+fn filled_after_pauses(paused: &[u64], commands: &[(u64, u64)]) -> Outbox {
     let mut outbox = Outbox::default();
     outbox.set_live(Some(LOCAL), Moment::START);
+    paused.iter().for_each(|serial| outbox.pause(*serial));
     for (index, (serial, receivers)) in (0..).zip(commands) {
         let connection = ConnectionId { node: LOCAL.node, boot: LOCAL.boot, serial: *serial };
         let command = ConnectionCommand::Disconnect(Disconnect::lost(connection, SessionSlot(index)));
@@ -80,4 +85,13 @@ fn outbox_releases_all_delayed_commands_when_the_node_is_declared_down() {
     assert!(outbox.delayed_bytes(1) > 0);
     outbox.set_live(None, Moment::START);
     assert_eq!(rounds(outbox), [[0, 1, 2]]);
+}
+
+#[test]
+fn paused_connection_keeps_its_order_and_delays_no_other() {
+    let mut outbox = filled_after_pauses(&[1, 1, 3], &[(3, 0), (1, 100), (1, 0), (2, 0)]);
+    assert_eq!([(); 2].map(|()| outbox.resume(1, Moment::START)), [false, true]);
+    assert!(outbox.delayed_bytes(1) == 0 && outbox.delayed_bytes(3) > 0);
+    outbox.flush_delayed(Moment::START);
+    assert_eq!(rounds(outbox), [[3, 1, 2, 0]]);
 }

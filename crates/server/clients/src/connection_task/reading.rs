@@ -131,6 +131,10 @@ impl Task {
                         tokio::time::sleep(REFILL).then(async move |()| replica.permit(bytes).await),
                     ));
                 }
+                // The takeover publishes the will.
+                if self.will_topic.is_some() {
+                    self.follow_direct_messages();
+                }
                 self.connection.set_awaited(false);
                 self.mailbox.finish.complete();
                 return None;

@@ -1,12 +1,13 @@
 //! Passes the effects of an applied entry to this node's connections, its shared `View` and its diagnostic log. The order of the steps
 //! matters.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use quartet_broker::{LogIndex, RouteChange, SessionSlot};
+use quartet_broker::{ConnectionId, LogIndex, RouteChange, SessionSlot};
 use quartet_raft_log::Poisoned;
 use quartet_replica_core::apply::{EntryOutcome, Tally};
 
@@ -40,8 +41,9 @@ impl Performer {
                 log.add(Missed { receiver: Some(receiver), reason, count }, now);
             }
         }
-        if !outcome.peers_qos0.is_empty() {
-            before_entry(&self.qos0_receiver, LogIndex(index), &outcome.peers_qos0);
+        let dead = self.dead_connections(&outcome.routes, &outcome.left_in_order);
+        if !outcome.peers_qos0.is_empty() || !dead.is_empty() {
+            before_entry(&self.qos0_receiver, LogIndex(index), &outcome.peers_qos0, &dead);
         }
         if let Some(access) = outcome.access {
             // Publish the new ACL before the effects, so that no connection gets a message that the new ACL forbids.
@@ -65,6 +67,21 @@ impl Performer {
             let mut routes = view.routes.write();
             drained.into_iter().for_each(|session| routes.apply(&RouteChange::Drained { session }));
         }
+    }
+
+    /// The connections that an entry ends with their wills, if they have any. Call it before the routes follow that entry.
+    fn dead_connections(
+        &self,
+        changes: &[RouteChange],
+        left_in_order: &BTreeSet<ConnectionId>,
+    ) -> Vec<ConnectionId> {
+        let ended = changes.iter().filter_map(|change| match change {
+            RouteChange::Attached { session, .. } | RouteChange::Detached { session } => {
+                self.view.routes.read().owner(*session)
+            }
+            _ => None,
+        });
+        ended.filter(|connection| !left_in_order.contains(connection)).collect()
     }
 
     /// Adds an entry's outcome to the counters. Called only once the entry is complete, so that a replay after a panic does not count

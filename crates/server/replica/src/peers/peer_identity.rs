@@ -216,6 +216,11 @@ impl PeerCheck {
         self.known.lock().get(&node).map(|known| known.release.clone())
     }
 
+    /// The newest cluster version that `node` knows, if this process has met it.
+    pub(crate) fn cluster_version_of(&self, node: NodeId) -> Option<u16> {
+        self.known.lock().get(&node).map(|known| known.release.cluster_version)
+    }
+
     /// The error for this node if a peer refused it because its disk belongs to another cluster.
     pub(crate) fn refused_by_other_cluster(&self, status: &Status) -> Option<Error> {
         let theirs = status.metadata().get(OTHER_CLUSTER_KEY)?.to_str().ok()?;

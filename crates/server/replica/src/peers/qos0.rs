@@ -3,31 +3,48 @@
 //! Each message is sent once, in batches over one call for each peer. The queue of a peer is bounded in bytes. If it is full or the peer
 //! is unreachable, the newest message is dropped and counted, as QoS 0 allows. Each message names the log entry after which it must be
 //! delivered, and a peer that has not applied that entry delays the message (`qos0/receive.rs`).
+//!
+//! The peer sends receipts when it is asked. So the messages that a broken call may have lost are counted, and what a connection sends
+//! through the log can wait for its earlier direct messages.
 
 mod delayed_messages;
 pub(crate) mod inbox;
+mod peer_queue;
 pub(crate) mod receive;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use quartet_broker::{LogIndex, Message, NodeId};
 use quartet_codec::message::encode_message;
 use tokio::sync::{Notify, mpsc};
+use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 
 use super::channels::{PeerChannels, Peers};
 use super::proto;
 use crate::ChosenConsumer;
+use crate::counters::Counters;
+use crate::tick::tick;
+use peer_queue::PeerQueue;
 
-/// The target size of a batch in bytes, including per-message overhead. A single message may be larger.
-const BATCH_BYTES: usize = 256 << 10;
+/// While messages flow, a receipt is asked for at this interval. If the call breaks, those since the last receipt count as dropped.
+const RECEIPT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A peer sends receipts if it knows this cluster version.
+const RECEIPTS_SINCE: u16 = 7;
+
+/// How often the count of dropped messages is looked at, and the pause after a log line about it.
+const DROPS_LOOK: Duration = Duration::from_secs(3);
+const DROPS_PAUSE: Duration = Duration::from_secs(60);
 
 /// The cost of a queued message besides its bytes: its place in the queue and the overhead of the allocator.
 const MESSAGE_COST: usize = size_of::<proto::QoS0Message>() + 64;
@@ -42,6 +59,8 @@ pub struct QoS0Publisher {
     pub serial: u64,
     /// The last log entry with an effect on this connection. A peer delivers the message only after that entry, to preserve order.
     pub after: LogIndex,
+    /// Whether the connection has a will. A peer delivers no message after it.
+    pub has_will: bool,
 }
 
 /// Forwards QoS 0 messages to peers, through one bounded queue for each.
@@ -55,18 +74,6 @@ pub(crate) struct QoS0Sender {
     runtime: tokio::runtime::Handle,
 }
 
-#[derive(Default)]
-struct PeerQueue {
-    waiting: Mutex<WaitingMessages>,
-    filled: Notify,
-}
-
-#[derive(Default)]
-struct WaitingMessages {
-    messages: VecDeque<proto::QoS0Message>,
-    bytes: usize,
-}
-
 impl QoS0Sender {
     pub(crate) fn new(
         peers: Arc<Peers>,
@@ -75,6 +82,7 @@ impl QoS0Sender {
         stopping: CancellationToken,
         runtime: tokio::runtime::Handle,
     ) -> Self {
+        runtime.spawn(stopping.clone().run_until_cancelled_owned(log_drops(Arc::clone(&peers.counters))));
         Self { peers, after, limit, stopping, queues: Mutex::default(), runtime }
     }
 
@@ -105,18 +113,24 @@ impl QoS0Sender {
             // Read the index now, not when sending: by then it could name an entry with a later message of this publisher.
             after: publisher.after.0.max(self.after.load(Ordering::Acquire)),
             publisher: Some(publisher.serial),
+            has_will: publisher.has_will,
         };
-        let cost = cost(&message);
-        let mut waiting = queue.waiting.lock();
-        if waiting.bytes + cost > self.limit {
-            drop(waiting);
+        if !queue.push(message, self.limit) {
             counters.qos0_dropped.one();
-            return;
         }
-        waiting.bytes += cost;
-        waiting.messages.push_back(message);
-        drop(waiting);
-        queue.filled.notify_one();
+    }
+
+    /// A bounded wait until the peers have all messages that were sent so far. `None` if there is nothing to wait for.
+    pub(crate) fn arrival(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let open = Vec::from_iter(
+            self.queues
+                .lock()
+                .values()
+                .filter_map(|queue| Some((queue.ask_for_receipt()?, Arc::clone(queue)))),
+        );
+        (!open.is_empty()).then_some(async move {
+            join_all(open.iter().map(|(last, queue)| queue.wait_for(*last))).await;
+        })
     }
 
     /// Returns the queue for `node`, creating it and its sending task on first use. `None` if the node is not a member.
@@ -140,27 +154,19 @@ impl QoS0Sender {
     }
 }
 
-impl PeerQueue {
-    /// The next batch; empty if no message waits.
-    fn take(&self) -> Vec<proto::QoS0Message> {
-        let mut waiting = self.waiting.lock();
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        while bytes < BATCH_BYTES {
-            let Some(message) = waiting.messages.pop_front() else { break };
-            let cost = cost(&message);
-            waiting.bytes -= cost;
-            bytes += cost;
-            batch.push(message);
+/// Names in the log the messages that this node has dropped, as their sender or as their receiver.
+async fn log_drops(counters: Arc<Counters>) {
+    let mut said = 0;
+    loop {
+        tick(DROPS_LOOK).await;
+        if let messages @ 1.. = counters.qos0_dropped.get() - said {
+            said += messages;
+            tracing::warn!(
+                messages,
+                "QoS 0 messages were dropped between nodes, since a node or its line is down or too slow; to keep them, publish at QoS 1 or 2"
+            );
+            sleep(DROPS_PAUSE).await;
         }
-        batch
-    }
-
-    /// Drops all waiting messages and returns their number.
-    fn clear(&self) -> usize {
-        let mut waiting = self.waiting.lock();
-        waiting.bytes = 0;
-        waiting.messages.drain(..).count()
     }
 }
 
@@ -180,37 +186,54 @@ async fn deliver(peers: &Peers, node: NodeId, queue: &PeerQueue) {
             // The node was removed. Messages for its former clients may still come.
             None => queue.filled.notified().await,
         }
-        let dropped = queue.clear();
-        peers.counters.qos0_dropped.add(dropped as u64);
-        tokio::time::sleep(BACKOFF).await;
+        peers.counters.qos0_dropped.add(queue.clear());
+        sleep(BACKOFF).await;
     }
 }
 
 /// Sends batches from `queue` over one streaming RPC, until the RPC breaks.
 async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
     let (batches, outbound) = mpsc::channel(2);
+    let sent = Notify::new();
     let feed = async {
-        loop {
-            let Ok(permit) = batches.reserve().await else { return };
-            let messages = queue.take();
-            if messages.is_empty() {
+        while let Ok(permit) = batches.reserve().await {
+            let Some(batch) = queue.take() else {
                 drop(permit);
                 queue.filled.notified().await;
                 continue;
+            };
+            peers.counters.qos0_sent.add(batch.messages.len() as u64);
+            if peers
+                .peer_check
+                .cluster_version_of(channels.node)
+                .is_some_and(|version| version < RECEIPTS_SINCE)
+            {
+                queue.note_receipt(batch.last);
+            } else if !batch.wants_receipt {
+                sent.notify_one();
             }
-            peers.counters.qos0_sent.add(messages.len() as u64);
-            permit.send(proto::QoS0Batch { messages });
+            permit.send(batch);
+        }
+    };
+    let ask = async {
+        loop {
+            sent.notified().await;
+            tick(RECEIPT_INTERVAL).await;
+            queue.ask_for_receipt();
         }
     };
     let call = async {
         let mut client = channels.proposals.clone();
         let response = client.qo_s0(peers.request(ReceiverStream::new(outbound))).await;
-        if let Err(status) = peers.answer(channels.node, response) {
-            tracing::debug!("the QoS 0 call to node {} ended: {status}", channels.node.0);
+        let mut receipts = peers.answer(channels.node, response)?;
+        while let Some(proto::QoS0Receipt { last }) = receipts.message().await? {
+            queue.note_receipt(last);
         }
+        Ok::<_, Status>(())
     };
     tokio::select! {
         () = feed => {}
-        () = call => {}
+        () = ask => {}
+        ended = call => tracing::debug!("the QoS 0 call to node {} ended: {ended:?}", channels.node.0),
     }
 }

@@ -135,6 +135,24 @@ impl Inlet {
         }
     }
 
+    /// Holds back the further commands of a connection until `wait` has ended, which it must do soon.
+    pub(crate) fn pause_during(
+        self: &Arc<Self>,
+        serial: u64,
+        wait: impl Future<Output = ()> + Send + 'static,
+    ) {
+        self.waiting.lock().outbox.pause(serial);
+        let inlet = Arc::clone(self);
+        tokio::spawn(async move {
+            wait.await;
+            let mut waiting = inlet.waiting.lock();
+            waiting.is_urgent |= waiting.outbox.resume(serial, tick::now());
+            drop(waiting);
+            inlet.wake.notify_one();
+            inlet.turned.notify_waiters();
+        });
+    }
+
     /// Releases all commands that fair queueing is holding back; see [`Outbox::flush_delayed`].
     pub(crate) fn end_turns(&self) {
         self.waiting.lock().outbox.flush_delayed(tick::now());
@@ -161,7 +179,7 @@ impl Inlet {
         };
         let mut waiting = self.waiting.lock();
         match waiting.outbox.push(command, receivers, tick::now, pay) {
-            Pushed::Packed => {}
+            Pushed::Packed | Pushed::Paused => {}
             Pushed::Held => self.counters.turn_waits.one(),
             Pushed::Dropped => return self.counters.proposed_for_dead_boot.one(),
         }

@@ -3,9 +3,9 @@
 //! A publisher's messages may alternate between the direct path and the log, and either path can be the faster one:
 //!
 //! - A direct message that is early waits for the entry that it names.
-//! - Before an entry with QoS 0 messages of a peer is performed, the direct messages that waited for earlier entries are delivered.
-//! - A direct message that comes after a later one of its publisher and topic is dropped. QoS 0 may be lost, but must keep its order
-//!   [MQTT-4.6.0-6].
+//! - A logged message or a will waits at its own node until this one has the direct messages before it (`peer_queue.rs`).
+//! - Before such an entry is performed, the direct messages that waited for earlier entries are delivered.
+//! - That node does not wait for ever. A direct message that then comes too late is dropped: QoS 0 may be lost, but must keep its order.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -15,16 +15,27 @@ use quartet_broker::{LogIndex, NodeId};
 
 use super::delayed_messages::DelayedMessages;
 
-/// The minimum number of flows (pairs of connection and topic) that are remembered. At most twice as many are, which takes 2 MiB. Far fewer
+/// The minimum number of flows that are remembered. At most twice as many are, which takes 2 MiB. Far fewer
 /// flows are logged while a direct message is in transit.
 const REMEMBERED_FLOWS: usize = 28_000;
 
-/// The messages of one connection on one topic.
+/// Something of one connection that goes through the log.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Flow<'a> {
     pub(crate) node: NodeId,
     pub(crate) serial: u64,
-    pub(crate) topic: &'a [u8],
+    pub(crate) what: Logged<'a>,
+}
+
+/// What a direct message must not come after.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(crate) enum Logged<'a> {
+    /// A QoS 0 message.
+    Message,
+    /// A QoS 0 message with this topic [MQTT-4.6.0-6]. Only this counts for a node before 0.7.0, whose logged messages do not wait.
+    Topic(&'a [u8]),
+    /// The end of the connection, without a DISCONNECT that discards its will.
+    Death,
 }
 
 /// Identifies one streaming RPC on which a peer sends QoS 0 messages.
@@ -36,7 +47,7 @@ pub(super) struct Call(u64);
 pub(crate) struct Inbox<T> {
     delayed: BTreeMap<Call, DelayedMessages<T>>,
     calls: u64,
-    /// Maps the hash of a flow (connection and topic) to the last log entry with one of its messages. When the first table is full, it
+    /// Maps the hash of a flow to the last log entry with one of its messages. When the first table is full, it
     /// replaces the second.
     logged: [HashMap<u64, LogIndex>; 2],
     hasher: RandomState,
@@ -88,7 +99,7 @@ impl<T> Inbox<T> {
         self.delayed.get_mut(&call).map_or(0, |delayed| delayed.expire(since))
     }
 
-    /// Records that log entry `entry` contains a message from this connection and topic.
+    /// Records that log entry `entry` contains something of this flow.
     pub(super) fn logged(&mut self, flow: Flow<'_>, entry: LogIndex) {
         if self.logged[0].len() >= REMEMBERED_FLOWS {
             self.logged.swap(0, 1);
@@ -112,7 +123,7 @@ impl<T> Inbox<T> {
 mod tests {
     use super::*;
 
-    const FLOW: Flow<'_> = Flow { node: NodeId(1), serial: 7, topic: b"t" };
+    const FLOW: Flow<'_> = Flow { node: NodeId(1), serial: 7, what: Logged::Topic(b"t") };
 
     #[test]
     fn message_is_overtaken_only_by_a_later_one_from_the_same_connection_and_topic() {
@@ -120,9 +131,11 @@ mod tests {
         inbox.logged(FLOW, LogIndex(5));
         assert!(inbox.is_overtaken(FLOW, LogIndex(4)));
         assert!(!inbox.is_overtaken(FLOW, LogIndex(5)), "it was sent after that entry");
-        for other in
-            [Flow { node: NodeId(2), ..FLOW }, Flow { serial: 8, ..FLOW }, Flow { topic: b"u", ..FLOW }]
-        {
+        for other in [
+            Flow { node: NodeId(2), ..FLOW },
+            Flow { serial: 8, ..FLOW },
+            Flow { what: Logged::Topic(b"u"), ..FLOW },
+        ] {
             assert!(!inbox.is_overtaken(other, LogIndex(4)), "{other:?}");
         }
     }

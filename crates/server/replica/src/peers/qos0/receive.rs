@@ -9,15 +9,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
 use quartet_broker::{Boot, ConnectionId, LogIndex, NodeId};
 use quartet_codec::message::decode_message;
 use quartet_packet::Topic;
+use tokio::sync::watch;
+use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use super::inbox::{Call, Flow, Inbox};
+use super::inbox::{Call, Flow, Inbox, Logged};
 use super::{cost, proto};
 use crate::config::Config;
 use crate::counters::Counters;
@@ -48,11 +50,24 @@ struct IncomingMessages<'a> {
     call: Call,
 }
 
-/// Delivers the messages of `node` until the call ends.
-pub(crate) async fn receive(
+/// Delivers the messages of `node` until the call ends. Returns the receipts.
+pub(crate) fn start(
+    receiver: Arc<QoS0Receiver>,
+    node: NodeId,
+    batches: Streaming<proto::QoS0Batch>,
+) -> impl Stream<Item = proto::QoS0Receipt> {
+    let (receipt, receipts) = watch::channel(proto::QoS0Receipt::default());
+    tokio::spawn(async move {
+        receiver.stopping.run_until_cancelled(receive(&receiver, node, batches, receipt)).await
+    });
+    WatchStream::from_changes(receipts)
+}
+
+async fn receive(
     receiver: &QoS0Receiver,
     node: NodeId,
     mut batches: Streaming<proto::QoS0Batch>,
+    receipt: watch::Sender<proto::QoS0Receipt>,
 ) -> Result<(), Status> {
     let call = lock(receiver).open(receiver.config.limits.qos0_queue);
     let incoming = IncomingMessages { receiver, node, call };
@@ -63,8 +78,11 @@ pub(crate) async fn receive(
         tokio::select! {
             batch = batches.next() => match batch {
                 Some(batch) => {
-                    let begun = Instant::now();
-                    incoming.take(batch?);
+                    let (begun, batch @ proto::QoS0Batch { last, wants_receipt, .. }) = (Instant::now(), batch?);
+                    incoming.take(batch);
+                    if wants_receipt {
+                        receipt.send_replace(proto::QoS0Receipt { last });
+                    }
                     turn.worked_since(begun).await;
                 }
                 None => return Ok(()),
@@ -76,13 +94,21 @@ pub(crate) async fn receive(
     }
 }
 
-/// Call before performing an entry with QoS 0 messages from peers. Delivers the delayed messages that precede it, and records the entry's
-/// publishers and topics, given in `logged`.
-pub(crate) fn before_entry(receiver: &QoS0Receiver, entry: LogIndex, logged: &[(ConnectionId, Topic)]) {
+/// Call before performing an entry in which connections of peers have `logged` QoS 0 messages, or are `dead`. Delivers the delayed messages
+/// that precede it, and records what later ones must not follow.
+pub(crate) fn before_entry(
+    receiver: &QoS0Receiver,
+    entry: LogIndex,
+    logged: &[(ConnectionId, Topic)],
+    dead: &[ConnectionId],
+) {
     let mut inbox = lock(receiver);
     deliver(receiver, inbox.release(receiver.view.performed()));
-    for (publisher, topic) in logged {
-        inbox.logged(Flow { node: publisher.node, serial: publisher.serial, topic: topic.as_bytes() }, entry);
+    let messages = logged
+        .iter()
+        .flat_map(|(from, topic)| [(from, Logged::Message), (from, Logged::Topic(topic.as_bytes()))]);
+    for (from, what) in messages.chain(dead.iter().map(|from| (from, Logged::Death))) {
+        inbox.logged(Flow { node: from.node, serial: from.serial, what }, entry);
     }
 }
 
@@ -95,11 +121,18 @@ impl IncomingMessages<'_> {
         let mut messages = inbox.release(performed);
         let (mut received, mut dropped) = (0, 0);
         for sent in batch.messages {
-            let (after, cost, publisher) = (LogIndex(sent.after), cost(&sent), sent.publisher);
+            let (after, cost, publisher, has_will) =
+                (LogIndex(sent.after), cost(&sent), sent.publisher, sent.has_will);
             let Some(message) = message(sent) else { continue };
             received += 1;
-            let topic = message.message.topic.as_bytes();
-            if publisher.is_some_and(|serial| inbox.is_overtaken(Flow { node, serial, topic }, after)) {
+            let follows =
+                |what| publisher.is_some_and(|serial| inbox.is_overtaken(Flow { node, serial, what }, after));
+            let later = if batch.last > 0 {
+                Logged::Message
+            } else {
+                Logged::Topic(message.message.topic.as_bytes())
+            };
+            if follows(later) || (has_will && follows(Logged::Death)) {
                 dropped += 1;
             } else if after <= performed {
                 messages.push(message);

@@ -1,0 +1,114 @@
+//! The QoS 0 messages for one peer, from their publication to the peer's receipt. They are numbered from 1.
+//!
+//! ```text
+//!   … settled ] [ on their way … taken ] [ waiting … queued ]
+//! ```
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
+
+use super::{cost, proto};
+
+/// The target size of a batch in bytes, including per-message overhead. A single message may be larger.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// Nobody waits for a peer that has sent no receipt for this long. That is several round trips across the world.
+const SILENCE: Duration = Duration::from_secs(1);
+
+/// The longest wait for a peer that is slow but sends receipts. A connection's acknowledgements wait as long.
+const LONGEST_WAIT: Duration = Duration::from_secs(4);
+
+#[derive(Default)]
+pub(super) struct PeerQueue {
+    state: Mutex<State>,
+    /// The messages up to this number have a receipt, or are counted as dropped.
+    settled: watch::Sender<u64>,
+    /// Notified when [`take`](Self::take) may have a batch.
+    pub(super) filled: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    waiting: VecDeque<proto::QoS0Message>,
+    bytes: usize,
+    queued: u64,
+    /// A receipt is wanted for the messages up to this number, and was asked for up to that one.
+    wanted: u64,
+    asked: u64,
+    /// After a wait in vain, nobody waits again until the message with this number has its receipt.
+    late: Option<u64>,
+}
+
+impl PeerQueue {
+    /// Returns false if the message does not fit into `limit` bytes.
+    pub(super) fn push(&self, message: proto::QoS0Message, limit: usize) -> bool {
+        let (cost, mut state) = (cost(&message), self.state.lock());
+        if state.bytes + cost > limit {
+            return false;
+        }
+        state.bytes += cost;
+        state.queued += 1;
+        state.waiting.push_back(message);
+        drop(state);
+        self.filled.notify_one();
+        true
+    }
+
+    /// The next batch. It has no message if it only asks for a receipt.
+    pub(super) fn take(&self) -> Option<proto::QoS0Batch> {
+        let (mut state, mut messages, mut bytes) = (self.state.lock(), Vec::new(), 0);
+        while bytes < BATCH_BYTES
+            && let Some(message) = state.waiting.pop_front()
+        {
+            bytes += cost(&message);
+            messages.push(message);
+        }
+        state.bytes -= bytes;
+        let (last, wants_receipt) = (state.queued - state.waiting.len() as u64, state.wanted > state.asked);
+        if wants_receipt {
+            state.asked = last;
+        }
+        (wants_receipt || !messages.is_empty()).then_some(proto::QoS0Batch { messages, last, wants_receipt })
+    }
+
+    /// Asks for the receipt of all messages so far. Returns the number of the last one, if it is worth waiting for.
+    pub(super) fn ask_for_receipt(&self) -> Option<u64> {
+        let mut state = self.state.lock();
+        if state.queued <= *self.settled.borrow() {
+            return None;
+        }
+        state.wanted = state.queued;
+        self.filled.notify_one();
+        state.late.is_none().then_some(state.queued)
+    }
+
+    pub(super) fn note_receipt(&self, last: u64) {
+        self.state.lock().late.take_if(|late| *late <= last);
+        self.settled.send_modify(|settled| *settled = last.max(*settled));
+    }
+
+    /// Waits until the messages up to `last` are settled, or until the peer proves too slow.
+    pub(super) async fn wait_for(&self, last: u64) {
+        let mut settled = self.settled.subscribe();
+        let progress = async {
+            while *settled.borrow_and_update() < last && timeout(SILENCE, settled.changed()).await.is_ok() {}
+        };
+        timeout(LONGEST_WAIT, progress).await.ok();
+        let mut state = self.state.lock();
+        if *settled.borrow() < last {
+            state.late = Some(state.queued);
+        }
+    }
+
+    /// Gives up all messages without a receipt, since their call has broken. Returns their number.
+    pub(super) fn clear(&self) -> u64 {
+        let mut state = self.state.lock();
+        let dropped = state.queued.saturating_sub(self.settled.send_replace(state.queued));
+        *state = State { queued: state.queued, late: state.late, ..State::default() };
+        dropped
+    }
+}
