@@ -429,8 +429,9 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<proto::QoS0Batch>>,
     ) -> Result<Response<Self::QoS0Stream>, Status> {
-        let (formed, node) = self.enter(&request)?;
-        let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), node, request.into_inner());
+        let formed = self.formed()?;
+        let from = formed.peers.admit(request.metadata(), request.extensions().get())?;
+        let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), from, request.into_inner());
         Ok(formed.peers.peer_check.answer(receipts.map(Ok).boxed()))
     }
 }

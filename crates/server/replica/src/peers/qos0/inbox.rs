@@ -47,6 +47,8 @@ pub(super) struct Call(u64);
 pub(crate) struct Inbox<T> {
     delayed: BTreeMap<Call, DelayedMessages<T>>,
     calls: u64,
+    /// For each peer: the incarnation of its process, and the number of its last message that has arrived.
+    newest: BTreeMap<NodeId, (u64, u64)>,
     /// Maps the hash of a flow to the last log entry with one of its messages. When the first table is full, it
     /// replaces the second.
     logged: [HashMap<u64, LogIndex>; 2],
@@ -55,7 +57,13 @@ pub(crate) struct Inbox<T> {
 
 impl<T> Default for Inbox<T> {
     fn default() -> Self {
-        Self { delayed: BTreeMap::new(), calls: 0, logged: Default::default(), hasher: RandomState::new() }
+        Self {
+            delayed: BTreeMap::new(),
+            calls: 0,
+            newest: BTreeMap::new(),
+            logged: Default::default(),
+            hasher: RandomState::new(),
+        }
     }
 }
 
@@ -70,6 +78,17 @@ impl<T> Inbox<T> {
     /// Ends a call. Returns the number of its delayed messages, which are dropped: they must not come after those of the next call.
     pub(super) fn close(&mut self, call: Call) -> usize {
         self.delayed.remove(&call).map_or(0, |delayed| delayed.len())
+    }
+
+    /// Notes a batch that ends with the message `last`. Returns false if a later one has come before it: when a cut ends, TCP still delivers
+    /// what a broken call has left behind. Its sender has counted that as dropped.
+    pub(super) fn is_in_order(&mut self, node: NodeId, incarnation: u64, last: u64) -> bool {
+        let newest = self.newest.entry(node).or_default();
+        let is_in_order = newest.0 != incarnation || newest.1 <= last;
+        if is_in_order {
+            *newest = (incarnation, last);
+        }
+        is_in_order
     }
 
     /// Delays a message until the effects of log entry `after` are performed. Returns false, dropping the message, if the buffer is full.

@@ -24,6 +24,7 @@ use super::{cost, proto};
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::long_work::{self, Turn};
+use crate::peers::peer_identity::PeerIdentity;
 use crate::sink::{ChosenConsumer, QoS0Message, Sink};
 use crate::view::View;
 
@@ -47,30 +48,31 @@ pub(crate) struct QoS0Receiver {
 struct IncomingMessages<'a> {
     receiver: &'a QoS0Receiver,
     node: NodeId,
+    incarnation: u64,
     call: Call,
 }
 
-/// Delivers the messages of `node` until the call ends. Returns the receipts.
+/// Delivers the messages of a peer until the call ends. Returns the receipts.
 pub(crate) fn start(
     receiver: Arc<QoS0Receiver>,
-    node: NodeId,
+    from: PeerIdentity,
     batches: Streaming<proto::QoS0Batch>,
 ) -> impl Stream<Item = proto::QoS0Receipt> {
     let (receipt, receipts) = watch::channel(proto::QoS0Receipt::default());
     tokio::spawn(async move {
-        receiver.stopping.run_until_cancelled(receive(&receiver, node, batches, receipt)).await
+        receiver.stopping.run_until_cancelled(receive(&receiver, from, batches, receipt)).await
     });
     WatchStream::from_changes(receipts)
 }
 
 async fn receive(
     receiver: &QoS0Receiver,
-    node: NodeId,
+    PeerIdentity { node, incarnation, .. }: PeerIdentity,
     mut batches: Streaming<proto::QoS0Batch>,
     receipt: watch::Sender<proto::QoS0Receipt>,
 ) -> Result<(), Status> {
     let call = lock(receiver).open(receiver.config.limits.qos0_queue);
-    let incoming = IncomingMessages { receiver, node, call };
+    let incoming = IncomingMessages { receiver, node, incarnation, call };
     let mut clock = tokio::time::interval(CHECK_INTERVAL);
     let mut turn = Turn::default();
     loop {
@@ -114,8 +116,11 @@ pub(crate) fn before_entry(
 
 impl IncomingMessages<'_> {
     fn take(&self, batch: proto::QoS0Batch) {
-        let Self { receiver, node, call } = *self;
+        let Self { receiver, node, incarnation, call } = *self;
         let mut inbox = lock(receiver);
+        if !inbox.is_in_order(node, incarnation, batch.last) {
+            return;
+        }
         let performed = receiver.view.performed();
         // Release delayed messages first, before later ones of the same publishers.
         let mut messages = inbox.release(performed);
