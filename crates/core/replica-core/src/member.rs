@@ -384,7 +384,7 @@ impl Member {
             node,
             self.serving.vitals,
             self.serving.unapplied(now),
-            self.serving.is_sick(),
+            self.serving.sickness(),
         );
         if hand_over.is_some() {
             self.declines_lead_until = Some(now + beat * DECLINE_LEAD_BEATS);

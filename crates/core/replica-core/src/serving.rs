@@ -149,7 +149,11 @@ impl ServingRule {
     }
 
     pub(crate) fn is_sick(&self) -> bool {
-        matches!(self.serving, Serving::Sick(_))
+        self.sickness().is_some()
+    }
+
+    pub(crate) fn sickness(&self) -> Option<Sickness> {
+        if let Serving::Sick(sickness) = self.serving { Some(sickness) } else { None }
     }
 
     pub(crate) fn is_needed(&self) -> bool {

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use quartet_broker::NodeId;
 
-use crate::serving::sickness::{MAX_DELAY_BEATS, SLOW_FACTOR, Since};
+use crate::serving::sickness::{MAX_DELAY_BEATS, SLOW_FACTOR, Sickness, Since};
 use crate::{Moment, Output, Vitals};
 
 /// A follower whose proposals have stalled for this many beats (seconds, by default) is taken to be unable to reach the leader. The value
@@ -120,16 +120,19 @@ impl Voters {
         leader: NodeId,
         local: Vitals,
         unapplied: Duration,
-        is_sick: bool,
+        sickness: Option<Sickness>,
     ) -> Option<Output> {
         let is_unreached = |vitals: &Vitals| {
             vitals.stall
                 >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
         };
         let best = self.without(leader).min_by_key(|(node, vitals)| {
-            (!vitals.is_healthy, vitals.lag >= beat, self.rank(*node), vitals.lag)
+            (!vitals.is_healthy, vitals.declines_lead, vitals.lag >= beat, self.rank(*node), vitals.lag)
         });
         let transfer = best.and_then(|(to, best)| {
+            // This node's delays may have been the fault of the leader before it, which must then not get the leadership back.
+            let is_sick = sickness
+                .is_some_and(|why| !(best.declines_lead && matches!(why, Sickness::Slow | Sickness::CutOff)));
             Some(Output::HandOver(
                 to,
                 match () {
@@ -201,7 +204,14 @@ mod tests {
         let (mut voters, local) = (Voters::default(), all[0].expect("the leader has vitals"));
         let outputs = Vec::from_iter((0..10).map(|second| Moment(BEAT * second)).filter_map(|now| {
             voters.update(now, BEAT, (0..).map(NodeId).zip(all.iter().copied()).collect());
-            voters.hand_over(now, BEAT, NodeId(0), local, local.lag, !local.is_healthy)
+            voters.hand_over(
+                now,
+                BEAT,
+                NodeId(0),
+                local,
+                local.lag,
+                (!local.is_healthy).then_some(Sickness::Slow),
+            )
         }));
         (voters, outputs)
     }
