@@ -156,11 +156,16 @@ impl Cluster {
 
     /// Waits until each voter has acknowledged a new message.
     pub fn until_all_serve(&mut self) {
+        self.until_served_by(&self.voters.clone());
+    }
+
+    /// Waits until each of these nodes has acknowledged a new message.
+    pub fn until_served_by(&mut self, nodes: &[Machine]) {
         let begun = now();
         self.until("all nodes serve", |cluster| {
             let has_served =
                 |node| history::with(|history| history.acknowledged_up_to.get(node) > Some(&begun));
-            cluster.voters.iter().all(|voter| has_served(voter) && cluster.nodes[voter].is_ready())
+            nodes.iter().all(|node| has_served(node) && cluster.nodes[node].is_ready())
         });
     }
 

@@ -1,5 +1,7 @@
 //! What an operator does, with the admin client that the command line uses.
 
+pub(crate) mod chores;
+
 use std::time::Duration;
 
 use quartet_admin::members::{self, Member};

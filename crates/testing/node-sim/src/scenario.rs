@@ -9,7 +9,7 @@ use crate::checks::WITHIN;
 use crate::client::{Farewell, Hopping, Plan, Publishing, Subscription};
 use crate::cluster::Cluster;
 use crate::faults::{Fault, KINDS, Kind};
-use crate::operator::Change;
+use crate::operator::{Change, chores};
 use crate::world::machine::Machine;
 use crate::world::random::{chance, millis, number, pick};
 
@@ -43,6 +43,9 @@ pub(crate) fn run() {
     let mut scenario = Scenario { cluster: Cluster::forming(seeds, &keys.join("\n")), kinds };
     scenario.form(joining);
     draw_clients(&mut scenario.cluster);
+    if chance(30) {
+        scenario.cluster.spawn(chores::run(scenario.cluster.voters.clone()));
+    }
     scenario.cluster.run_for(millis(500..=3000));
     for _ in 0..number(1..=3) {
         match number(1..=12) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Finding, Monitor, WITHIN};
 use crate::history::{End, History};
+use crate::world::now;
 
 /// A node closes its clients up to so long before it reports that it is out of service: in a graceful stop.
 const NOTICE: Duration = Duration::from_secs(10);
@@ -18,10 +19,10 @@ pub(super) fn none_is_false(history: &History, monitor: &Monitor) -> Result<(), 
             (history.messages[will].sent, &history.connections[history.messages[will].connection]);
         let stayed_until = |end: Duration| history.stayed_in_service(connection.node, opened..end + NOTICE);
         let is_false = match connection.ended {
-            None => true,
+            None => stayed_until(now()),
             // Every client keeps its Keep Alive, and its line has no faults.
             Some((closed, End::ByNode(_))) => connection.accepted.is_some() && stayed_until(closed),
-            // A DISCONNECT at a node that hangs can lose against the client's next CONNECT (docs/clients.md).
+            // A DISCONNECT at a node that hangs can lose against the client's next CONNECT (docs/conformance.md).
             Some((closed, End::Disconnected(said))) => {
                 stayed_until(closed) && monitor.was_calm(said.saturating_sub(WITHIN / 4)..closed + WITHIN / 4)
             }
