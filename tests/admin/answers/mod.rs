@@ -1,4 +1,4 @@
-//! Compares the answers of the HTTP API and of operator commands with golden files recorded from release 0.3.0.
+//! Compares the answers of the HTTP API and of operator commands with golden files, which the last release must match too.
 //!
 //! A golden file is also the test's script. An unindented line is a step, and the indented lines below it are the expected answer:
 //!
@@ -28,7 +28,8 @@ use plant::{Plant, last_release};
 
 /// JSON fields whose values differ between runs or releases. Only their types are compared.
 const VOLATILE: &str = "applied behaviour boot cluster_id committed digest index lag last_log leader_id loaded messages_received \
-    messages_sent newest_behaviour node_id process_id release serial since stream term time version at";
+    messages_sent newest_behaviour node_id process_id release serial since stream term time version at \
+    budget_bytes bytes_per_second free_disk_bytes memory_bytes memory_mark_bytes room_bytes set_at";
 
 #[test]
 fn http_api_responses_match_the_golden_file() -> Result<()> {
@@ -105,16 +106,7 @@ fn steady(text: &str) -> String {
                 Vec::from_iter(line.split_whitespace().map(|word| if is_number(word) { "#" } else { word }))
                     .join(" ")
             };
-            Vec::from_iter(
-                text.lines()
-                    .filter(|line| {
-                        !["limits  ", "set aside  ", "expired  ", "filtered  ", "idempotency keys: "]
-                            .iter()
-                            .any(|new| line.starts_with(new))
-                    })
-                    .map(line),
-            )
-            .join("\n")
+            Vec::from_iter(text.lines().map(line)).join("\n")
         }
     }
 }
@@ -125,44 +117,15 @@ fn steady_json(key: &str, value: &mut Value) {
         Value::Object(fields) => {
             // Only nodes started by tests report `test_switches`.
             fields.remove("test_switches");
-            // Drop objects that release 0.3.0 lacks. `tests/storage/backlog_operator.rs` and `tests/clients/browser` check them.
-            fields.retain(|key, value| {
-                !(["backlog", "limits", "machine"].contains(&key.as_str()) && value.is_object())
-            });
-            // Drop more fields that release 0.3.0 lacks. `tests/security/users` and `tests/storage/collectors` check them.
-            if fields.contains_key("made_milliseconds") || fields.contains_key("removed") {
-                fields.retain(|key, _| {
-                    !["users", "tokens", "stream_messages", "delayed_messages", "empty_groups", "loaded"]
-                        .contains(&key.as_str())
-                });
-            }
-            // Drop fields that release 0.5.0 lacks. `tests/restarts` checks them.
-            let of_restarts =
-                ["resumed_handshakes", "open_resumed_handshakes", "stuck", "qos2_window", "idempotency_keys"];
-            fields.retain(|key, _| !of_restarts.contains(&key.as_str()));
-            // Drop the time and publisher of retained messages, which release 0.5.0 lacks. `messages.rs` checks them.
-            fields.retain(|key, _| !["set_at", "set_by"].contains(&key.as_str()));
-            if fields.contains_key("definition") {
-                fields.retain(|key, _| {
-                    ![
-                        "messages_on_disk",
-                        "set_aside",
-                        "expired",
-                        "filtered",
-                        "lost",
-                        "last_loss",
-                        "stands_at",
-                    ]
-                    .contains(&key.as_str())
-                });
-            }
             // Mask a link's runtime status, because its task starts and stops on its own. Mask a backup's size, which depends on the
             // release.
             let own = match (fields.get("definition"), fields.get("made_milliseconds")) {
                 (Some(_), _) if fields["state"] == "paused" => "node last_error last_error_milliseconds_ago",
                 (Some(_), _) => "node last_error last_error_milliseconds_ago state",
                 (_, Some(_)) => "bytes",
-                (None, None) => "",
+                // Which disk is the smallest, and whether a queue has grown just now, is chance.
+                (None, None) if key == "budget_disk" => "node",
+                (None, None) => "lasts_milliseconds",
             };
             for (_, value) in fields.iter_mut().filter(|(key, _)| own.split(' ').any(|known| known == *key)) {
                 *value = json!("*");
