@@ -9,6 +9,5 @@ mod networks;
 mod poison;
 mod returning;
 mod shutdown;
-mod sick_node;
 pub(crate) mod sites;
 mod slow_disks;

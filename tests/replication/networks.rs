@@ -1,9 +1,4 @@
-//! Tests the network between nodes, with partial partitions and with high latency.
-//!
-//! ```text
-//!   five voters, node 5 dead:        leader 1 ─── 2 ─── 3        nobody hears 1 but 2, and 2, 3 and 4 are a majority
-//!                                                 └──── 4 ──┘
-//! ```
+//! Tests a network with high latency between the nodes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use quartet_chaos::Brokers;
 use quartet_chaos::cluster::{LocalCluster, WireState};
 use quartet_tests::{
-    Client, Connect, LIMIT, Publisher, SOON, Traffic, Version, eventually, frame, quartet, quartet_binary,
-    speed, story, tell, unique,
+    Connect, LIMIT, Publisher, SOON, Traffic, Version, eventually, quartet, quartet_binary, speed, story,
+    unique,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -29,7 +24,7 @@ const LARGE: (usize, usize) = (12, 1_000_000);
 struct Linked {
     local: LocalCluster,
     addresses: Vec<SocketAddr>,
-    directory: TempDir,
+    _directory: TempDir,
 }
 
 impl Linked {
@@ -37,7 +32,7 @@ impl Linked {
         let directory = tempfile::Builder::new().prefix("quartet-test-").tempdir()?;
         let local = LocalCluster::start(directory.path(), &[quartet_binary()?], nodes, settings).await?;
         let addresses = local.addresses().iter().map(|address| address.parse()).collect::<Result<_, _>>()?;
-        let linked = Self { local, addresses, directory };
+        let linked = Self { local, addresses, _directory: directory };
         linked.leader(&(0..usize::from(nodes)).collect::<Vec<_>>()).await?;
         Ok(linked)
     }
@@ -109,78 +104,6 @@ impl Linked {
     }
 }
 
-/// If only one voter still hears the old leader, that voter must not prevent the others from electing a new one.
-#[test]
-fn leader_that_reaches_only_one_of_four_followers_is_replaced() -> Result<()> {
-    story(LIMIT, async {
-        let linked = Linked::start(5, "").await?;
-        let leader = linked.leader(&[0, 1, 2, 3, 4]).await?;
-        let others: Vec<usize> = (0..5).filter(|node| *node != leader).collect();
-        let [near, far, farther, dead] = others[..] else { unreachable!("five without one") };
-        let mut traffic = linked.traffic(&[near, far, farther], 2, 20).await?;
-        traffic.goes_on(100).await?;
-        linked.local.kill(dead).await?;
-        traffic.goes_on(100).await?;
-        let cut = Instant::now();
-        let links = linked.local.wires().context("they can be cut")?;
-        let apart = |one, other| one == leader && [far, farther].contains(&other);
-        links.set(
-            |from, to| if apart(from, to) || apart(to, from) { WireState::Silent } else { WireState::Open },
-        );
-        let elected = linked.leader(&[near, far, farther]).await?;
-        ensure!(elected != leader, "it leads without a majority");
-        traffic.goes_on(100).await?;
-        tell(format!("    another leader and acknowledgements again {:.1?} after the cut", cut.elapsed()));
-        links.heal();
-        linked.local.start(dead).await?;
-        linked.leader(&[0, 1, 2, 3, 4]).await?;
-        traffic.end(linked.addresses[leader]).await.map(drop)
-    })
-}
-
-/// The copy has forgotten the election. With the deposed leader it would be a majority that lacks acknowledged messages.
-#[test]
-fn disk_that_was_set_back_follows_no_deposed_leader() -> Result<()> {
-    story(LIMIT, async {
-        let linked = Linked::start(3, "").await?;
-        let deposed = linked.leader(&[0, 1, 2]).await?;
-        let (old, good) = ((deposed + 1) % 3, (deposed + 2) % 3);
-        let links = linked.local.wires().context("they can be cut")?;
-        let cut_off =
-            |others: &[usize]| {
-                let apart = |one, other| one == deposed && others.contains(&other);
-                links.set(|from, to| {
-                    if apart(from, to) || apart(to, from) { WireState::Refused } else { WireState::Open }
-                });
-            };
-        let name = format!("node-{}", old + 1);
-        let [data, snapshot] =
-            ["data", "snapshot"].map(|part| linked.directory.path().join(&name).join(part));
-        linked.local.pause(old).await?;
-        cut_off(&[old, good]);
-        ensure!(
-            tokio::process::Command::new("cp").arg("-a").args([&data, &snapshot]).status().await?.success(),
-            "no copy"
-        );
-        linked.local.resume(old).await?;
-        linked.leader(&[old, good]).await?;
-        // Any other leader would know what the copy has confirmed, and stop it.
-        let address = linked.local.grpc()[good].to_string();
-        quartet(&["cluster", "transfer-leader", &name, "--address", &address]).await?.expect_code(0)?;
-        let mut traffic = linked.traffic(&[good], 1, 20).await?;
-        traffic.goes_on(100).await?;
-        linked.local.kill(old).await?;
-        std::fs::remove_dir_all(&data)?;
-        std::fs::rename(snapshot, data)?;
-        cut_off(&[good]);
-        linked.local.start(old).await?;
-        traffic.goes_on(100).await?;
-        links.heal();
-        linked.leader(&[0, 1, 2]).await?;
-        traffic.end(linked.addresses[deposed]).await.map(drop)
-    })
-}
-
 /// How long throughput is measured.
 const MEASURED: Duration = Duration::from_secs(6);
 
@@ -210,41 +133,5 @@ fn nodes_50_and_150_ms_apart_serve() -> Result<()> {
             traffic.end(linked.addresses[leader]).await?;
         }
         Ok(())
-    })
-}
-
-/// Otherwise a message from another node could overtake the DISCONNECT. It would count as sent, so it would get DUP and never expire.
-#[test]
-fn socket_closes_after_the_disconnect_is_committed() -> Result<()> {
-    story(LIMIT, async {
-        let linked = Linked::start(3, "").await?;
-        let leader = linked.leader(&[0, 1, 2]).await?;
-        let (far, connect) = ((leader + 1) % 3, Connect::kept(Version::V311, "device"));
-        let mut publisher =
-            Client::connect(linked.addresses[leader], &Connect::clean(Version::V5, "backend")).await?;
-        let mut device = Client::connect(linked.addresses[far], &connect).await?;
-        device.subscribe(1, &[("orders", 1)]).await?;
-        let wires = linked.local.wires().context("they can be made longer")?;
-        wires.set(
-            |from, _| if from == far { WireState::Slow(Duration::from_millis(150)) } else { WireState::Open },
-        );
-        device.send(&frame::disconnect()).await?;
-        device.closed().await?;
-        publisher.publish("orders", "later", 1, 1).await?;
-        let order = Client::connect(linked.addresses[leader], &connect).await?.take().await?;
-        ensure!(!order.dup, "{order} counts as sent to the closed connection");
-        Ok(())
-    })
-}
-
-#[test]
-fn socket_closes_after_a_disconnect_that_cannot_be_committed() -> Result<()> {
-    story(LIMIT, async {
-        let linked = Linked::start(3, "").await?;
-        let mut device =
-            Client::connect(linked.addresses[0], &Connect::kept(Version::V311, "device")).await?;
-        linked.local.wires().context("they can be cut")?.set(|_, _| WireState::Silent);
-        device.send(&frame::disconnect()).await?;
-        device.closed().await.map(drop)
     })
 }

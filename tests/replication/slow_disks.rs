@@ -1,11 +1,10 @@
 //! Disks that take up to a second for each sync: the cluster is slow, but works.
 
-use std::fs;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    Cluster, ClusterOptions, Connect, LIMIT, Publisher, Traffic, Version, size, speed, story, tell, unique,
+    Cluster, ClusterOptions, Connect, Publisher, Traffic, Version, size, speed, story, tell, unique,
 };
 use tokio::time::Instant;
 
@@ -44,37 +43,6 @@ fn disks_that_are_slow_to_sync_serve() -> Result<()> {
         for report in &judged.reports {
             ensure!(report.reconnects == 0, "{report:?}");
             speed::below("slow disks: the longest gap of a publisher", report.longest_gap, LONGEST)?;
-        }
-        Ok(())
-    })
-}
-
-/// Each step of an election syncs a vote, which takes longer than the election timeout.
-#[test]
-fn leader_is_elected_even_if_a_disk_sync_outlasts_the_election_timeout() -> Result<()> {
-    story(LIMIT, async {
-        let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
-        let delays = [0, 1, 2].map(|node| cluster.node_directory(node).join("delay"));
-        for (node, delay) in delays.iter().enumerate() {
-            let switch = ("QUARTET_TEST_SYNC_DELAY".to_owned(), delay.display().to_string());
-            cluster.node(node).set_environment(vec![switch]);
-            cluster.restart(node)?;
-        }
-        // The sync delays of the two nodes that survive the leader. If their logs are equal, the first becomes the candidate.
-        for milliseconds in [["1000", "1000"], ["0", "1000"], ["1000", "0"]] {
-            cluster.healthy().await?;
-            let (leader, before) = (cluster.leader().await?, term(&cluster, 0).await?);
-            let others = cluster.others(leader);
-            for (node, delay) in others.iter().zip(milliseconds) {
-                fs::write(&delays[*node], delay)?;
-            }
-            cluster.kill(leader)?;
-            cluster.node_serves(others[0]).await?;
-            let elections = term(&cluster, others[0]).await? - before;
-            // One election should be enough, but a busy machine may need a second.
-            ensure!(elections <= 2, "{elections} elections with syncs of {milliseconds:?} ms");
-            delays.iter().try_for_each(|delay| fs::write(delay, "0"))?;
-            cluster.restart(leader)?;
         }
         Ok(())
     })

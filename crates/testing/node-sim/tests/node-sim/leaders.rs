@@ -1,0 +1,90 @@
+//! A leader whose heartbeats arrive, but under which the cluster commits nothing.
+
+use quartet_node_sim::client::Plan;
+use quartet_node_sim::cluster::Cluster;
+use quartet_node_sim::faults::{Fault, both_ways, lines};
+use quartet_node_sim::world::network::Line;
+use quartet_node_sim::{history, log, process};
+
+use crate::{SECOND, loaded};
+
+const WRONG_MTU: Line = Line { largest_packet: 1450, ..Line::GOOD };
+
+#[test]
+fn leader_whose_lines_lose_large_packets_gives_way() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, b] = cluster.roles();
+        cluster.inject(Fault::Lines(both_ways(&[leader], &[a, b]), WRONG_MTU));
+        cluster.run_for(25 * SECOND);
+        assert!(cluster.leader().is_some_and(|now| now != leader));
+        cluster.judge();
+    });
+}
+
+#[test]
+fn leader_gives_way_if_one_follower_gets_no_entries_and_the_other_cannot_propose() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, b] = cluster.roles();
+        cluster.inject(Fault::Lines(vec![(leader, a), (b, leader)], WRONG_MTU));
+        cluster.run_for(25 * SECOND);
+        assert!(cluster.node(a).is_ready() && cluster.node(b).is_ready());
+        cluster.judge();
+    });
+}
+
+#[test]
+fn sick_leader_is_not_elected_again_for_its_longer_log() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, b] = cluster.roles();
+        cluster.inject(Fault::Lines(lines(&[leader], &[a, b]), WRONG_MTU));
+        cluster.inject(Fault::FullMemory(leader));
+        cluster.run_for(15 * SECOND);
+        assert_eq!(log::said("handing the leadership"), [leader]);
+        assert!(cluster.leader().is_some_and(|now| now != leader));
+        cluster.judge();
+    });
+}
+
+#[test]
+fn no_node_is_ready_and_leaders_stop_changing_if_all_lines_lose_large_packets() {
+    process::test(1, || {
+        let mut cluster = loaded(3);
+        cluster.inject(Fault::Lines(lines(&cluster.voters, &cluster.voters), WRONG_MTU));
+        cluster.run_for(60 * SECOND);
+        assert!(cluster.nodes.values().all(|node| !node.is_ready()));
+        assert!(log::said("handing the leadership").len() <= 3);
+        cluster.judge();
+    });
+}
+
+#[test]
+fn follower_that_is_cut_off_together_with_its_leader_closes_its_clients() {
+    process::test(1, || {
+        let mut cluster = Cluster::start(5, "");
+        let [leader, follower, others @ ..] = cluster.roles::<5>();
+        let client = cluster.add_client(Plan::SUBSCRIBER.at(follower));
+        cluster.run_for(SECOND);
+        cluster.inject(Fault::Lines(both_ways(&[leader, follower], &others), Line::CUT));
+        cluster.run_for(12 * SECOND);
+        assert!(!cluster.node(follower).is_ready() && !history::with(|history| history.is_connected(client)));
+        cluster.judge();
+    });
+}
+
+/// If only one voter still hears the old leader, that voter must not prevent the others from electing a new one.
+#[test]
+fn leader_that_reaches_only_one_of_four_followers_is_replaced() {
+    process::test(1, || {
+        let mut cluster = loaded(5);
+        let [leader, near, far, farther, dead] = cluster.roles();
+        cluster.inject(Fault::Kill(dead));
+        cluster.inject(Fault::Lines(both_ways(&[leader], &[far, farther]), Line::CUT));
+        cluster.run_for(SECOND);
+        cluster.until_promises_are_kept();
+        assert!(cluster.leader().is_some_and(|now| [near, far, farther].contains(&now)));
+        cluster.judge();
+    });
+}

@@ -1,0 +1,36 @@
+//! Tests on whole nodes in the simulation. Besides its own assertions, each passes the checks that every seed passes.
+#![cfg(target_os = "linux")]
+
+mod disconnects;
+mod disks;
+mod leaders;
+mod pauses;
+mod qos0;
+mod seeds;
+mod status;
+
+use std::time::Duration;
+
+use quartet_node_sim::client::{Plan, Publishing};
+use quartet_node_sim::cluster::Cluster;
+use quartet_packet::QoS;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Each node has a publisher with messages that need full packets.
+fn loaded(size: u8) -> Cluster {
+    let mut cluster = Cluster::start(size, "");
+    cluster.add_client(Plan::SUBSCRIBER);
+    for node in cluster.voters.clone() {
+        cluster.add_client(
+            Plan::publisher(Publishing {
+                burst: 10,
+                largest: 10_000,
+                ..Publishing::every(1000, QoS::ExactlyOnce)
+            })
+            .at(node),
+        );
+    }
+    cluster.run_for(2 * SECOND);
+    cluster
+}

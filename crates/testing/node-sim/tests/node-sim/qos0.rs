@@ -1,0 +1,92 @@
+//! QoS 0 messages that go directly from node to node, beside those that go through the log.
+
+use quartet_node_sim::client::{Farewell, Hopping, Plan, Publishing};
+use quartet_node_sim::cluster::Cluster;
+use quartet_node_sim::faults::Fault;
+use quartet_node_sim::world::network::Line;
+use quartet_node_sim::{history, log, process};
+use quartet_packet::QoS;
+
+use crate::SECOND;
+
+const DATA: Publishing = Publishing { burst: 4, ..Publishing::every(500, QoS::AtMostOnce) };
+
+/// The publisher and the subscriber are at the two followers, with this `line` from the one to the other. Returns how many messages were lost, and how
+/// many the nodes have counted as dropped. `judge` checks the order.
+fn across(line: Line, publisher: Plan) -> [u64; 2] {
+    let mut cluster = Cluster::start(3, "");
+    let [_, a, b] = cluster.roles();
+    let subscriber = cluster.add_client(Plan::SUBSCRIBER.at(b));
+    cluster.run_for(SECOND);
+    cluster.add_client(publisher.at(a));
+    cluster.run_for(2 * SECOND);
+    cluster.inject(Fault::Lines(vec![(a, b)], line));
+    cluster.run_for(10 * SECOND);
+    cluster.judge();
+    let lost = history::with(|history| {
+        let sent = history.messages.iter().filter(|message| message.qos == QoS::AtMostOnce).count();
+        assert!(sent >= 40, "only {sent} were sent");
+        sent - history.clients[subscriber]
+            .deliveries
+            .iter()
+            .filter(|delivery| delivery.qos == QoS::AtMostOnce)
+            .count()
+    });
+    [lost as u64, cluster.nodes.values().map(|node| node.metric("quartet_qos0_dropped")).sum()]
+}
+
+fn leaving(farewell: Farewell) -> Plan {
+    Plan {
+        will: Some(QoS::AtLeastOnce),
+        hopping: Some(Hopping { stays: SECOND, away: SECOND / 100, farewell }),
+        ..Plan::publisher(DATA)
+    }
+}
+
+#[test]
+fn retained_message_waits_for_the_data_before_it() {
+    process::test(2, || {
+        assert_eq!(
+            across(
+                Line::delayed(150),
+                Plan::publisher(Publishing { retained: 20, ..Publishing::every(100, QoS::AtMostOnce) })
+            ),
+            [0, 0]
+        )
+    });
+}
+
+#[test]
+fn will_waits_for_the_data_before_it() {
+    process::test(2, || assert_eq!(across(Line::delayed(150), leaving(Farewell::Close)), [0, 0]));
+}
+
+#[test]
+fn will_of_a_connection_that_is_taken_over_waits_too() {
+    process::test(2, || assert_eq!(across(Line::delayed(150), leaving(Farewell::Vanish)), [0, 0]));
+}
+
+#[test]
+fn data_before_a_disconnect_arrives_however_late() {
+    process::test(1, || assert_eq!(across(Line::delayed(1200), leaving(Farewell::Disconnect)), [0, 0]));
+}
+
+#[test]
+fn data_that_is_too_late_for_its_will_is_dropped_and_counted() {
+    process::test(1, || {
+        let hopping = Some(Hopping { stays: SECOND / 10, away: SECOND * 3, farewell: Farewell::Close });
+        let once =
+            Plan { hopping, publishing: Some(Publishing { burst: 20, ..DATA }), ..leaving(Farewell::Close) };
+        let [lost, counted] = across(Line::delayed(1200), once);
+        assert!(lost > 0 && counted == lost, "{lost} lost, {counted} counted");
+    });
+}
+
+#[test]
+fn all_that_a_cut_loses_is_counted_and_logged() {
+    process::test(2, || {
+        let [lost, counted] = across(Line::CUT, Plan::publisher(DATA));
+        assert!(lost > 0 && counted >= lost, "{lost} lost, {counted} counted");
+        assert!(!log::said("QoS 0 messages were dropped").is_empty());
+    });
+}
