@@ -86,20 +86,23 @@ compute() {
 lints() {
   if is_whole; then
     step "lints and documents" scripts/lint.sh
+    step "no node has planted bugs" no_node_has_planted_bugs
   else
     not_run "rustdoc: \`make lint\` runs it"
+    not_run "the check that no node compiles with planted bugs: \`make test-all\` runs it"
     step lints scripts/lint.sh --no-documents
   fi
-  step "no node has planted bugs" no_node_has_planted_bugs
 }
 
 simulation() {
-  local flags=()
+  local flags=() node_seeds=500
   if ! is_whole; then
-    flags=(--ci)
-    not_run "9,000 of the 10,000 seeds: \`make test-all\` runs them"
+    flags=(--ci) node_seeds=40
+    not_run "9,000 of the core's 10,000 seeds, and 460 of the 500 with whole nodes: \`make test-all\` runs them"
   fi
   step "the simulation" scripts/test-simulation.sh "${flags[@]}"
+  step "the simulation of whole nodes" env QUARTET_NODE_SEEDS=$node_seeds RUSTC_WRAPPER="$PWD/scripts/rustc-for-tests.sh" \
+    cargo test --locked --test node-sim
 }
 
 # Also after a failure: an interrupted apt would need repair.
