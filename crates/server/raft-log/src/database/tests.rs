@@ -1,7 +1,6 @@
 //! Tests of the database's RocksDB options, checked with RocksDB's own counters.
 
 use std::sync::Arc;
-use std::thread;
 
 use bytes::Bytes;
 use openraft::storage::RaftLogStorage;
@@ -70,7 +69,7 @@ async fn written_for_each_byte(kept: usize, memtable_bytes: usize) -> f64 {
     let mut shared = None;
     let opened = assemble(&config, |writer| {
         shared = Some(writer.shared());
-        Ok(Some(thread::spawn(move || writer.run())))
+        Ok(quartet_host::thread::Thread::spawn("writer", move || writer.run()).ok())
     });
     let (mut log, shared): (_, Arc<_>) = (opened.unwrap().log, shared.unwrap());
     let kept = (kept / BYTES) as u64;
