@@ -1,4 +1,4 @@
-//! The checks. [`Monitor`] runs all the time, with the faults in place. The others judge the history at the end.
+//! The checks. `Monitor` runs all the time, with the faults in place. The others judge the history at the end.
 
 mod deliveries;
 mod monitor;
