@@ -354,7 +354,7 @@ impl RaftLogStorage<TypeConfig> for RaftLog {
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
         self.shared.check()?;
-        Ok(*self.shared.committed.lock())
+        Ok(self.committed())
     }
 
     /// Returns when the entries can be read. `callback` is called when they are on disk.

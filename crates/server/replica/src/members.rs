@@ -24,6 +24,7 @@ pub(crate) mod fence;
 pub(crate) mod first_rules;
 mod follow;
 pub(crate) mod formation;
+pub(crate) mod leader_check;
 pub(crate) mod leader_gone;
 pub(crate) mod membership_view;
 pub(crate) mod others_led;

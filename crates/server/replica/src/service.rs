@@ -29,7 +29,7 @@ use crate::formed::{Formed, LIVENESS};
 use crate::maintenance::repair;
 use crate::members::change::MemberAddresses;
 use crate::members::formation::Formation;
-use crate::members::{announce, committed, fence, leader_gone, others_led};
+use crate::members::{announce, committed, fence, leader_check, leader_gone, others_led};
 use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::pulse::{PULSE_KEY, with_pulses};
@@ -165,9 +165,9 @@ impl Peer for PeerService {
                 .chain(request.prev_log_id)
                 .chain(request.leader_commit);
             let (vote, commit, contradicts_log) =
-                (request.vote, request.leader_commit, others_led::contradicts_log(&formed, named));
+                (request.vote, request.leader_commit, leader_check::contradicts_log(&formed, named));
             async move {
-                others_led::check_leader(&formed, vote, commit, contradicts_log)
+                leader_check::check_leader(&formed, vote, commit, contradicts_log)
                     .await
                     .map_err(|refusal| refuse.try_send(refusal).ok())
                     .is_ok()
@@ -278,11 +278,11 @@ impl Peer for PeerService {
         };
         let vote = wire::vote(&head.vote)?;
         let meta = wire::snapshot_meta(&head)?;
-        others_led::check_leader(
+        leader_check::check_leader(
             &formed,
             vote,
             meta.last_log_id,
-            others_led::contradicts_log(&formed, meta.last_log_id),
+            leader_check::contradicts_log(&formed, meta.last_log_id),
         )
         .await?;
         // The status `DataLoss` tells the leader not to resume this transfer.

@@ -60,24 +60,26 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
     }
 }
 
-/// Keeps a leader that has failed out of the next election. A `successor` starts that at once: Raft's own transfer would wait until it has
-/// all entries of this leader.
-///
-/// That is as safe as any election: a voter wins only with all committed entries, and the other commands are proposed again.
+/// Keeps a leader that has failed out of the next election. A `successor` starts that at once.
 pub(super) async fn give_way(formed: Arc<Formed>, successor: Option<NodeId>) {
-    let (peers, vote) = (&formed.peers, formed.raft.server_metrics().borrow_watched().vote);
-    let ask = async {
-        let to = if vote.leader_id.voted_for == formed.node().0 { successor? } else { return None };
-        let mut client = peers.channels(to, &peers.member(to)?).ok()?.control.clone();
-        let request = proto::TransferLeaderRequest {
-            vote: wire::put_vote(&vote),
-            to: to.0,
-            last: wire::put_log_id(None),
-        };
-        peers.answer(to, client.transfer_leader(peers.request(request)).await).ok()
-    };
     formed.raft.runtime_config().elect(false);
-    timeout(SILENCE, ask).await.ok();
+    if let Some(successor) = successor {
+        timeout(SILENCE, ask_to_stand(&formed, successor)).await.ok();
+    }
     tokio::time::sleep(formed.config.timing.election_max * ABSTINENCE).await;
     formed.raft.runtime_config().elect(true);
+}
+
+/// Asks a voter to start an election now. Raft's own transfer would wait until that voter has all entries of this leader.
+///
+/// That is as safe as any election: a voter wins only with all committed entries, and the other commands are proposed again.
+async fn ask_to_stand(formed: &Formed, to: NodeId) -> Option<proto::TransferLeaderResponse> {
+    let (peers, vote) = (&formed.peers, formed.raft.server_metrics().borrow_watched().vote);
+    if vote.leader_id.voted_for != formed.node().0 {
+        return None;
+    }
+    let mut client = peers.channels(to, &peers.member(to)?).ok()?.control.clone();
+    let request =
+        proto::TransferLeaderRequest { vote: wire::put_vote(&vote), to: to.0, last: wire::put_log_id(None) };
+    peers.answer(to, client.transfer_leader(peers.request(request)).await).ok()
 }

@@ -34,7 +34,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         silent: silent(node),
         cluster_version: match *node == formed.identity.node_id {
             true => Some(NEWEST_CLUSTER_VERSION),
-            false => formed.peers.peer_check.release_of(NodeId(*node)).map(|release| release.cluster_version),
+            false => formed.peers.peer_check.cluster_version_of(NodeId(*node)),
         },
     };
     let others = metrics.replication.iter().flatten().filter(|(node, _)| **node != formed.identity.node_id);

@@ -12,10 +12,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::storage::RaftLogStorage;
 use quartet_broker::NodeId;
-use quartet_raft_log::{LogId, Vote};
+use quartet_raft_log::MemberRecord;
 use quartet_replica_core::own_disk::{EntryId, Evidence};
 use tokio::time::timeout;
-use tonic::Status;
 
 use crate::Error;
 use crate::disk::judge::entry_id;
@@ -73,41 +72,6 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
     }
 }
 
-/// Whether one of these entries of a leader would replace an entry that this node has committed.
-pub(crate) fn contradicts_log(formed: &Formed, entries: impl IntoIterator<Item = LogId>) -> bool {
-    let committed = entry_id(formed.log.committed());
-    committed.index > 0 && entries.into_iter().any(|entry| entry_id(Some(entry)).contradicts(committed))
-}
-
-/// Fails unless Raft may see a request of the leader with this `vote` and this `commit`.
-pub(crate) async fn check_leader(
-    formed: &Formed,
-    vote: Vote,
-    commit: Option<LogId>,
-    contradicts_log: bool,
-) -> Result<(), Status> {
-    // Either that leader or this node may run on an old copy. The exchange stops the one that is its own only voter.
-    if contradicts_log || formed.is_only_voter() {
-        match formed.peers.member(NodeId(vote.leader_id.voted_for)) {
-            Some(_) => _ = Box::pin(is_any_led(formed)).await,
-            None => Box::pin(committed::hear_unknown_leader(formed, entry_id(commit))).await,
-        }
-    }
-    let term = vote.leader_id.term;
-    if contradicts_log {
-        if formed.contact.refused_term.swap(term, Ordering::Relaxed) != term {
-            tracing::warn!(
-                "the leader lacks entries that this node has committed, so it runs on an old copy of a disk and is not followed; \
-                 save this node's data directory, and see docs/members.md"
-            );
-        }
-        return Err(Status::unavailable("the leader lacks entries that this node has committed"));
-    }
-    // If this node has the later term, Raft refuses the leader itself, and tells it why.
-    let term = term.max(formed.leadership.borrow().term);
-    formed.peers.disk_judge.check_leader(term).await
-}
-
 pub(crate) fn is_led(formed: &Formed) -> bool {
     formed.led().is_some_and(|ago| ago < LIVENESS) && !formed.is_replaced()
 }
@@ -119,11 +83,22 @@ pub(crate) async fn is_any_led(formed: &Formed) -> bool {
 async fn ask_all(formed: &Formed, patience: Duration) -> bool {
     let request = proto::IsLedRequest { commits: committed::known(formed) };
     let answers = formed.other_members().await.into_iter().map(|(node, member)| async move {
-        let mut client = formed.peers.channels(node, &member).ok()?.control.clone();
-        let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
-        let answer = formed.peers.answer(node, answer.ok()?).ok()?;
+        let answer = ask(formed, node, &member, request, patience).await?;
         committed::hear(formed, answer.commits).await;
         Some(answer.is_led)
     });
     join_all(answers).await.contains(&Some(true))
+}
+
+/// One call. `None` if the member does not answer in time.
+pub(super) async fn ask(
+    formed: &Formed,
+    node: NodeId,
+    member: &MemberRecord,
+    request: proto::IsLedRequest,
+    patience: Duration,
+) -> Option<proto::IsLedResponse> {
+    let mut client = formed.peers.channels(node, member).ok()?.control.clone();
+    let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
+    formed.peers.answer(node, answer.ok()?).ok()
 }

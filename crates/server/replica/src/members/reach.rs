@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quartet_broker::NodeId;
 use quartet_raft_log::MemberRecord;
-use tokio::time::timeout;
 
 use crate::formed::{Formed, LIVENESS};
-use crate::members::others_led::is_led;
+use crate::members::others_led::{ask, is_led};
 use crate::peers::proto;
 use crate::tick::tick;
 
@@ -32,9 +31,14 @@ async fn keep_calling(formed: &Formed) {
     loop {
         tick(if silent.is_empty() { INTERVAL } else { LIVENESS }).await;
         let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
-        let answers = join_all(peers.iter().map(|(node, member)| answers(formed, *node, member))).await;
+        let answers = join_all(
+            peers
+                .iter()
+                .map(|(node, member)| ask(formed, *node, member, proto::IsLedRequest::default(), PATIENCE)),
+        )
+        .await;
         let failed =
-            peers.iter().zip(answers).filter(|((node, _), answers)| !answers && is_up(formed, *node));
+            peers.iter().zip(answers).filter(|((node, _), answer)| answer.is_none() && is_up(formed, *node));
         silent = failed
             .map(|((node, _), _)| ((*node, term), silent.get(&(*node, term)).copied().unwrap_or(asked)))
             .collect();
@@ -64,12 +68,4 @@ fn other_followers(formed: &Formed) -> Vec<(NodeId, MemberRecord)> {
 
 fn is_up(formed: &Formed, node: NodeId) -> bool {
     formed.view.roster.read().highest_boot(node).is_some_and(|(_, is_alive)| is_alive)
-}
-
-async fn answers(formed: &Formed, node: NodeId, member: &MemberRecord) -> bool {
-    let Ok(mut client) = formed.peers.channels(node, member).map(|channels| channels.control.clone()) else {
-        return false;
-    };
-    let answer = timeout(PATIENCE, client.is_led(formed.peers.request(proto::IsLedRequest::default()))).await;
-    answer.is_ok_and(|answer| formed.peers.answer(node, answer).is_ok())
 }

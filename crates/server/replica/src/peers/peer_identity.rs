@@ -211,11 +211,6 @@ impl PeerCheck {
         self.boot.store(boot.0, Ordering::Release);
     }
 
-    /// The release of `node` when it was last accepted.
-    pub(crate) fn release_of(&self, node: NodeId) -> Option<Release> {
-        self.known.lock().get(&node).map(|known| known.release.clone())
-    }
-
     /// The newest cluster version that `node` knows, if this process has met it.
     pub(crate) fn cluster_version_of(&self, node: NodeId) -> Option<u16> {
         self.known.lock().get(&node).map(|known| known.release.cluster_version)
@@ -452,7 +447,7 @@ mod tests {
         first_release.remove(RELEASE_KEY);
         first_release.remove(CLUSTER_VERSION_KEY);
         let peer_check = control.check(&first_release, |_| None, itself).expect("a member");
-        assert_eq!(control.release_of(NodeId(2)), Some(Release::reported(None, None)));
+        assert_eq!(control.cluster_version_of(NodeId(2)), Some(1));
         assert_eq!(
             peer_check.check_cluster_version(2).unwrap_err().to_string(),
             "this cluster has behaviour 2, node 2 runs 0.1.0 and knows 1: install 0.2.0 or newer on it"
