@@ -59,8 +59,16 @@ pub struct Commits {
 pub struct OnlyVoter {
     /// The index of its last membership.
     pub members_at: u64,
-    /// Whether it ends before the member's committed entry, or has another entry there.
-    pub lacks_entry: bool,
+    /// The index of its last entry.
+    pub last: u64,
+    /// Its entry at the index of the member's committed entry. A purged entry is `None`, and proves nothing.
+    pub found: Option<EntryId>,
+}
+
+impl OnlyVoter {
+    fn lacks(self, committed: EntryId) -> bool {
+        committed.index > self.last || (committed.index > 0 && self.found.is_some_and(|own| own != committed))
+    }
 }
 
 /// What a node learns about its disk.
@@ -153,7 +161,7 @@ impl OwnDisk {
             // A member with an older membership has nothing new to tell, unless it is a copy that has gone on alone.
             Evidence::Report { theirs, own, .. } if theirs.members_at < own.members_at => {}
             Evidence::Report { theirs, only_voter: Some(log), .. } => {
-                if log.lacks_entry || log.members_at < theirs.members_at {
+                if log.lacks(theirs.in_log) || log.members_at < theirs.members_at {
                     self.stale.get_or_insert(Stale::Entry(theirs.in_log));
                 }
             }
@@ -283,13 +291,14 @@ mod tests {
 
     #[test]
     fn only_voter_is_stale_if_it_lacks_a_committed_entry_or_membership() {
-        let is_stale = |members_at, lacks_entry| {
-            report(entry(2, 40), members_at, Some(OnlyVoter { members_at: 10, lacks_entry }))
+        let is_stale = |members_at, last, found| {
+            report(entry(2, 40), members_at, Some(OnlyVoter { members_at: 10, last, found }))
                 .stale()
                 .is_some()
         };
-        assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, true)), [false, true, true]);
-        assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, false)), [false, false, true]);
+        assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, 39, None)), [false, true, true]);
+        assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, 40, None)), [false, false, true]);
+        assert_eq!([2, 3].map(|term| is_stale(10, 40, Some(entry(term, 40)))), [false, true]);
     }
 
     #[test]

@@ -62,7 +62,6 @@ async fn as_only_voter(formed: &Formed, committed: EntryId) -> Option<OnlyVoter>
             .then(|| [*members.log_id(), state.log_ids.last().copied()].map(|id| entry_id(id).index))
     });
     let [members_at, last] = asked.await.ok()??;
-    // A purged entry proves nothing.
     let found = formed
         .log
         .clone()
@@ -70,9 +69,6 @@ async fn as_only_voter(formed: &Formed, committed: EntryId) -> Option<OnlyVoter>
         .await
         .try_get_log_entries(committed.index..=committed.index)
         .await;
-    let has_another = found.iter().flatten().any(|entry| entry_id(Some(entry.log_id)) != committed);
-    Some(OnlyVoter {
-        members_at,
-        lacks_entry: committed.index > last || (committed.index > 0 && has_another),
-    })
+    let found = found.iter().flatten().next().map(|entry| entry_id(Some(entry.log_id)));
+    Some(OnlyVoter { members_at, last, found })
 }
