@@ -26,6 +26,7 @@ pub mod operator;
 mod reading;
 mod remembering;
 mod rights;
+mod routing;
 mod send_window;
 mod stall;
 mod transport_setup;
@@ -44,7 +45,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures::future::BoxFuture;
 use quartet_admin::session_messages::{ConnectionReport, ConnectionTimes};
-use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, SessionSlot};
+use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_host::net::TcpStream;
 use quartet_packet::{ReasonCode, Topic};
@@ -71,7 +72,7 @@ use quartet_edge::limits::payloads::Charge;
 use quartet_edge::listener::{ClientPeer, Listener, OpenListener, Protocol};
 use quartet_edge::transport::{Plain, Transport};
 use quartet_edge::write_buffer::WriteBuffer;
-use quartet_metrics::{MessageDropped, ProtocolLabel};
+use quartet_metrics::ProtocolLabel;
 use reading::{ReadSource, SMALLEST_READ};
 use remembering::OpenSubscribes;
 use rights::Rights;
@@ -512,45 +513,6 @@ impl Task {
         }
     }
 
-    /// Sends a QoS 0 message directly to its subscribers' nodes, or through the Raft log if it must not overtake an earlier message there.
-    fn route(&mut self, session: SessionSlot, mut message: Message, permit: Option<&mut ProposalPermit>) {
-        self.trace(|| packet_text::of_qos0(&message));
-        if !self.may_publish(&message) {
-            return self.context.metrics.dropped(MessageDropped::NotAuthorized);
-        }
-        // A message with RETAIN gets here only while disk space is low. Keep the flag only if the topic has a retained value, which would
-        // otherwise become stale.
-        message.retain =
-            message.retain && self.context.replica.read(|broker| broker.retained(&message.topic).is_some());
-        if !message.retain {
-            self.count_topic(&message);
-        }
-        // If the client has closed its socket, perhaps long ago, use the Raft log, which decides whether the connection may still publish.
-        let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
-        let logged = match behind || message.retain {
-            true => Some(message),
-            false => self.context.qos0.publish(
-                session,
-                self.id.serial,
-                &self.mailbox,
-                self.will_topic.is_some(),
-                message,
-            ),
-        };
-        self.has_sent_directly |= logged.is_none();
-        if let Some(message) = logged {
-            let command = self.connection.through_log(session, message);
-            self.propose(command, permit);
-        }
-    }
-
-    /// Keeps what goes through the log next from overtaking the QoS 0 messages that went directly to other nodes.
-    fn follow_direct_messages(&mut self) {
-        if std::mem::take(&mut self.has_sent_directly) {
-            self.context.replica.hold_behind_qos0(self.id.serial);
-        }
-    }
-
     /// Reports an event to operators who trace this client.
     fn trace(&self, text: impl FnOnce() -> String) {
         self.context.traces.tell(self.connection.client_id(), text);
@@ -604,15 +566,7 @@ impl Task {
             self.count_proposed(publish);
         }
         self.remember_command(&command);
-        match &command {
-            ConnectionCommand::Publish(publish) if publish.packet_id.is_none() => {
-                self.follow_direct_messages()
-            }
-            ConnectionCommand::Disconnect(end) if end.will_due && self.will_topic.is_some() => {
-                self.follow_direct_messages()
-            }
-            _ => {}
-        }
+        self.keep_order(&command);
         if let ConnectionCommand::Subscribe(subscribe) = &mut command {
             self.judge_workers(subscribe);
         }
