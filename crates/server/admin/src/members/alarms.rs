@@ -13,7 +13,6 @@ pub(super) fn alarms(members: &[Member]) -> Vec<Alarm> {
     let mut all: Vec<Alarm> = nodes.iter().flat_map(|node| node.alarms.clone()).collect();
     all.extend(short_of_disk(&nodes));
     all.extend(differing_login_files(&nodes));
-    all.extend(split(members));
     all.extend(differing_states(members, &nodes));
     all.extend(sites(members).iter().filter_map(sites::behind));
     all.extend(sites::unlike_layout(members));
@@ -97,7 +96,11 @@ fn differing_login_files(nodes: &[&Node]) -> Vec<Alarm> {
 }
 
 fn differing_states(members: &[Member], nodes: &[&Node]) -> Option<Alarm> {
-    let digests = verdict(members).filter(|digests| digests.verdict() == Verdict::Minority)?;
+    let digests = verdict(members)?;
+    if digests.verdict() == Verdict::Split {
+        let cause = format!("no majority agrees on the state after entry {}", digests.index);
+        return Some(Alarm::new(AlarmKind::StatesDiffer, "", cause, "report this"));
+    }
     let names = Vec::from_iter(
         nodes.iter().filter(|node| digests.differing.contains(&node.node_id)).map(|node| node.name.as_str()),
     );
@@ -108,13 +111,8 @@ fn differing_states(members: &[Member], nodes: &[&Node]) -> Option<Alarm> {
     );
     let remedy =
         "report this; such a node is rebuilt at its next start, and the states are compared every 10 s";
-    (!names.is_empty()).then(|| Alarm::new(AlarmKind::StatesDiffer, "", cause, remedy))
-}
-
-fn split(members: &[Member]) -> Option<Alarm> {
-    let digests = verdict(members).filter(|digests| digests.verdict() == Verdict::Split)?;
-    let cause = format!("no majority agrees on the state after entry {}", digests.index);
-    Some(Alarm::new(AlarmKind::StatesDiffer, "", cause, "report this"))
+    (digests.verdict() == Verdict::Minority && !names.is_empty())
+        .then(|| Alarm::new(AlarmKind::StatesDiffer, "", cause, remedy))
 }
 
 #[cfg(test)]
