@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use super::Member;
 use super::alarms::{alarms, summaries};
-use crate::alarms::AlarmKind;
 use crate::nodes::{Node, Role};
 
 /// The health of a cluster.
@@ -117,12 +116,7 @@ impl Health {
 
 /// How many of these voters can be lost, whichever they are, so that one of the rest still reaches a majority.
 fn tolerated_losses(voters: &[&Node], majority: usize) -> usize {
-    let fails = |from: &Node, to: &Node| {
-        from.alarms.iter().any(|alarm| alarm.kind() == AlarmKind::PeerUnreachable && alarm.subject == to.name)
-    };
-    let reached =
-        |leader: &&Node| voters.iter().filter(|other| !fails(leader, other) && !fails(other, leader)).count();
-    let mut reach = Vec::from_iter(voters.iter().map(reached));
+    let mut reach = Vec::from_iter(voters.iter().map(|leader| leader.reaches(voters)));
     reach.sort_by(|a, b| b.cmp(a));
     // At worst, those that reach the most are lost, and the next one has counted on all of them.
     (0..).zip(reach).take_while(|(lost, reached)| *reached >= majority + lost).count().saturating_sub(1)
@@ -154,6 +148,7 @@ fn more(count: usize) -> String {
 mod tests {
     use super::super::tests::{down, member};
     use super::*;
+    use crate::alarms::AlarmKind;
 
     fn said(members: &[Member]) -> (u8, String) {
         let health = Health::of(members);

@@ -48,6 +48,8 @@ struct Votes<'a> {
     present: usize,
     /// Names of the other voters that are unreachable, not serving, stopping, or have a hanging disk.
     missing: Vec<&'a str>,
+    /// The most of the other good voters that one of them could lead, itself included.
+    left: usize,
 }
 
 impl<'a> Votes<'a> {
@@ -58,8 +60,11 @@ impl<'a> Votes<'a> {
                 .find(|answer| answer.node_id == voter.node_id && answer.cluster_id == node.cluster_id)
         };
         let missing = other_voters(node).filter(|voter| !answer(voter).is_some_and(Node::is_dependable));
+        let good =
+            Vec::from_iter(other_voters(node).filter_map(answer).filter(|other| other.is_dependable()));
         Self {
             node,
+            left: good.iter().map(|leader| leader.reaches(&good)).max().unwrap_or(0),
             voters: node.members.iter().filter(|member| member.voter).count(),
             present: other_voters(node).filter_map(answer).count(),
             missing: missing.map(|voter| voter.name.as_str()).collect(),
@@ -70,14 +75,10 @@ impl<'a> Votes<'a> {
         self.voters / 2 + 1
     }
 
-    fn left(&self) -> usize {
-        other_voters(self.node).count() - self.missing.len()
-    }
-
     /// Whether the cluster keeps its quorum without the node. Also true for a single-node cluster, whose operator expects the outage.
     fn are_enough(&self) -> bool {
         let has_vote = self.node.role() != Role::Forming && other_voters(self.node).count() < self.voters;
-        !has_vote || self.node.members.len() == 1 || self.left() >= self.majority()
+        !has_vote || self.node.members.len() == 1 || self.left >= self.majority()
     }
 
     fn objection(&self) -> Option<String> {
@@ -85,8 +86,11 @@ impl<'a> Votes<'a> {
         if self.are_enough() || is_lost_already {
             return None;
         }
-        let (name, left, voters, majority) = (&self.node.name, self.left(), self.voters, self.majority());
+        let (name, left, voters, majority) = (&self.node.name, self.left, self.voters, self.majority());
         let remedy = match self.missing.join(", ") {
+            missing if missing.is_empty() && left < self.present => {
+                "first mend the network between the other voters".to_owned()
+            }
             missing if missing.is_empty() => "it takes three voters to spare one".to_owned(),
             missing => format!("first bring back {missing}"),
         };
@@ -134,6 +138,18 @@ mod tests {
         }
         let drops = |node: &mut Node| node.alarms.push(Alarm::new(AlarmKind::MessagesDropped, "", "", ""));
         assert_eq!(objection(2, drops), None, "a full queue holds up no restart");
+    }
+
+    #[test]
+    fn node_may_not_stop_if_the_others_cannot_talk_without_it() {
+        let third_cannot_call = |peer: &str| {
+            objection(2, |node| {
+                node.alarms
+                    .extend((node.node_id == 3).then(|| Alarm::new(AlarmKind::PeerUnreachable, peer, "", "")))
+            })
+        };
+        assert!(third_cannot_call("node-2").is_some_and(|told| told.contains("first mend the network")));
+        assert_eq!(third_cannot_call("node-1"), None);
     }
 
     #[test]

@@ -233,6 +233,16 @@ impl Node {
         self.has(AlarmKind::Stopping)
     }
 
+    /// With how many of `nodes` it can talk in both directions. That includes itself, if it is among them.
+    pub(crate) fn reaches(&self, nodes: &[&Self]) -> usize {
+        let fails = |from: &Self, to: &Self| {
+            from.alarms
+                .iter()
+                .any(|alarm| alarm.kind() == AlarmKind::PeerUnreachable && alarm.subject == to.name)
+        };
+        nodes.iter().filter(|other| !fails(self, other) && !fails(other, self)).count()
+    }
+
     /// Whether a majority can count on it, if it has a vote.
     pub(crate) fn is_dependable(&self) -> bool {
         self.serving && !self.is_stopping() && !self.has(AlarmKind::DiskHangs)
