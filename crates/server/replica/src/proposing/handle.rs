@@ -148,7 +148,7 @@ impl MemberHandle {
 
     /// Whether a connection's last commands are still held back by fair queueing, and this node can still commit them.
     pub(crate) fn is_finishing(&self, serial: u64) -> bool {
-        let serves = matches!(*self.view.serving.borrow(), Serving::Yes | Serving::Behind);
+        let serves = matches!(*self.view.serving.borrow(), Serving::Yes | Serving::Behind | Serving::Stalled);
         serves && self.inlet.awaiting_turn(serial) > 0 && !self.sink.keeps_sending(serial)
     }
 
