@@ -390,7 +390,7 @@ impl Member {
             self.declines_lead_until = Some(now + beat * DECLINE_LEAD_BEATS);
         }
         let hand_over = hand_over.or_else(|| leader.voters.hand_over_by_rank(now, beat, node));
-        outputs.extend(hand_over.filter(|_| !mutant!(self.config.mutants, SickLeaderStays)));
+        outputs.extend(hand_over);
     }
 
     fn leader_changed(

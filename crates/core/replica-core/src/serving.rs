@@ -6,7 +6,7 @@ pub(crate) mod sickness;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{LogIndex, Mutants, mutant};
+use quartet_broker::LogIndex;
 
 use crate::serving::sickness::{DelayRule, ShortageRule, Sickness, Since};
 use crate::{CloseAllReason, Config, IDLE_TICK, Moment, Output, Report, Vitals};
@@ -122,7 +122,6 @@ pub(crate) struct ServingRule {
     others_led: Since,
     standby: Since,
     checked: Moment,
-    mutants: Mutants,
     pub(crate) vitals: Vitals,
 }
 
@@ -136,7 +135,6 @@ impl ServingRule {
             led: None,
             apply_lag,
             beat: config.beat(),
-            mutants: config.mutants,
             has_clients,
             delays,
             shortage,
@@ -186,14 +184,13 @@ impl ServingRule {
         });
         // If the leader answers this node's calls, the network works. Stalled proposals then count as slowness of this node.
         let local_delay = if report.unanswered.is_zero() { lag.max(stall) } else { lag };
-        let delay = self
-            .delays
-            .check(now, self.beat, local_delay, stall, baseline)
-            .filter(|_| !mutant!(self.mutants, SlowNodeStays));
-        let shortage = self
-            .shortage
-            .check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_dispensable))
-            .filter(|_| !mutant!(self.mutants, ShortNodeStays));
+        let delay = self.delays.check(now, self.beat, local_delay, stall, baseline);
+        let shortage = self.shortage.check(
+            now,
+            self.beat,
+            report.shortage,
+            leader.and_then(|leader| leader.is_dispensable),
+        );
         let is_unreachable =
             self.others_led.update(report.others_have_leader, now) >= Some(self.beat * UNREACHABLE_BEATS);
         let stands_by = self

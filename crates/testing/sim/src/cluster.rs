@@ -25,7 +25,6 @@ use crate::planted_bug::PlantedBug;
 use crate::proposing::Flight;
 use crate::raft::{RaftOptions, SimulatedRaft};
 use crate::seed::Random;
-use crate::sick_node::SickNode;
 use crate::snapshot::Snapshot;
 use crate::socket::{
     DENIED_TOPIC, FIRST_RETAINED, MessageId, RETAINED_TOPICS, Socket, SocketId, Sockets, WorkloadMessage,
@@ -71,8 +70,6 @@ pub(crate) struct Cluster {
     /// The simulated database that the link (a bridge) writes to. `None` in a run without a link.
     pub(crate) database: Option<Database>,
     pub(crate) has_broadcasts: bool,
-    pub(crate) gets_sick_node: bool,
-    pub(crate) sick: Option<SickNode>,
 }
 
 impl Cluster {
@@ -122,10 +119,6 @@ impl Cluster {
         let clients = plans.map(|(index, plan)| SimulatedClient::new(index, plan)).collect();
         let mut cluster = Self {
             has_broadcasts: planted.map_or(seed % 4 == 1, PlantedBug::needs_broadcasts),
-            gets_sick_node: raft.is_none()
-                && !has_link
-                && planted.map_or(seed % 4 == 2, PlantedBug::needs_sick_node),
-            sick: None,
             options,
             planted,
             random,

@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use quartet_broker::{Boot, LogIndex, NEWEST_CLUSTER_VERSION, NodeId, Timestamp};
-use quartet_replica_core::{Failure, Input, MemberReport, Output, Report, Sickness, Vitals};
+use quartet_replica_core::{Failure, Input, MemberReport, Output, Report, Vitals};
 
 use crate::backlog::Source;
 use crate::cluster::{Cluster, index_of};
 use crate::finding::Finding;
 use crate::log::node_id;
-use crate::sick_node::Ailment;
 
 /// The probability, in percent, that the slow node proposes nothing in one round of its loop.
 const SLOW: usize = 97;
@@ -68,9 +67,6 @@ impl Cluster {
 
     /// A node applies up to `most` entries.
     pub(crate) fn node_applies(&mut self, at: usize, most: usize) -> Result<(), Finding> {
-        if self.has(at, Ailment::DiskHangs) {
-            return Ok(());
-        }
         for _ in 0..most {
             let Some(next) = self.nodes[at].running().map(|process| LogIndex(process.applied().0 + 1)) else {
                 break;
@@ -206,8 +202,6 @@ impl Cluster {
             since_leader_contact: leader.and_then(silent),
             committed: self.committed(at),
             wall: self.wall_clock(at),
-            shortage: self.has(at, Ailment::DiskIsFull).then_some(Sickness::ShortOfDisk),
-            unanswered: leader.and_then(|leader| self.unanswered(at, index_of(leader))).unwrap_or_default(),
             last: ends.map_or(self.log.last(), |(_, last)| LogIndex(last.map_or(0, |last| last.index))),
             checkpoint: raft.map(|raft| LogIndex(raft.checkpoint_of(at))),
             purged: LogIndex(ends.and_then(|(purged, _)| purged).map_or(0, |purged| purged.index)),

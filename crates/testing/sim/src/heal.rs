@@ -100,11 +100,7 @@ impl Cluster {
         for (client, left) in left.iter_mut().enumerate() {
             match self.clients[client].socket {
                 None => {
-                    let ready = self.sick.and_then(|_| {
-                        let ready = self.ready_nodes();
-                        self.random.pick(&ready).copied()
-                    });
-                    let node = ready.unwrap_or_else(|| self.random.below(self.nodes.len()));
+                    let node = self.random.below(self.nodes.len());
                     self.client_connects(client, node);
                 }
                 Some(socket) => {

@@ -52,7 +52,6 @@ mod returning;
 mod rights;
 mod run;
 mod seed;
-mod sick_node;
 #[cfg(feature = "mutants")]
 pub mod sites;
 mod snapshot;

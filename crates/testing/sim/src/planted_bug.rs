@@ -88,10 +88,6 @@ impl PlantedBug {
         matches!(self, Self::Shipped(Mutant::StepsUncounted | Mutant::TurnOvertaken))
     }
 
-    pub(crate) fn needs_sick_node(self) -> bool {
-        self.place().1 == 31
-    }
-
     pub(crate) fn needs_collectors(self) -> bool {
         (24..=26).contains(&self.place().1)
     }

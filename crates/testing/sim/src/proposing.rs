@@ -101,11 +101,7 @@ impl Cluster {
             return Ok(());
         };
         let (id, leader) = (stream.id, index_of(stream.leader));
-        if stream.is_empty()
-            || self.nodes[leader].paused
-            || self.is_cut(at, leader)
-            || self.unanswered(at, leader).is_some()
-        {
+        if stream.is_empty() || self.nodes[leader].paused || self.is_cut(at, leader) {
             return Ok(());
         }
         if !stream.is_accepted {

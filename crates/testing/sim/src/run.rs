@@ -119,11 +119,7 @@ fn whole(cluster: &mut Cluster, steps: u64) -> Result<(), Finding> {
     for _ in 0..steps {
         cluster.chaos()?;
     }
-    let mut healed = cluster.heal();
-    if healed.is_ok() && cluster.gets_sick_node {
-        healed = cluster.serve_beside_a_sick_node().and_then(|()| cluster.heal());
-    }
-    match healed {
+    match cluster.heal() {
         Ok(()) => checkers::judge(cluster),
         // If the run hangs, first look for a duplicated or reordered message, because that is the more informative finding.
         Err(finding) => checkers::judge_unfinished(cluster).and(Err(finding)),

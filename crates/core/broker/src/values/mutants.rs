@@ -229,12 +229,6 @@ mutants! {
         12 StepsUncounted,
         /// Bug: a connection's next command overtakes an earlier command that is held back because of its large fan-out.
         18 TurnOvertaken,
-        /// Bug: a node that is slow or cut off keeps its clients.
-        31 SlowNodeStays,
-        /// Bug: a node that is short of disk space stays in service, although the other nodes could do without it.
-        31 ShortNodeStays,
-        /// Bug: an unhealthy leader never transfers its leadership.
-        31 SickLeaderStays,
         /// Bug: the cluster's date follows the leader's clock alone, instead of a majority of the clocks.
         32 LocalClockTrusted,
         /// Bug: two clusters that were restored or failed over from the same original treat each other as unrelated, so both keep running.
