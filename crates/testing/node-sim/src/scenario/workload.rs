@@ -1,0 +1,61 @@
+//! Draws the clients of a seed, and what the operator sets up for them.
+
+use std::time::Duration;
+
+use quartet_client::IdentifierOrder;
+use quartet_packet::{QoS, Version};
+
+use crate::client::{Farewell, Hopping, Plan, Publishing, Subscription};
+use crate::cluster::Cluster;
+use crate::world::random::{chance, millis, number, pick};
+
+const ANY_QOS: [QoS; 4] = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce, QoS::ExactlyOnce];
+
+pub(super) fn draw(cluster: &mut Cluster) {
+    let (voters, largest) = (cluster.voters.clone(), pick(&[0, 0, 3000, 3000, 40_000, 600_000]));
+    let any = || Plan {
+        node: chance(40).then(|| pick(&voters)),
+        has_websocket: chance(15),
+        version: pick(&[Version::V3_1_1, Version::V5]),
+        identifiers: pick(&[
+            IdentifierOrder::Next,
+            IdentifierOrder::Lowest,
+            IdentifierOrder::Random(number(0..=u64::MAX)),
+        ]),
+        keep_alive: pick(&[2, 4, 10]),
+        patience: Duration::from_secs(pick(&[2, 10, 20])),
+        will: chance(50).then(|| pick(&ANY_QOS)),
+        hopping: chance(50).then(|| Hopping {
+            stays: millis(500..=8000),
+            away: Duration::from_millis(pick(&[0, 0, 300, 2000, 15_000])),
+            farewell: pick(&[Farewell::Disconnect, Farewell::Close, Farewell::Vanish]),
+        }),
+        ..Plan::IDLE
+    };
+    for _ in 0..number(1..=2) {
+        cluster.add_client(Plan {
+            subscription: Some(Subscription { qos: pick(&ANY_QOS[1..]), is_shared: false }),
+            ..any()
+        });
+    }
+    for _ in 0..pick(&[0, 0, 2]) {
+        cluster.add_client(Plan {
+            subscription: Some(Subscription { qos: QoS::ExactlyOnce, is_shared: true }),
+            ..any()
+        });
+    }
+    for publisher in 0..number(1..=3) {
+        let (burst, interval) = pick(&[(1, 300), (3, 1000), (12, 2500)]);
+        let largest = if publisher == 0 { largest } else { 0 };
+        let publishing = Publishing {
+            burst,
+            largest,
+            retained: pick(&[0, 25]),
+            ..Publishing::every(interval, pick(&ANY_QOS))
+        };
+        cluster.add_client(Plan { publishing: Some(publishing), ..any() });
+    }
+    for _ in 0..pick(&[0, 4]) {
+        cluster.add_client(Plan { will: Some(QoS::ExactlyOnce), hopping: None, ..any() });
+    }
+}
