@@ -7,7 +7,7 @@ mod wills;
 
 use std::time::Duration;
 
-use crate::client::Plan;
+use crate::client::{Audience, Plan};
 use crate::cluster::Cluster;
 use crate::history::{self, History};
 use crate::process::fail;
@@ -37,7 +37,7 @@ impl Cluster {
         history::with(|history| {
             for plan in history.clients.iter_mut().map(|client| &mut client.plan) {
                 plan.hopping = None;
-                plan.publishing.take_if(|publishing| publishing.has_subscribers);
+                plan.publishing.take_if(|publishing| publishing.audience != Audience::Nobody);
                 plan.node.take_if(|node| !self.voters.contains(node));
             }
         });
@@ -56,6 +56,7 @@ impl Cluster {
         });
         loop {
             self.run_for(Duration::from_secs(1));
+            self.read_undelivered();
             let (complete, right) = history::with(|history| {
                 let complete = deliveries::none_is_lost(history)
                     .and_then(|()| deliveries::retained_are_the_last(history, &readers))

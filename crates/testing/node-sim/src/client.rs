@@ -12,10 +12,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::balancer;
 use crate::history::{self, Connection, Delivery, End, Message};
+use crate::operator::set_up::{SECRET, USER};
 use crate::process::fail;
 use crate::world::machine::Machine;
 use crate::world::{now, random};
-pub use plan::{Farewell, Hopping, Plan, Publishing, Subscription};
+pub use plan::{Audience, Farewell, Hopping, Plan, Publishing, Subscription};
 use transport::Transport;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -77,11 +78,12 @@ pub(crate) async fn run(index: usize) {
         let mut pause = BACKOFF;
         if let Some(node) = client.plan.node.or_else(balancer::choose)
             && let Ok(Ok(mut transport)) = timeout(CONNECT_TIMEOUT, Transport::open(node, &client.plan)).await
-            && let End::Disconnected(_) | End::Dropped = client.visit(node, &mut transport).await
+            && let End::Disconnected(_) | End::Left | End::Dropped = client.visit(node, &mut transport).await
             && let Some(Hopping { away, farewell, .. }) = client.plan.hopping
         {
             pause = away;
-            if farewell == Farewell::Vanish {
+            // A close with unread bytes is a reset, which could overtake the DISCONNECT.
+            if matches!(farewell, Farewell::Vanish | Farewell::DisconnectAndGo) {
                 left_open.replace(transport);
             }
         }
@@ -172,6 +174,9 @@ impl Visit<'_> {
         let mut connect = Connect::new(version, name(self.client.index).try_into().expect("a client id"));
         (connect.clean_start, connect.keep_alive, connect.session_expiry) =
             (false, keep_alive, version.is_v5().then_some(u32::MAX));
+        if self.client.plan.has_login {
+            (connect.username, connect.password) = (USER.try_into().ok(), Some(SECRET.into()));
+        }
         connect.will = will.map(|qos| {
             let will = record(Message { is_will: true, ..self.message("plant/will", qos) });
             Will { qos, ..Will::new(will.topic.expect("a topic"), will.payload) }
@@ -212,28 +217,25 @@ impl Visit<'_> {
         }
     }
 
-    fn publish(
-        &mut self,
-        Publishing { qos, burst, largest, retained, has_subscribers, interval: _ }: Publishing,
-    ) {
+    fn publish(&mut self, Publishing { qos, burst, largest, retained, audience, interval: _ }: Publishing) {
         self.transport.flush();
         if self.transport.is_backed_up() {
             return;
         }
         for _ in self.client.session.in_flight()..burst {
             let is_retained = random::chance(retained);
-            let under = match (has_subscribers, is_retained) {
-                (false, _) => "unheard",
-                (true, true) => "plant/state",
-                (true, false) => random::pick(&["plant/a", "plant/b"]),
+            let under = match (audience, is_retained) {
+                (Audience::Nobody, _) => "unheard",
+                (_, true) => "plant/state",
+                (_, false) => random::pick(&["plant/a", "plant/b"]),
             };
             let size =
                 SMALL + if random::chance(LARGE) { random::number(0..=largest as u64) as usize } else { 0 };
-            let packet = self.client.session.publish(record(Message {
-                is_retained,
-                size,
-                ..self.message(under, qos)
-            }));
+            let mut publish = record(Message { is_retained, size, ..self.message(under, qos) });
+            if audience == Audience::Link {
+                publish.topic = format!("relay/{under}/{}", self.client.index).as_str().try_into().ok();
+            }
+            let packet = self.client.session.publish(publish);
             self.send(&packet);
         }
         history::with(|history| {
@@ -292,11 +294,15 @@ impl Visit<'_> {
     }
 
     async fn leave(&mut self, farewell: Farewell) -> End {
-        if farewell != Farewell::Disconnect {
-            self.transport.flush();
-            return End::Dropped;
+        if matches!(farewell, Farewell::Disconnect | Farewell::DisconnectAndGo) {
+            self.send(&Packet::Disconnect(Disconnect::new(ReasonCode::Success)));
         }
-        self.send(&Packet::Disconnect(Disconnect::new(ReasonCode::Success)));
+        self.transport.flush();
+        match farewell {
+            Farewell::Disconnect => {}
+            Farewell::DisconnectAndGo if !self.transport.is_backed_up() => return End::Left,
+            _ => return End::Dropped,
+        }
         let closed = async { while self.transport.receive().await.is_some() {} };
         timeout(self.client.plan.patience, closed).await.ok();
         End::Disconnected(self.last_sent)

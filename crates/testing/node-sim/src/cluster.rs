@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::checks::Monitor;
-use crate::client::{self, Plan, Publishing};
+use crate::client::{self, Audience, Plan, Publishing};
 use crate::node::Node;
 use crate::process::fail;
 use crate::world::machine::Machine;
@@ -76,8 +76,12 @@ impl Cluster {
     /// Starts a node on a new machine, and a client that shows whether that node acknowledges messages.
     pub fn install(&mut self, machine: Machine) {
         self.nodes.entry(machine).or_insert(Node::install(machine, &self.seeds, &self.keys)).start();
-        let publishing =
-            Publishing { has_subscribers: false, largest: 4000, ..Publishing::every(1500, QoS::AtLeastOnce) };
+        let publishing = Publishing {
+            audience: Audience::Nobody,
+            largest: 4000,
+            retained: 10,
+            ..Publishing::every(1500, QoS::AtLeastOnce)
+        };
         self.add_client(Plan {
             keep_alive: 3,
             patience: Duration::from_secs(5),
@@ -117,6 +121,7 @@ impl Cluster {
                 deliveries: Vec::new(),
                 connection: None,
                 in_flight: 0,
+                undelivered: None,
             });
             self.outside.spawn(client::run(client));
             client

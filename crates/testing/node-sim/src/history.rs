@@ -42,6 +42,8 @@ pub struct Client {
     pub connection: Option<usize>,
     /// Its messages whose handshake is open.
     pub in_flight: usize,
+    /// If its queue has a limit: how many messages its session has counted as undelivered.
+    pub undelivered: Option<u64>,
 }
 
 /// One connection.
@@ -64,6 +66,8 @@ pub struct Connection {
 pub enum End {
     /// The client has sent DISCONNECT at this time, and waited for the node to close.
     Disconnected(Duration),
+    /// The client has sent DISCONNECT, and has not waited.
+    Left,
     /// The client has left without a word.
     Dropped,
     /// The node was silent for too long, or the balancer has cut the connection.

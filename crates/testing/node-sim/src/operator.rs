@@ -1,6 +1,7 @@
 //! What an operator does, with the admin client that the command line uses.
 
 pub(crate) mod chores;
+pub(crate) mod set_up;
 
 use std::time::Duration;
 
@@ -49,9 +50,15 @@ impl Cluster {
         })
     }
 
-    /// Sends a request to a node, and waits for its answer.
-    pub fn ask<O: Operation + Sync>(&mut self, node: Machine, request: O) -> Result<O::Answer, Error> {
-        self.finish("a request ends", self.request(node, request))
+    /// Repeats a request at the leader until it succeeds.
+    pub fn ask<O: Operation + Sync>(&mut self, request: impl Fn() -> O) -> O::Answer {
+        let mut answer = None;
+        self.until("a request succeeds", |cluster| {
+            let asked = cluster.request(cluster.leader().unwrap_or(cluster.voters[0]), request());
+            answer = cluster.finish("a request ends", asked).inspect_err(|_| cluster.run_for(AGAIN)).ok();
+            answer.is_some()
+        });
+        answer.expect("the wait has ended")
     }
 
     /// Gives the command for a change once, and does not wait.

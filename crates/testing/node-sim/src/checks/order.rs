@@ -27,9 +27,10 @@ pub(super) fn is_kept(history: &History) -> Result<(), Finding> {
                 QoS::AtLeastOnce | QoS::ExactlyOnce if !message.is_will => Flow::Topic(&message.topic),
                 _ => Flow::Connection(message.connection),
             };
-            // At QoS 1, the first copy of an earlier message may have come before the subscription.
+            // At QoS 1, the first copy of an earlier message may have come before the subscription, or met a full queue.
             if message.qos == QoS::AtLeastOnce
-                && client.subscribed.is_none_or(|subscribed| message.sent < subscribed)
+                && (client.undelivered > Some(0)
+                    || client.subscribed.is_none_or(|subscribed| message.sent < subscribed))
             {
                 continue;
             }

@@ -18,14 +18,16 @@ pub(super) fn none_is_false(history: &History, monitor: &Monitor) -> Result<(), 
         let (opened, connection) =
             (history.messages[will].sent, &history.connections[history.messages[will].connection]);
         let stayed_until = |end: Duration| history.stayed_in_service(connection.node, opened..end + NOTICE);
+        // A DISCONNECT at a node that hangs can lose against the client's next CONNECT (docs/conformance.md).
+        let was_heard = |said: Duration, closed| {
+            stayed_until(closed) && monitor.was_calm(said.saturating_sub(WITHIN / 4)..closed + WITHIN / 4)
+        };
         let is_false = match connection.ended {
             None => stayed_until(now()),
             // Every client keeps its Keep Alive, and its line has no faults.
             Some((closed, End::ByNode(_))) => connection.accepted.is_some() && stayed_until(closed),
-            // A DISCONNECT at a node that hangs can lose against the client's next CONNECT (docs/conformance.md).
-            Some((closed, End::Disconnected(said))) => {
-                stayed_until(closed) && monitor.was_calm(said.saturating_sub(WITHIN / 4)..closed + WITHIN / 4)
-            }
+            Some((closed, End::Disconnected(said))) => was_heard(said, closed),
+            Some((said, End::Left)) => was_heard(said, said),
             Some((_, End::Dropped | End::GivenUp)) => false,
         };
         if is_false {

@@ -14,6 +14,8 @@ pub struct Plan {
     pub node: Option<Machine>,
     /// Whether it speaks over a WebSocket.
     pub has_websocket: bool,
+    /// Whether it logs in as the cluster's user.
+    pub has_login: bool,
     /// Its version of MQTT.
     pub version: Version,
     /// How it chooses packet identifiers.
@@ -45,8 +47,19 @@ pub struct Publishing {
     pub largest: usize,
     /// The percentage of its messages that are retained. They have a topic of their own.
     pub retained: u64,
-    /// Whether the subscriptions match its topics.
-    pub has_subscribers: bool,
+    /// Who takes its topics.
+    pub audience: Audience,
+}
+
+/// Who takes a publisher's topics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// No subscription matches them.
+    Nobody,
+    /// All subscriptions match them.
+    Subscribers,
+    /// The cluster's link republishes them for the subscribers.
+    Link,
 }
 
 /// A subscription to the topics of all clients.
@@ -74,6 +87,8 @@ pub struct Hopping {
 pub enum Farewell {
     /// It sends DISCONNECT, and waits until the node closes.
     Disconnect,
+    /// It sends DISCONNECT, and does not wait.
+    DisconnectAndGo,
     /// It closes the socket.
     Close,
     /// Its socket stays open and silent, as when its network changes.
@@ -85,6 +100,7 @@ impl Plan {
     pub const IDLE: Self = Self {
         node: None,
         has_websocket: false,
+        has_login: false,
         version: Version::V5,
         identifiers: IdentifierOrder::Next,
         keep_alive: 5,
@@ -119,7 +135,7 @@ impl Publishing {
             burst: 1,
             largest: 0,
             retained: 0,
-            has_subscribers: true,
+            audience: Audience::Subscribers,
         }
     }
 }

@@ -1,11 +1,11 @@
-//! An operator who looks around and makes backups while the faults go on. None of that may harm a client or a node.
+//! An operator who looks around, tidies up and makes backups while the faults go on. None of that may harm a client or a node.
 
 use std::time::Duration;
 
 use futures::StreamExt;
 use quartet_admin::backlog::GetBacklog;
 use quartet_admin::nodes::Backup;
-use quartet_admin::retained::ListRetained;
+use quartet_admin::retained::{ListRetained, RemoveRetained};
 use quartet_admin::session_messages::{ListHandshakes, ListQueued};
 use quartet_admin::sessions::{FindSession, ListConnections, TraceHere};
 use quartet_admin::traffic::ListTopicTree;
@@ -31,7 +31,7 @@ pub(crate) async fn run(nodes: Vec<Machine>) {
 }
 
 async fn any(node: Address, client_id: String) -> Result<(), Error> {
-    match number(1..=10) {
+    match number(1..=11) {
         1 => _ = node.ask(Backup::default()).await?.count().await,
         2 => _ = node.ask(TraceHere { client_id }).await?.count().await,
         3 => _ = node.ask(ExplainClient { client_id, is_user: false, topic: "plant/a/1".to_owned() }).await?,
@@ -52,6 +52,11 @@ async fn any(node: Address, client_id: String) -> Result<(), Error> {
         9 => {
             _ = node
                 .ask(ListRetained { filter: "#".to_owned(), values: true, ..ListRetained::default() })
+                .await?
+        }
+        10 => {
+            _ = node
+                .ask(RemoveRetained { filter: "unheard/#".to_owned(), ..RemoveRetained::default() })
                 .await?
         }
         _ => _ = node.ask(GetBacklog {}).await?,

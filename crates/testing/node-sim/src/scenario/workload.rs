@@ -5,7 +5,7 @@ use std::time::Duration;
 use quartet_client::IdentifierOrder;
 use quartet_packet::{QoS, Version};
 
-use crate::client::{Farewell, Hopping, Plan, Publishing, Subscription};
+use crate::client::{Audience, Farewell, Hopping, Plan, Publishing, Subscription};
 use crate::cluster::Cluster;
 use crate::world::random::{chance, millis, number, pick};
 
@@ -13,7 +13,15 @@ const ANY_QOS: [QoS; 4] = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce, 
 
 pub(super) fn draw(cluster: &mut Cluster) {
     let (voters, largest) = (cluster.voters.clone(), pick(&[0, 0, 3000, 3000, 40_000, 600_000]));
+    let (has_login, has_link) = (chance(25), chance(20));
+    if has_login {
+        cluster.add_user_and_acl();
+    }
+    if has_link {
+        cluster.add_link();
+    }
     let any = || Plan {
+        has_login,
         node: chance(40).then(|| pick(&voters)),
         has_websocket: chance(15),
         version: pick(&[Version::V3_1_1, Version::V5]),
@@ -28,7 +36,12 @@ pub(super) fn draw(cluster: &mut Cluster) {
         hopping: chance(50).then(|| Hopping {
             stays: millis(500..=8000),
             away: Duration::from_millis(pick(&[0, 0, 300, 2000, 15_000])),
-            farewell: pick(&[Farewell::Disconnect, Farewell::Close, Farewell::Vanish]),
+            farewell: pick(&[
+                Farewell::Disconnect,
+                Farewell::DisconnectAndGo,
+                Farewell::Close,
+                Farewell::Vanish,
+            ]),
         }),
         ..Plan::IDLE
     };
@@ -37,6 +50,23 @@ pub(super) fn draw(cluster: &mut Cluster) {
             subscription: Some(Subscription { qos: pick(&ANY_QOS[1..]), is_shared: false }),
             ..any()
         });
+    }
+    if chance(30) {
+        let hopping = Some(Hopping {
+            stays: millis(100..=2000),
+            away: Duration::from_secs(3600),
+            farewell: Farewell::Close,
+        });
+        cluster.add_client(Plan { subscription: Plan::SUBSCRIBER.subscription, hopping, ..any() });
+    }
+    if chance(15) {
+        let limited = cluster.add_client(Plan { subscription: Plan::SUBSCRIBER.subscription, ..any() });
+        cluster.limit_queue(limited, pick(&[3, 30]), pick(&["drop-oldest", "drop-newest"]));
+    }
+    if has_link {
+        let publishing =
+            Publishing { burst: 3, audience: Audience::Link, ..Publishing::every(1000, QoS::ExactlyOnce) };
+        cluster.add_client(Plan { publishing: Some(publishing), ..any() });
     }
     for _ in 0..pick(&[0, 0, 2]) {
         cluster.add_client(Plan {
