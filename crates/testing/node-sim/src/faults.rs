@@ -41,6 +41,17 @@ pub enum Fault {
     NewLeader(Machine),
 }
 
+impl Fault {
+    /// The nodes whose process it ends.
+    pub(crate) fn ends(&self) -> &[Machine] {
+        match self {
+            Self::Kill(node) | Self::Stop(node) | Self::Restart(node, _) => std::slice::from_ref(node),
+            Self::PowerCut(nodes) => nodes,
+            _ => &[],
+        }
+    }
+}
+
 /// Draws a fault of one kind, for a victim among the nodes.
 pub(crate) type Kind = fn(Machine, &[Machine]) -> Fault;
 

@@ -32,6 +32,8 @@ pub struct Node {
     pub has_own_disk: bool,
     /// Why the last process has ended by itself.
     pub failure: Option<Error>,
+    /// The next process does not apply messages to this topic, as if its memory had failed.
+    pub diverges_on: Option<String>,
     process: Option<Process>,
 }
 
@@ -46,7 +48,13 @@ struct Process {
 impl Node {
     /// Writes the configuration. `keys` are further lines, such as `storage.log_kept = "1MiB"`.
     pub(crate) fn install(machine: Machine, seeds: &[Machine], keys: &str) -> Self {
-        let node = Self { machine, has_own_disk: seeds.contains(&machine), failure: None, process: None };
+        let node = Self {
+            machine,
+            has_own_disk: seeds.contains(&machine),
+            failure: None,
+            diverges_on: None,
+            process: None,
+        };
         let seeds = Vec::from_iter(seeds.iter().map(|seed| format!("{seed}={}", seed.address(CLUSTER_PORT))));
         let [cluster, direct, proxied, websocket] =
             [CLUSTER_PORT, MQTT_PORT, PROXIED_PORT, WEBSOCKET_PORT].map(|port| machine.address(port));
@@ -85,6 +93,7 @@ impl Node {
         (self.failure, self.process) =
             (None, Some(Process { handle: Arc::clone(&handle), keep_running: Some(keep_running), exit }));
         machine.change(|hardware| (hardware.has_power, hardware.started) = (true, now()));
+        let diverges_on = self.diverges_on.take();
         machine.enter(threads::start_runtime).1.spawn(async move {
             let config = Config::load(&file, Overrides::default()).unwrap_or_else(|error| panic!("{error}"));
             let reload = Arc::new(Reload::new(file, Vec::new(), &config, Box::new(drop)));
@@ -93,7 +102,9 @@ impl Node {
                 tokio::spawn(note_breaks_in_service(machine, node.clone()));
                 admin::services(node, reload)
             };
-            exited.send(quartet_node::run(config.for_node(), services, stop.map(drop)).await).ok();
+            let mut config = config.for_node();
+            config.replica.diverge_on_topic = diverges_on;
+            exited.send(quartet_node::run(config, services, stop.map(drop)).await).ok();
         });
     }
 
@@ -172,6 +183,16 @@ impl Node {
     pub fn set_back(&mut self) {
         self.wipe();
         disk::snapshot(&self.path("snapshot"), &self.path("data")).expect("a snapshot");
+    }
+
+    /// The files of the backlogs.
+    pub(crate) fn message_files(&self) -> Vec<PathBuf> {
+        let all = disk::tree(&self.path("data/checkpoints")).unwrap_or_default().into_keys();
+        all.filter(|path| {
+            path.parent().is_some_and(|parent| parent.ends_with("backlog"))
+                && path.extension().is_some_and(|ending| ending != "part")
+        })
+        .collect()
     }
 
     /// Notices if the process has ended by itself.

@@ -5,13 +5,17 @@ pub(crate) mod set_up;
 
 use std::time::Duration;
 
+use futures::TryStreamExt;
 use quartet_admin::members::{self, Member};
 use quartet_admin::membership::{NewMember, RemoveMember, ReplaceMember, TransferLeader};
+use quartet_admin::nodes::Backup;
 use quartet_admin::{Address, Error, Operation};
+use quartet_replica::BackupExaminer;
 use tokio::task::JoinHandle;
 
 use crate::cluster::Cluster;
 use crate::node::CLUSTER_PORT;
+use crate::process::fail;
 use crate::world::machine::Machine;
 
 /// The pause before the operator repeats a command.
@@ -59,6 +63,34 @@ impl Cluster {
             answer.is_some()
         });
         answer.expect("the wait has ended")
+    }
+
+    /// Repeats `quartet backup create` at a node until it has a whole backup.
+    pub(crate) fn back_up(&mut self, node: Machine) -> Vec<u8> {
+        let mut backup = Vec::new();
+        self.until("a node makes a backup", |cluster| {
+            let download = cluster.spawn(async move {
+                let parts = address(node)
+                    .ask(Backup::default())
+                    .await
+                    .inspect_err(|error| tracing::info!("{node} {error}"))
+                    .ok()?;
+                parts
+                    .map_ok(|part| part.content.to_vec())
+                    .try_concat()
+                    .await
+                    .inspect_err(|error| tracing::info!("{node} {error}"))
+                    .ok()
+            });
+            backup = cluster.finish("a backup ends", download).unwrap_or_default();
+            cluster.run_for(if backup.is_empty() { AGAIN } else { Duration::ZERO });
+            !backup.is_empty()
+        });
+        let mut examiner = BackupExaminer::default();
+        if let Err(error) = examiner.push(&backup).and_then(|()| examiner.finish()) {
+            fail("a backup is whole", error);
+        }
+        backup
     }
 
     /// Gives the command for a change once, and does not wait.

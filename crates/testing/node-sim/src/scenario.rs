@@ -43,11 +43,13 @@ pub(crate) fn run() {
     }
     scenario.cluster.run_for(millis(500..=3000));
     for _ in 0..number(1..=3) {
-        match number(1..=12) {
+        match number(1..=24) {
             1 => scenario.restart_in_turn(),
-            2 => scenario.change_members(),
-            3 => scenario.lose_disk(),
-            4 => scenario.set_disk_back(),
+            2 | 3 => scenario.change_members(),
+            4 | 5 => scenario.lose_disk(),
+            6 | 7 => scenario.set_disk_back(),
+            8 => scenario.damage_backlog(),
+            9 => scenario.diverge(),
             _ => scenario.suffer(),
         }
         scenario.cluster.run_for(millis(0..=4000));
@@ -78,15 +80,26 @@ impl Scenario {
         if chance(30) { self.cluster.leader().unwrap_or(any) } else { any }
     }
 
+    fn draw_fault(&self) -> Fault {
+        pick(&self.kinds)(self.victim(), &self.cluster.next_voters)
+    }
+
     fn inject(&mut self) {
-        let fault = pick(&self.kinds)(self.victim(), &self.cluster.next_voters);
-        self.cluster.inject(fault);
+        self.cluster.inject(self.draw_fault());
     }
 
     /// Some faults in a row. They often stay for long enough that the cluster must cope with them.
     fn suffer(&mut self) {
+        self.suffer_sparing(&[]);
+    }
+
+    /// The same, but the processes of the `spared` nodes live on.
+    fn suffer_sparing(&mut self, spared: &[Machine]) {
         for _ in 0..pick(&[1, 1, 2, 2, 3]) {
-            self.inject();
+            let fault = self.draw_fault();
+            if !fault.ends().iter().any(|node| spared.contains(node)) {
+                self.cluster.inject(fault);
+            }
             self.cluster.run_for(millis(pick(&[0..=20, 0..=1000, 0..=6000])));
         }
         if chance(60) {

@@ -1,11 +1,17 @@
 //! What happens to the disk of one node, and what the operator does about it.
 
+use std::fs;
+
+use quartet_packet::QoS;
+
 use super::Scenario;
 use crate::checks::WITHIN;
+use crate::client::{Audience, Plan, Publishing};
 use crate::faults::Fault;
 use crate::operator::Change;
+use crate::world::disk;
 use crate::world::machine::Machine;
-use crate::world::random::{millis, pick};
+use crate::world::random::{chance, millis, pick};
 
 impl Scenario {
     pub(super) fn lose_disk(&mut self) {
@@ -17,13 +23,58 @@ impl Scenario {
         tracing::info!("fault: {node} starts on an empty disk");
         self.cluster.node(node).wipe();
         self.cluster.node(node).start();
-        self.cluster.run_for(millis(100..=5000));
-        // The only seed rightly founds a cluster if a fault keeps the members from calling it (docs/members.md).
         if self.cluster.seeds == [node] {
+            // The only seed rightly founds a cluster if no member calls its process in time (docs/members.md).
+            self.cluster.run_for(millis(3000..=5000));
+            self.suffer_sparing(&[node]);
             self.cluster.complete(Change::Replace(node))
         } else {
+            self.cluster.run_for(millis(100..=5000));
             self.make(Change::Replace(node))
         }
+    }
+
+    /// A file of a backlog loses a bit, or vanishes.
+    pub(super) fn damage_backlog(&mut self) {
+        self.cluster.until_all_serve();
+        let node = self.victim();
+        // A backup begins with a checkpoint, which writes such files.
+        self.cluster.back_up(node);
+        self.cluster.inject(Fault::Kill(node));
+        let files = self.cluster.node(node).message_files();
+        if !files.is_empty() {
+            let file = pick(&files);
+            tracing::info!("fault: {} is damaged", file.display());
+            if chance(70) { disk::rot(&file) } else { fs::remove_file(&file) }
+                .expect("a temporary directory");
+        }
+        self.cluster.node(node).start();
+        self.suffer();
+        self.cluster.until_all_serve();
+        // A node makes no backup until it has repaired all files.
+        self.cluster.back_up(node);
+    }
+
+    /// A node misses one change of the state. It must stop, and get the state of a peer at its next start.
+    pub(super) fn diverge(&mut self) {
+        self.cluster.until_all_serve();
+        let node = pick(&self.cluster.voters);
+        tracing::info!("fault: {node} starts, and will compute another state");
+        self.cluster.inject(Fault::Kill(node));
+        let publishing = Publishing {
+            audience: Audience::Nobody,
+            retained: 100,
+            ..Publishing::every(2000, QoS::AtMostOnce)
+        };
+        let publisher = self.cluster.add_client(Plan::publisher(publishing));
+        self.cluster.node(node).diverges_on = Some(format!("unheard/{publisher}"));
+        self.cluster.node(node).has_own_disk = false;
+        self.cluster.node(node).start();
+        self.cluster.until("a node with another state stops", |cluster| !cluster.nodes[&node].runs());
+        self.cluster.node(node).start();
+        self.suffer();
+        self.cluster.until_all_serve();
+        self.cluster.node(node).has_own_disk = true;
     }
 
     /// The copy meets a node that knows better before further faults come. Otherwise nobody can know (docs/members.md).

@@ -24,7 +24,7 @@ pub(super) fn note_sync(inode: u64, length: u64) {
 }
 
 /// Everything under `directory`, each directory before its content.
-fn tree(directory: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
+pub(crate) fn tree(directory: &Path) -> io::Result<BTreeMap<PathBuf, Metadata>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
@@ -80,4 +80,12 @@ pub fn wipe(directory: &Path) -> io::Result<()> {
         fs::remove_dir_all(directory)?;
     }
     fs::create_dir_all(directory)
+}
+
+/// Flips one bit of a file.
+pub(crate) fn rot(file: &Path) -> io::Result<()> {
+    let mut bytes = fs::read(file)?;
+    let at = super::random::number(0..=bytes.len() as u64 - 1);
+    bytes[at as usize] ^= 1;
+    fs::write(file, bytes)
 }
