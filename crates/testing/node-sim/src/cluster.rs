@@ -34,10 +34,14 @@ pub struct Cluster {
     pub voters: Vec<Machine>,
     /// The voters after the change that is under way.
     pub next_voters: Vec<Machine>,
+    /// The members of the site that is not the main one.
+    pub standbys: Vec<Machine>,
     /// What `quartet status` has said last.
     pub health: Health,
     pub(crate) seeds: Vec<Machine>,
     keys: String,
+    /// The only node of the site `west`, if the cluster has sites. The others are in `east`.
+    pub(crate) west: Option<Machine>,
     outside: Handle,
     status: Option<JoinHandle<Health>>,
     next_status: Duration,
@@ -46,13 +50,17 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts so many seeds, and does not wait for them. `keys` are lines for the configuration of each node.
-    pub fn forming(size: u8, keys: &str) -> Self {
-        let seeds = Vec::from_iter((1..=size).map(Machine));
+    /// Starts so many voters, perhaps with a standby, and does not wait for them. `keys` are lines for the configuration of each node.
+    pub fn forming(size: u8, has_standby: bool, keys: &str) -> Self {
+        let (voters, west) =
+            (Vec::from_iter((1..=size).map(Machine)), has_standby.then_some(Machine(size + 1)));
+        let seeds = [&voters, west.as_slice()].concat();
         let mut cluster = Self {
             nodes: BTreeMap::new(),
-            voters: seeds.clone(),
-            next_voters: seeds.clone(),
+            next_voters: voters.clone(),
+            voters,
+            standbys: Vec::from_iter(west),
+            west,
             health: Health::Forming,
             seeds: seeds.clone(),
             keys: keys.to_owned(),
@@ -68,14 +76,25 @@ impl Cluster {
 
     /// Like [`forming`](Self::forming), and waits until all nodes serve.
     pub fn start(size: u8, keys: &str) -> Self {
-        let mut cluster = Self::forming(size, keys);
+        let mut cluster = Self::forming(size, false, keys);
         cluster.until_all_serve();
         cluster
     }
 
     /// Starts a node on a new machine, and a client that shows whether that node acknowledges messages.
     pub fn install(&mut self, machine: Machine) {
-        self.nodes.entry(machine).or_insert(Node::install(machine, &self.seeds, &self.keys)).start();
+        if self.nodes.contains_key(&machine) {
+            return self.node(machine).start();
+        }
+        let site = match self.west {
+            Some(west) if west == machine => "node.site = 'west'\nnode.role = 'standby'",
+            Some(_) => "node.site = 'east'",
+            None => "",
+        };
+        self.nodes
+            .entry(machine)
+            .or_insert(Node::install(machine, &self.seeds, &format!("{site}\n{}", self.keys)))
+            .start();
         let publishing = Publishing {
             audience: Audience::Nobody,
             largest: 4000,
@@ -92,6 +111,12 @@ impl Cluster {
     /// An installed node.
     pub fn node(&mut self, machine: Machine) -> &mut Node {
         self.nodes.get_mut(&machine).expect("an installed node")
+    }
+
+    /// The old and the new voters, and the standbys.
+    pub(crate) fn members(&self) -> Vec<Machine> {
+        let lists = [&self.voters, &self.next_voters, &self.standbys];
+        self.nodes.keys().copied().filter(|node| lists.iter().any(|list| list.contains(node))).collect()
     }
 
     /// The node that leads in the latest term.
@@ -188,8 +213,12 @@ impl Cluster {
         }
         if self.status.is_none() && now() >= self.next_status {
             self.next_status = now() + STATUS_INTERVAL;
-            self.status =
-                Some(self.spawn(operator::status(self.voters.clone()).map(|members| Health::of(&members))));
+            self.status = Some(
+                self.spawn(
+                    operator::status([&self.voters[..], &self.standbys].concat())
+                        .map(|members| Health::of(&members)),
+                ),
+            );
         }
         let mut monitor = std::mem::take(&mut self.monitor);
         monitor.check(self);

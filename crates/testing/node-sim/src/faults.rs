@@ -141,7 +141,7 @@ impl Cluster {
         }
     }
 
-    /// Mends all lines and machines, and starts the voters that are down.
+    /// Mends all lines and machines, and starts the members that are down.
     pub fn heal(&mut self) {
         tracing::info!("all faults end");
         let all = Vec::from_iter(self.nodes.keys().copied());
@@ -153,8 +153,8 @@ impl Cluster {
         self.until("a graceful stop ends", |cluster| {
             cluster.nodes.values().all(|node| node.stays() || !node.runs())
         });
-        for voter in [self.voters.clone(), self.next_voters.clone()].concat() {
-            self.node(voter).start();
+        for member in self.members() {
+            self.node(member).start();
         }
     }
 }

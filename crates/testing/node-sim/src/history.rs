@@ -26,6 +26,10 @@ pub struct History {
     pub messages: Vec<Message>,
     /// For each node, when the newest message that it has acknowledged was first sent.
     pub acknowledged_up_to: BTreeMap<Machine, Duration>,
+    /// Whether clients cannot reach any node just now.
+    pub(crate) are_clients_cut: bool,
+    /// When the cluster went on from one disk, by `--accept-loss`.
+    pub(crate) accepted_losses: Vec<Duration>,
     /// When a node has begun or ceased to serve.
     breaks_in_service: Vec<(Machine, Duration)>,
 }
@@ -132,6 +136,13 @@ impl History {
     /// Whether the client has a connection with a CONNACK.
     pub fn is_connected(&self, client: usize) -> bool {
         self.clients[client].connection.is_some_and(|last| self.connections[last].is_open())
+    }
+
+    /// Whether a publisher's handshake was open at an `--accept-loss`. Its resend then counts as a new message (docs/sites.md).
+    pub(crate) fn may_come_twice(&self, message: usize) -> bool {
+        let Message { sent, answer, .. } = self.messages[message];
+        answer
+            .is_some_and(|(answered, _)| self.accepted_losses.iter().any(|at| (sent..answered).contains(at)))
     }
 
     /// A message with its connection, for a finding.

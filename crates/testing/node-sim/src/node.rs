@@ -1,5 +1,7 @@
 //! A node's process, started as `quartet server` starts it: from a configuration file.
 
+mod preparation;
+
 use std::fs;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -12,8 +14,10 @@ use quartet_operators::reload::Reload;
 use tokio::sync::oneshot;
 
 use crate::history;
+use crate::process::fail;
 use crate::world::machine::Machine;
 use crate::world::{disk, network, now, threads};
+pub(crate) use preparation::Preparation;
 
 /// The port for clients that connect directly.
 pub const MQTT_PORT: u16 = 1883;
@@ -60,7 +64,9 @@ impl Node {
             [CLUSTER_PORT, MQTT_PORT, PROXIED_PORT, WEBSOCKET_PORT].map(|port| machine.address(port));
         let balancer = Machine::CLIENTS.address(0).ip();
         let config = format!(
-            r#"node = {{ name = "{machine}", data_dir = "data", insecure = true }}
+            r#"node.name = "{machine}"
+            node.data_dir = "data"
+            node.insecure = true
             listener = [
                 {{ address = "{direct}", anonymous = "allow" }},
                 {{ address = "{proxied}", anonymous = "allow", proxy_protocol = "required", trusted_proxies = ["{balancer}"] }},
@@ -84,6 +90,11 @@ impl Node {
 
     /// Starts the process, unless it runs.
     pub fn start(&mut self) {
+        self.start_after(None);
+    }
+
+    /// The same, after a change to the disk.
+    pub(crate) fn start_after(&mut self, preparation: Option<Preparation>) {
         if self.runs() {
             return;
         }
@@ -104,6 +115,11 @@ impl Node {
             };
             let mut config = config.for_node();
             config.replica.diverge_on_topic = diverges_on;
+            if let Some(preparation) = preparation
+                && let Err(error) = preparation.run(&config.replica).await
+            {
+                fail("the manual's steps succeed", format!("{machine}: {error}"));
+            }
             exited.send(quartet_node::run(config, services, stop.map(drop)).await).ok();
         });
     }
@@ -205,6 +221,11 @@ impl Node {
                 self.machine
             );
             self.kill();
+            if let Some(Error::Replica(error)) = &self.failure
+                && let Some(preparation) = Preparation::after(error)
+            {
+                self.start_after(Some(preparation));
+            }
         }
     }
 }

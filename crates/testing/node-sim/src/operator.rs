@@ -9,6 +9,7 @@ use futures::TryStreamExt;
 use quartet_admin::members::{self, Member};
 use quartet_admin::membership::{NewMember, RemoveMember, ReplaceMember, TransferLeader};
 use quartet_admin::nodes::Backup;
+use quartet_admin::sites::PromoteSite;
 use quartet_admin::{Address, Error, Operation};
 use quartet_replica::BackupExaminer;
 use tokio::task::JoinHandle;
@@ -30,6 +31,8 @@ pub enum Change {
     Remove(Machine),
     /// `quartet cluster replace`, for a node with an empty disk.
     Replace(Machine),
+    /// `quartet site promote` for the standby site, while the main site lives.
+    SwitchOver,
 }
 
 /// Where a node takes operators' requests. They carry no login name, so that a seed runs the same for every user.
@@ -120,6 +123,11 @@ impl Cluster {
                 self.node(node).has_own_disk = false;
                 self.request(leader, RemoveMember { name: node.to_string(), force: false })
             }
+            Change::SwitchOver => {
+                self.next_voters.clone_from(&self.standbys);
+                let name = if self.standbys == self.west.as_slice() { "west" } else { "east" };
+                self.request(leader, PromoteSite { name: name.to_owned() })
+            }
             Change::Replace(node) => self.request(
                 leader,
                 ReplaceMember { name: node.to_string(), address: String::new(), force: false },
@@ -140,11 +148,13 @@ impl Cluster {
         match change {
             Change::Add(node) | Change::Replace(node) => self.node(node).has_own_disk = true,
             Change::Remove(node) => self.node(node).stop(),
+            Change::SwitchOver => self.standbys.clone_from(&self.voters),
         }
         self.voters.clone_from(&self.next_voters);
     }
 
-    fn shows(&self, change: Change) -> bool {
+    /// Whether the status shows the result of a change.
+    pub(crate) fn shows(&self, change: Change) -> bool {
         let status = |node: Machine| self.nodes.get(&node)?.ask(|node| node.replica.status());
         let Some(leader) = self
             .leader()
@@ -157,6 +167,9 @@ impl Cluster {
             Vec::from_iter(leader.members.iter().filter(|member| member.name == node.to_string()))
         };
         match change {
+            Change::SwitchOver => self.members().into_iter().all(
+                |node| matches!(named(node)[..], [member] if member.voter == self.standbys.contains(&node)),
+            ),
             Change::Remove(node) => named(node).is_empty(),
             Change::Add(node) | Change::Replace(node) => {
                 matches!(named(node)[..], [member] if member.voter && status(node).is_some_and(|own| own.node == Some(member.node)))

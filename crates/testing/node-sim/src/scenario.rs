@@ -1,5 +1,6 @@
 //! The run of one seed. It draws its own settings, clients and kinds of faults, since a run with everything would hide what needs calm.
 
+mod disasters;
 mod disks;
 mod workload;
 
@@ -33,9 +34,10 @@ pub(crate) fn run() {
         KEYS.iter().filter(|(percent, _)| !has_defaults && chance(*percent)).map(|(_, line)| *line),
     );
     let (seeds, joining) = pick(&[(3, 0), (3, 0), (3, 0), (3, 0), (3, 0), (5, 0), (1, 2)]);
-    tracing::info!("{seeds} seeds and {joining} more nodes, with {keys:?}");
+    let has_standby = seeds == 3 && chance(15);
+    tracing::info!(has_standby, "{seeds} seeds and {joining} more nodes, with {keys:?}");
     let kinds = (0..number(1..=5)).map(|_| pick(KINDS)).collect();
-    let mut scenario = Scenario { cluster: Cluster::forming(seeds, &keys.join("\n")), kinds };
+    let mut scenario = Scenario { cluster: Cluster::forming(seeds, has_standby, &keys.join("\n")), kinds };
     scenario.form(joining);
     workload::draw(&mut scenario.cluster);
     if chance(30) {
@@ -50,6 +52,10 @@ pub(crate) fn run() {
             6 | 7 => scenario.set_disk_back(),
             8 => scenario.damage_backlog(),
             9 => scenario.diverge(),
+            10 if scenario.has_only_its_seeds() => scenario.restore(),
+            11 if scenario.has_only_its_seeds() => scenario.recover(),
+            12..=16 if has_standby => scenario.switch_over(),
+            17..=21 if has_standby => scenario.lose_main_site(),
             _ => scenario.suffer(),
         }
         scenario.cluster.run_for(millis(0..=4000));
@@ -81,7 +87,8 @@ impl Scenario {
     }
 
     fn draw_fault(&self) -> Fault {
-        pick(&self.kinds)(self.victim(), &self.cluster.next_voters)
+        let all = self.cluster.members();
+        pick(&self.kinds)(if chance(50) { pick(&all) } else { self.victim() }, &all)
     }
 
     fn inject(&mut self) {

@@ -79,11 +79,11 @@ pub(super) fn none_is_lost(history: &History) -> Result<(), Finding> {
 pub(super) fn none_comes_twice(history: &History) -> Result<(), Finding> {
     for receiver in receivers(history) {
         let mut seen = BTreeSet::new();
-        if let Some(again) = receiver
-            .deliveries
-            .iter()
-            .find(|delivery| delivery.qos != QoS::AtLeastOnce && !seen.insert(delivery.message))
-        {
+        if let Some(again) = receiver.deliveries.iter().find(|delivery| {
+            delivery.qos != QoS::AtLeastOnce
+                && !seen.insert(delivery.message)
+                && !history.may_come_twice(delivery.message)
+        }) {
             return Err((
                 "no message comes twice",
                 format!("{again:?} repeats {}", history.describe(again.message)),

@@ -124,8 +124,11 @@ fn promises(cluster: &Cluster) -> Vec<(Promise, Duration)> {
         );
     }
     if let Health::Healthy { .. } = cluster.health {
-        let lasting = cluster.voters.iter().filter(|voter| cluster.next_voters.contains(voter));
-        made.push((Promise::Healthy, lasting.copied().map(acknowledged_up_to).min().unwrap_or_default()));
+        let served_by_all = |voters: &Vec<Machine>| voters.iter().copied().map(acknowledged_up_to).min();
+        made.push((
+            Promise::Healthy,
+            voter_sets.into_iter().filter_map(served_by_all).max().unwrap_or_default(),
+        ));
     }
     if let Health::Healthy { tolerates: 1.. } | Health::Degraded { tolerates: 1.., .. } = cluster.health {
         let survives = |lost: &Machine| {
