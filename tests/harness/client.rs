@@ -568,7 +568,7 @@ impl Client {
     ///
     /// Fails if the socket's linger option cannot be set.
     pub fn reset(self) -> Result<()> {
-        self.wire.stream().set_zero_linger()?;
+        self.wire.set_zero_linger()?;
         Ok(())
     }
 

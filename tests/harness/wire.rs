@@ -6,8 +6,8 @@
 use std::net::SocketAddr;
 
 use anyhow::{Result, anyhow};
+use quartet_host::net::TcpStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use crate::websocket::{Frame, WebSocket};
 
@@ -62,11 +62,12 @@ impl Wire {
         }
     }
 
-    /// The TCP socket.
-    pub(crate) fn stream(&self) -> &TcpStream {
+    /// Makes the close a reset. A simulated socket closes as usual.
+    pub(crate) fn set_zero_linger(&self) -> std::io::Result<()> {
         match self {
-            Self::Tcp(stream) => stream,
-            Self::WebSocket(socket) => &socket.stream,
+            Self::Tcp(TcpStream::Real(stream)) => stream.set_zero_linger(),
+            Self::Tcp(TcpStream::Simulated(_)) => Ok(()),
+            Self::WebSocket(socket) => socket.stream.set_zero_linger(),
         }
     }
 }

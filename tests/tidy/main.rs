@@ -97,7 +97,10 @@ fn no_source_path_has_a_vague_name_such_as_util_or_misc() -> Result<()> {
 fn crates_depend_only_downwards() -> Result<()> {
     let allowed: [(&str, &[&str]); 34] = [
         ("host", &[]),
-        ("node-sim", &["admin", "client", "configuration", "host", "node", "operators", "packet"]),
+        (
+            "node-sim",
+            &["admin", "client", "configuration", "host", "node", "operators", "packet", "replica", "tests"],
+        ),
         ("kafka-ffi", &[]),
         ("sparkplug", &["packet"]),
         ("egress", &[]),
@@ -267,7 +270,7 @@ fn crates_depend_only_downwards() -> Result<()> {
             ],
         ),
         ("fuzz-support", &["sparkplug", "acl", "connection", "broker", "packet", "websocket"]),
-        ("tests", &[]),
+        ("tests", &["host"]),
         ("bench", &["client", "packet", "units"]),
     ];
     let mut faults = Vec::new();

@@ -18,7 +18,7 @@ use crate::world::{self, now, threads};
 use crate::{balancer, history, operator};
 
 /// The interval of the checks, and of the looks at a condition.
-const TICK: Duration = Duration::from_millis(100);
+pub(crate) const TICK: Duration = Duration::from_millis(100);
 
 /// How often the operator asks for the status.
 const STATUS_INTERVAL: Duration = Duration::from_secs(4);
@@ -42,7 +42,7 @@ pub struct Cluster {
     keys: String,
     /// The only node of the site `west`, if the cluster has sites. The others are in `east`.
     pub(crate) west: Option<Machine>,
-    outside: Handle,
+    pub(crate) outside: Handle,
     status: Option<JoinHandle<Health>>,
     next_status: Duration,
     next_balancer_check: Duration,
@@ -199,7 +199,7 @@ impl Cluster {
         });
     }
 
-    fn look(&mut self) {
+    pub(crate) fn look(&mut self) {
         self.nodes.values_mut().for_each(Node::reap);
         if now() >= self.next_balancer_check {
             self.next_balancer_check += balancer::CHECK_INTERVAL;

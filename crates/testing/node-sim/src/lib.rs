@@ -20,4 +20,5 @@ pub mod node;
 pub mod operator;
 pub mod process;
 mod scenario;
+pub mod stage;
 pub mod world;

@@ -52,8 +52,12 @@ pub(crate) fn has_moved() -> bool {
 
 /// Lets all machines run for this time.
 pub fn run_for(time: Duration) {
-    let end = now() + time;
-    while now() < end {
+    run_until(now() + time, || false);
+}
+
+/// Lets all machines run until `end`, or until `is_done`.
+pub(crate) fn run_until(end: Duration, is_done: impl Fn() -> bool) {
+    while now() < end && !is_done() {
         HAS_MOVED.store(true, Ordering::Relaxed);
         let next_packet = network::advance();
         NOW.set(match threads::step() {
