@@ -51,6 +51,7 @@ mod tunnel;
 mod unique;
 mod version;
 pub mod websocket;
+mod wills;
 mod wire;
 
 pub use authority::{Authority, Issued};
@@ -78,3 +79,4 @@ pub use traffic::{Judged, Traffic};
 pub use tunnel::{Tunnel, TunnelOptions};
 pub use unique::{unique, with_names_of};
 pub use version::{BOTH, Version};
+pub use wills::{WillWatcher, with_will};

@@ -10,7 +10,6 @@ mod qos0;
 mod queues;
 mod repetitions;
 mod retained;
-mod session_expiry;
 mod shared;
 mod slow_readers;
 mod sys;

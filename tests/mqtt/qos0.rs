@@ -19,9 +19,6 @@ const BURST: u64 = 100_000;
 /// The number of alternating QoS 1 and QoS 0 messages in one write: enough that the broker pauses reading the socket once.
 const WORDS: u64 = 1000;
 
-/// How often the publisher reconnects with a clean session while the subscriber's node is paused.
-const LIVES: u64 = 6;
-
 /// The messages per publisher while the subscriber is offline (`AWAY`) and after it returns (`BACK`). That is more than a queue sends in
 /// one batch at QoS 0.
 const AWAY: u64 = 200;
@@ -257,88 +254,5 @@ fn qos_0_never_overtakes_earlier_packets() -> Result<()> {
             }
         }
         Ok(())
-    })
-}
-
-/// A new connection's QoS 0 messages arrive after the will of the connection that it took over, even if the subscriber's node lags.
-#[test]
-fn qos_0_never_overtakes_the_will_of_the_clients_previous_connection() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        let leader = cluster.leader().await?;
-        let others = cluster.others(leader);
-        let (behind, other) = (others[0], others[1]);
-        let mut host =
-            Client::connect(cluster.address(behind), &Connect::clean(Version::V311, "host")).await?;
-        host.subscribe(1, &[("edge/#", 1)]).await?;
-        let connect = |life: u64| Connect {
-            will: Some(Will::new("edge/death", life.to_string(), 1)),
-            ..Connect::clean(Version::V311, "edge")
-        };
-        let mut edge = Client::connect(cluster.address(leader), &connect(0)).await?;
-        edge.publish("edge/known", "", 1, 1).await?;
-        host.take().await?;
-        for life in 1..=LIVES {
-            cluster.pause(behind).await?;
-            let node = if life % 2 == 0 { leader } else { other };
-            let mut newer = Client::connect(cluster.address(node), &connect(life)).await?;
-            for word in ["birth", "data"] {
-                newer.publish(&format!("edge/{word}"), life.to_string(), 0, 0).await?;
-            }
-            newer.ping().await?;
-            cluster.go_on(behind)?;
-            let mut heard = Vec::new();
-            for _ in 0..3 {
-                let publish = host.take().await?;
-                heard.push(format!("{} {}", publish.topic, String::from_utf8_lossy(&publish.payload)));
-            }
-            let wanted = [
-                format!("edge/death {}", life - 1),
-                format!("edge/birth {life}"),
-                format!("edge/data {life}"),
-            ];
-            ensure!(heard == wanted, "{heard:?}");
-            edge = newer;
-        }
-        drop(edge);
-        Ok(())
-    })
-}
-
-/// One QoS 0 message is sent directly between nodes. The next goes through the log, because it follows a QoS 1 message. The subscriber's
-/// node is paused and gets both at once; it may drop the first, but must not reorder them.
-#[test]
-fn qos_0_sent_through_the_log_does_not_overtake_qos_0_sent_directly() -> Result<()> {
-    const ROUNDS: u64 = 20;
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        let leader = cluster.leader().await?;
-        let behind = cluster.others(leader)[0];
-        let connect = |name| Connect::clean(Version::V311, unique(name));
-        let mut subscriber = Client::connect(cluster.address(behind), &connect("s")).await?;
-        subscriber.subscribe(1, &[("t", 0)]).await?;
-        let mut publisher = Client::connect(cluster.address(leader), &connect("p")).await?;
-        let mut came = Vec::new();
-        for second in (1..=ROUNDS).map(|round| round * 2) {
-            cluster.pause(behind).await?;
-            publisher.publish("other", "", 1, 1).await?;
-            publisher.publish("t", numbered("p", second - 1, 0), 0, 0).await?;
-            let command = frame::publish(Version::V311, "other", "", 1, Some(2), false);
-            let logged = frame::publish(Version::V311, "t", numbered("p", second, 0), 0, None, false);
-            publisher.send(&[command, logged].concat()).await?;
-            publisher.receive_ack(quartet_tests::AckKind::PubAck, 2).await?;
-            publisher.publish("other", "", 1, 3).await?;
-            cluster.go_on(behind)?;
-            while came.last().is_none_or(|last| *last < second) {
-                came.extend(
-                    parse_numbered(&subscriber.receive_publish().await?.payload).map(|(_, number)| number),
-                );
-            }
-        }
-        subscriber.silence_beside_the_log([&mut publisher], "t").await?;
-        ensure!(came.is_sorted(), "{came:?}");
-        ensure!(came.len() as u64 > ROUNDS, "no direct message came: {came:?}");
-        let dropped = u32::try_from(2 * ROUNDS - came.len() as u64)?;
-        cluster.metric_becomes(behind, "quartet_qos0_dropped_total", dropped).await
     })
 }

@@ -1,14 +1,13 @@
 //! Wills over real sockets: which ends of a connection publish them, on every node. When a node dies with its clients,
 //! each due will comes once, and no other client is delayed.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use quartet_tests::{
-    BOTH, Brokers, Client, Cluster, Connect, Expected, History, LIMIT, Load, Publisher, Reader, Subscriber,
-    Version, Will, frame, size, speed, story, tell, unique,
+    BOTH, Brokers, Client, Cluster, Connect, Expected, History, LIMIT, Load, Publisher, Reader, Version,
+    WillWatcher, frame, size, speed, story, tell, unique, with_will,
 };
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -22,61 +21,6 @@ const SLACK: Duration = Duration::from_secs(30);
 /// DISCONNECT with 0x04: Disconnect with Will Message.
 const WITH_WILL: [u8; 3] = [0xe0, 1, 0x04];
 
-/// Returns a CONNECT for the client `name`, with a will that publishes that name to `topic/name`.
-fn with_will(version: Version, topic: &str, name: &str, qos: u8, delay: u32) -> Connect {
-    let will = Will { delay, ..Will::new(format!("{topic}/{name}"), name, qos) };
-    Connect { will: Some(will), ..Connect::kept(version, name) }
-}
-
-/// A subscriber that collects all wills published below a topic.
-struct Watcher {
-    subscriber: Subscriber,
-    topic: String,
-    markers: u16,
-}
-
-impl Watcher {
-    async fn new(address: std::net::SocketAddr, topic: &str) -> Result<Self> {
-        let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("watcher")));
-        subscriber.join(address).await?;
-        subscriber.subscribe(&format!("{topic}/#"), 2).await?;
-        Ok(Self { subscriber, topic: topic.to_owned(), markers: 0 })
-    }
-
-    /// Returns how often each client's will has arrived. First publishes a marker through `address` and waits for it, so that no earlier
-    /// will is missed.
-    async fn heard(&mut self, address: std::net::SocketAddr) -> Result<BTreeMap<String, usize>> {
-        self.markers += 1;
-        let marker = format!("marker {}", self.markers);
-        let mut publisher = Client::connect(address, &Connect::clean(Version::V5, unique("marker"))).await?;
-        publisher.publish(&format!("{}/marker", self.topic), &marker, 2, 1).await?;
-        self.subscriber.drain_to(marker.as_bytes()).await?;
-        Ok(self.so_far())
-    }
-
-    fn so_far(&self) -> BTreeMap<String, usize> {
-        let mut heard = BTreeMap::new();
-        for delivery in self.subscriber.delivered() {
-            if !delivery.topic.ends_with("/marker") {
-                *heard.entry(String::from_utf8_lossy(&delivery.payload).into_owned()).or_insert(0) += 1;
-            }
-        }
-        heard
-    }
-
-    /// Reads until this will has arrived.
-    async fn waits_for(&mut self, name: &str, limit: Duration) -> Result<()> {
-        let until = Instant::now() + limit;
-        while !self.so_far().contains_key(name) {
-            ensure!(Instant::now() < until, "the will of {name} did not come within {limit:?}");
-            if let Some(id) = self.subscriber.read_within(Duration::from_millis(100)).await? {
-                self.subscriber.answer(id).await?;
-            }
-        }
-        Ok(())
-    }
-}
-
 /// A reset, a takeover, a keep-alive timeout and a protocol error publish the will `[MQTT-3.1.2-8]`, but a normal DISCONNECT does not
 /// `[MQTT-3.14.4-3]`. The will arrives after the client's own messages.
 #[test]
@@ -85,7 +29,7 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
         let brokers = Brokers::find().await?;
         let round = async |(turn, version): (usize, Version), qos| {
             let topic = unique("will");
-            let mut watcher = Watcher::new(brokers.address(turn), &topic).await?;
+            let mut watcher = WillWatcher::new(brokers.address(turn), &topic).await?;
             let name = |end: &str| format!("{end}-{version}-{qos}");
             let connect = |end: &str| with_will(version, &topic, &unique(&name(end)), qos, 0);
 
@@ -137,57 +81,6 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
     })
 }
 
-/// The leader is killed with its clients. A will is due when the cluster has given up the node, or after its delay from
-/// then on. A client that returns in time on another node has none. A delay that began under the old leader ends under
-/// the new one. Each will comes once, also when the dead node returns.
-#[test]
-fn wills_of_a_killed_nodes_clients_are_published_once_after_their_delay() -> Result<()> {
-    story(LIMIT, async {
-        let mut cluster = Cluster::start().await?;
-        let killed = cluster.leader().await?;
-        let (one, other) = (cluster.others(killed)[0], cluster.others(killed)[1]);
-        let topic = unique("will");
-        let mut watcher = Watcher::new(cluster.address(one), &topic).await?;
-        let client = |name: &str, delay| with_will(Version::V5, &topic, &unique(name), 2, delay);
-        let (gone, late) = (client("gone", 0), client("late", 9));
-        let (soon_back, back) = (client("soon-back", 3), client("back", 6));
-        let before = client("before", 6);
-        let mut sockets = Vec::new();
-        for connect in [&gone, &late, &soon_back, &back] {
-            sockets.push(Client::connect(cluster.address(killed), connect).await?);
-        }
-        let elsewhere = Client::connect(cluster.address(other), &before).await?;
-
-        let lost = Instant::now();
-        elsewhere.reset()?;
-        cluster.kill(killed)?;
-        let dead = Instant::now();
-        // This client reconnects before the cluster has noticed the node's death. That is a takeover within the will delay, so no will is
-        // published [MQTT-3.1.3-9].
-        let _soon_back = Client::connect(cluster.address(other), &soon_back).await?;
-        watcher.waits_for(&before.client_id, Duration::from_secs(6) + SLACK).await?;
-        ensure!(lost.elapsed() >= Duration::from_secs(5), "the delay of 6 s was {:?}", lost.elapsed());
-        watcher.waits_for(&gone.client_id, SILENCE + SLACK).await?;
-        let given_up = dead.elapsed();
-        let _back = Client::connect(cluster.address(one), &back).await?;
-        watcher.waits_for(&late.client_id, Duration::from_secs(9) + SLACK).await?;
-        tell(format!(
-            "    wills of a killed node: due after {given_up:.2?}, delayed by 9 s {:.2?}",
-            dead.elapsed()
-        ));
-        ensure!(dead.elapsed() >= given_up + Duration::from_secs(7), "the delay of 9 s did not pass");
-
-        cluster.restart(killed)?;
-        cluster.node_serves(killed).await?;
-        let heard = watcher.heard(cluster.address(killed)).await?;
-        let once: BTreeMap<_, _> = [&gone, &late, &before].map(|one| (one.client_id.clone(), 1)).into();
-        ensure!(heard == once, "heard {heard:?}, should be {once:?}");
-        cluster.agrees_and_is_drained().await?;
-        drop(sockets);
-        Ok(())
-    })
-}
-
 /// When a node dies with a thousand clients, each will is published once, and QoS 2 traffic on the other nodes continues.
 #[test]
 fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
@@ -199,7 +92,7 @@ fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
         let leader = cluster.leader().await?;
         let (killed, other) = (cluster.others(leader)[0], cluster.others(leader)[1]);
         let topic = unique("will");
-        let mut watcher = Watcher::new(cluster.address(leader), &topic).await?;
+        let mut watcher = WillWatcher::new(cluster.address(leader), &topic).await?;
         let mut sockets = Vec::with_capacity(wills);
         let mut opening: JoinSet<Result<Client>> = JoinSet::new();
         for number in 0..wills {

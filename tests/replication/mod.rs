@@ -3,11 +3,9 @@
 mod date;
 mod digests;
 mod faults;
-mod linearizable;
 mod members;
 mod networks;
 mod poison;
-mod returning;
 mod shutdown;
 pub(crate) mod sites;
 mod slow_disks;

@@ -1,13 +1,19 @@
 //! Tests on whole nodes in the simulation. Besides its own assertions, each passes the checks that every seed passes.
 #![cfg(target_os = "linux")]
 
+mod broadcasts;
 mod disconnects;
 mod disks;
 mod leaders;
+mod linearizable;
+mod paused_subscribers;
 mod pauses;
 mod qos0;
+mod returning;
 mod seeds;
+mod session_expiry;
 mod status;
+mod wills;
 
 use std::time::Duration;
 

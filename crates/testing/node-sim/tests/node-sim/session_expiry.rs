@@ -6,15 +6,14 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{
-    AckKind, Client, Cluster, Connect, LIMIT, Version, Will, eventually, frame, story, unique,
-};
+use quartet_node_sim::stage::{Stage, on_stage};
+use quartet_tests::{AckKind, Client, Connect, Version, Will, frame, unique};
 use tokio::time::{Instant, sleep};
 
 /// How long all nodes are down.
 const DOWN: Duration = Duration::from_secs(6);
 
-/// The test's timeout, by which the short sessions must have expired even on a loaded machine.
+/// The test's timeout, by which the short sessions must have expired.
 const LATEST: Duration = Duration::from_secs(90);
 
 /// A session whose client has disconnected, with the time of the disconnect.
@@ -28,7 +27,7 @@ impl Left {
     /// Creates a session that subscribes to its own client id, and resets its connection. Waits until `watcher` gets its will, which shows
     /// that the cluster has noticed.
     async fn leave(
-        cluster: &Cluster,
+        cluster: &Stage,
         node: usize,
         expiry: u32,
         watcher: &mut Client,
@@ -55,7 +54,7 @@ impl Left {
         Ok(asking.receive_ack(AckKind::PubAck, 1).await? != 0x10)
     }
 
-    async fn is_present(&self, cluster: &Cluster, node: usize) -> Result<bool> {
+    async fn is_present(&self, cluster: &Stage, node: usize) -> Result<bool> {
         let connect = Connect { will: None, ..self.connect.clone() };
         Ok(Client::connect(cluster.address(node), &connect).await?.session_present())
     }
@@ -64,28 +63,27 @@ impl Left {
 /// Downtime of the whole cluster counts towards session expiry. A session whose expiry has passed is gone `[MQTT-4.1.0-2]`. Any other
 /// survives `[MQTT-3.1.2-23]` with its remaining time, not with a fresh interval.
 #[test]
-fn session_expiry_keeps_running_while_all_nodes_are_down() -> Result<()> {
-    story(LIMIT, async {
-        let mut cluster = Cluster::start().await?;
+fn session_expiry_keeps_running_while_all_nodes_are_down() {
+    on_stage(1, "", async |cluster| -> Result<()> {
         let topic = unique("wills");
         let watcher = Connect::clean(Version::V5, unique("watcher"));
         let mut watching = Client::connect(cluster.address(0), &watcher).await?;
         watching.subscribe(1, &[(&topic, 0)]).await?;
-        let short = Left::leave(&cluster, 1, 4, &mut watching, &topic).await?;
-        let middle = Left::leave(&cluster, 2, 20, &mut watching, &topic).await?;
-        let long = Left::leave(&cluster, 1, 3600, &mut watching, &topic).await?;
-        cluster.kill_all()?;
+        let short = Left::leave(cluster, 1, 4, &mut watching, &topic).await?;
+        let middle = Left::leave(cluster, 2, 20, &mut watching, &topic).await?;
+        let long = Left::leave(cluster, 1, 3600, &mut watching, &topic).await?;
+        (0..3).for_each(|node| cluster.kill(node));
         sleep(DOWN).await;
-        cluster.restart_all().await?;
+        cluster.restart_all();
         let mut watching = Client::connect(cluster.address(0), &watcher).await?;
         watching.subscribe(1, &[(&topic, 0)]).await?;
         let mut asking =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("asks"))).await?;
-        ensure!(!short.is_present(&cluster, 2).await?, "a session that ended while all were down came back");
+        ensure!(!short.is_present(cluster, 2).await?, "a session that ended while all were down came back");
         ensure!(long.is_there(&mut asking).await?, "a session that had an hour left is gone");
-        ensure!(long.is_present(&cluster, 0).await?, "a session that had an hour left is not found");
+        ensure!(long.is_present(cluster, 0).await?, "a session that had an hour left is not found");
         // The 20 s session has at most 14 s left, so it must expire before a session that disconnects now with 16 s.
-        let fresh = Left::leave(&cluster, 2, 16, &mut watching, &topic).await?;
+        let fresh = Left::leave(cluster, 2, 16, &mut watching, &topic).await?;
         let (fresh, middle) = (&fresh, &middle);
         let asking = &mut asking;
         let until = Instant::now() + LATEST;
@@ -108,16 +106,14 @@ fn session_expiry_keeps_running_while_all_nodes_are_down() -> Result<()> {
 /// While a client's node is paused, the other nodes expire its session. When the node resumes, it closes the connection and does not revive
 /// the session `[MQTT-4.1.0-2]`.
 #[test]
-fn session_that_expired_while_its_node_was_paused_stays_expired() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        let owner = cluster.others(cluster.leader().await?)[0];
-        let other = cluster.others(owner)[0];
+fn session_that_expired_while_its_node_was_paused_stays_expired() {
+    on_stage(1, "", async |cluster| -> Result<()> {
+        let [other, owner, _] = cluster.roles();
         let name = unique("cut-off");
         let connect = Connect { session_expiry: Some(2), ..Connect::kept(Version::V5, &name) };
         let mut client = Client::connect(cluster.address(owner), &connect).await?;
         client.subscribe(1, &[(&name, 1)]).await?;
-        cluster.pause(owner).await?;
+        cluster.pause(owner);
         let asks = Connect::clean(Version::V5, unique("asks"));
         let mut asking = Client::connect(cluster.address(other), &asks).await?;
         let left = Left { connect: connect.clone(), since: Instant::now() };
@@ -126,9 +122,9 @@ fn session_that_expired_while_its_node_was_paused_stays_expired() -> Result<()> 
             ensure!(Instant::now() < until, "the session outlives its node by {LATEST:?}");
             sleep(Duration::from_millis(100)).await;
         }
-        cluster.go_on(owner)?;
+        cluster.go_on(owner);
         client.closed_within(LATEST).await?;
-        cluster.node_serves(owner).await?;
+        cluster.restart_all();
         for node in [owner, other] {
             let connect = Connect { clean: false, session_expiry: None, ..connect.clone() };
             let mut client = Client::connect(cluster.address(node), &connect).await?;
@@ -138,10 +134,7 @@ fn session_that_expired_while_its_node_was_paused_stays_expired() -> Result<()> 
             client.send(&frame::disconnect()).await?;
             client.closed().await?;
         }
-        eventually("nobody is subscribed any more", LATEST, || async {
-            let subscriptions = cluster.status_number(owner, "subscriptions").await?;
-            Ok((subscriptions == 0).then_some(()))
-        })
-        .await
+        ensure!(cluster.status(owner).statistics.subscriptions == 0);
+        Ok(())
     })
 }

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use quartet_tests::{
-    BOTH, Client, Cluster, Connect, Event, LIMIT, Packet, Version, Will, frame, story, unique,
-};
+use quartet_node_sim::stage::on_stage;
+use quartet_tests::{BOTH, Client, Connect, Event, Packet, Version, Will, frame, unique};
 
 /// The number of reconnects to the same node, and to another node. That is ample to catch a race that used to hit every third one.
 const TIMES: usize = 60;
@@ -35,9 +34,8 @@ async fn leave(mut client: Client) -> Result<()> {
 
 /// [MQTT-3.14.4-3]: a normal DISCONNECT removes the will, however soon the client returns.
 #[test]
-fn disconnect_discards_the_will_even_if_the_client_reconnects_at_once() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::shared().await?;
+fn disconnect_discards_the_will_even_if_the_client_reconnects_at_once() {
+    on_stage(1, "", async |cluster| -> Result<()> {
         let topic = unique("goodbye");
         let mut watcher =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("watcher"))).await?;
@@ -65,9 +63,8 @@ fn disconnect_discards_the_will_even_if_the_client_reconnects_at_once() -> Resul
 
 /// An acknowledged message does not come again after the client's return.
 #[test]
-fn acknowledged_message_is_not_resent_after_an_immediate_reconnect() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::shared().await?;
+fn acknowledged_message_is_not_resent_after_an_immediate_reconnect() {
+    on_stage(1, "", async |cluster| -> Result<()> {
         let mut publisher =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("sends"))).await?;
         for back in [Back::ToTheSame, Back::ToAnother] {
@@ -96,11 +93,10 @@ fn acknowledged_message_is_not_resent_after_an_immediate_reconnect() -> Result<(
 /// Without a majority, a connecting client waits, and is accepted if the majority returns in time. It never gets an error code, because
 /// many clients would then stop retrying.
 #[test]
-fn clients_wait_while_there_is_no_leader() -> Result<()> {
-    story(LIMIT, async {
-        let mut cluster = Cluster::start().await?;
+fn clients_wait_while_there_is_no_leader() {
+    on_stage(1, "", async |cluster| -> Result<()> {
         for node in [1, 2] {
-            cluster.kill(node)?;
+            cluster.kill(node);
         }
         let waits = async |version| {
             let connect = Connect::clean(version, unique("waits"));
@@ -117,13 +113,9 @@ fn clients_wait_while_there_is_no_leader() -> Result<()> {
         let connect = Connect::clean(Version::V5, unique("is served"));
         let mut client = Client::open(cluster.address(0), Version::V5, &connect.client_id).await?;
         client.send(&connect.bytes()).await?;
-        for node in [1, 2] {
-            cluster.restart(node)?;
-        }
+        cluster.cluster().heal();
         match client.next(Duration::from_secs(30)).await? {
             Event::Packet(Packet::ConnAck { code: 0, .. }) => client.ping().await,
-            // The majority took longer to return than a CONNECT may wait, so connect again.
-            Event::Closed => Client::connect(cluster.address(0), &connect).await?.ping().await,
             other => anyhow::bail!("in place of CONNACK: {other:?}"),
         }
     })

@@ -2,15 +2,14 @@
 //! never missed, and nothing published after an UNSUBACK arrives.
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Client, Cluster, Connect, LIMIT, Version, frame, size, story, tell, unique};
-use tokio::time::Instant;
+use quartet_node_sim::faults::{Fault, lines};
+use quartet_node_sim::stage::{machine, on_stage};
+use quartet_node_sim::world::network::Line;
+use quartet_tests::{Client, Connect, Version, frame, unique};
 
 #[test]
-fn a_message_right_after_suback_is_never_missed() -> Result<()> {
-    // The time limit is tripled, because a run with `QUARTET_LONG` makes ten times as many tries.
-    story(3 * LIMIT, async {
-        let tries = size(1_000, 10_000);
-        let cluster = Cluster::start().await?;
+fn a_message_right_after_suback_is_never_missed() {
+    on_stage(1, "", async |cluster| -> Result<()> {
         let root = unique("linear");
         let marker = format!("{root}/marker");
         let mut subscriber =
@@ -18,8 +17,13 @@ fn a_message_right_after_suback_is_never_missed() -> Result<()> {
         let mut publisher =
             Client::connect(cluster.address(2), &Connect::clean(Version::V5, unique("p"))).await?;
         subscriber.subscribe(1, &[(&marker, 1)]).await?;
-        let began = Instant::now();
-        for round in 0..tries {
+        for round in 0..200 {
+            // Each node in turn hears of entries later than the others.
+            if round % 50 == 49 {
+                let late = lines(&[0, 1, 2].map(machine), &[machine(round / 50 % 3)]);
+                cluster.cluster().heal();
+                cluster.cluster().inject(Fault::Lines(late, Line::delayed(10)));
+            }
             let topic = format!("{root}/{round}");
             let codes = subscriber.subscribe(2, &[(&topic, 1)]).await?;
             ensure!(codes == [1], "round {round}: SUBACK codes {codes:02x?}");
@@ -36,7 +40,6 @@ fn a_message_right_after_suback_is_never_missed() -> Result<()> {
             ensure!(publish.payload == b"marker", "round {round}: came after UNSUBACK: {publish}");
             subscriber.send(&frame::puback(publish.id.context("no identifier")?)).await?;
         }
-        tell(format!("    {tries} tries in {:.1?}, none missed", began.elapsed()));
         Ok(())
     })
 }
