@@ -497,6 +497,9 @@ pub struct QoS0Message {
     /// Whether that connection has a will, which must come after this message.
     #[prost(bool, tag = "5")]
     pub has_will: bool,
+    /// The last entry that the sender had applied. A session that has left another node since may have the message. Missing before 0.7.0.
+    #[prost(uint64, optional, tag = "6")]
+    pub routed_at: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChosenConsumer {

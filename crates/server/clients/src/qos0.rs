@@ -98,7 +98,7 @@ impl Qos0Router {
             return None;
         }
         let RunningReplica { replica, routes, origin } = self.running.get()?;
-        let own = (*origin.borrow())?;
+        let (own, routed_at) = ((*origin.borrow())?, replica.applied());
         let receivers = {
             let routes = routes.read();
             // The connection may have lost its session without knowing it yet. In that case use the Raft log, which rejects messages from a
@@ -108,13 +108,13 @@ impl Qos0Router {
             if !is_owner || routes.needs_log(&message.topic, Some(session)) {
                 return Some(message);
             }
-            let mut receivers = receivers(&routes, own, Some(session), &message);
+            let mut receivers = receivers(&routes, own, session, &message);
             share(&routes, own, &message, &mut receivers);
             receivers
         };
         // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
         // message back until they have applied that entry.
-        let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox), has_will };
+        let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox), has_will, routed_at };
         for (node, chosen) in receivers.nodes {
             replica.send_qos0(node, &message, &chosen, publisher);
         }
@@ -123,13 +123,20 @@ impl Qos0Router {
     }
 
     /// Delivers a message from another node to the connections of this one.
-    pub(crate) fn deliver_here(&self, QoS0Message { message, chosen }: QoS0Message) {
+    pub(crate) fn deliver_here(&self, QoS0Message { message, chosen, routed_at }: QoS0Message) {
         if self.drops() {
             return;
         }
-        let Some(RunningReplica { routes, origin, .. }) = self.running.get() else { return };
+        let Some(RunningReplica { replica, routes, origin }) = self.running.get() else { return };
         let Some(own) = *origin.borrow() else { return };
-        let mut here = receivers(&routes.read(), own, None, &message).here;
+        let mut here = Vec::new();
+        routes.read().route(&message.topic, None, |session, merged, connection| {
+            if connection.origin() == own
+                && !routed_at.is_some_and(|entry| replica.was_elsewhere(session, entry))
+            {
+                here.push((connection.serial, merged.subscription_identifiers));
+            }
+        });
         let chosen = chosen.into_iter().filter(|consumer| consumer.boot == own.boot);
         here.extend(
             chosen.map(|consumer| (consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect())),
@@ -170,9 +177,9 @@ impl Qos0Router {
 }
 
 /// Finds the subscribers of a message, apart from shared subscriptions: the local connections, and the other nodes that have any.
-fn receivers(routes: &Routes, own: Origin, publisher: Option<SessionSlot>, message: &Message) -> Receivers {
+fn receivers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Message) -> Receivers {
     let mut receivers = Receivers::default();
-    routes.route(&message.topic, publisher, |_, merged, connection: ConnectionId| {
+    routes.route(&message.topic, Some(publisher), |_, merged, connection: ConnectionId| {
         if connection.node != own.node {
             receivers.node(connection.node);
         } else if connection.boot == own.boot {

@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::RwLock;
 use quartet_broker::{
     Broker, ClusterCommand, ConnectionCommand, ConnectionId, Faults, LogIndex, Message, MessageHandle,
-    NodeId, Origin, Routes,
+    NodeId, Origin, Routes, SessionSlot,
 };
 use quartet_host::thread::spawn_blocking;
 use quartet_packet::{Topic, Utf8String};
@@ -280,6 +280,12 @@ impl Replica {
     #[must_use]
     pub fn routes(&self) -> Arc<RwLock<Routes>> {
         Arc::clone(&self.parts.view.routes)
+    }
+
+    /// Whether a session may have been connected to another node after `entry`. If so, it may have got the QoS 0 messages of that time.
+    #[must_use]
+    pub fn was_elsewhere(&self, session: SessionSlot, entry: LogIndex) -> bool {
+        self.parts.view.departures.read().was_elsewhere(session, entry)
     }
 
     /// Sends a QoS 0 message to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. The

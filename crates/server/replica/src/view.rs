@@ -14,6 +14,7 @@ use quartet_replica_core::{CLUSTER_COMMANDS, Serving, WIDE};
 use tokio::sync::{Notify, broadcast, watch};
 
 use crate::long_work::SubscriptionCounts;
+use crate::peers::qos0::departures::Departures;
 use crate::state::Applier;
 use crate::state::roster::Roster;
 
@@ -21,6 +22,7 @@ use crate::state::roster::Roster;
 pub(crate) struct View {
     /// Subscriptions and session owners.
     pub(crate) routes: Arc<RwLock<Routes>>,
+    pub(crate) departures: RwLock<Departures>,
     /// The ACL in force on this node. Checks outside the log use it.
     pub(crate) access: watch::Sender<AccessState>,
     /// The cluster's members, and the latest boot (incarnation) of each.
@@ -65,6 +67,7 @@ impl View {
             (broadcast::Sender::new(CLUSTER_COMMANDS), watch::Sender::new(Serving::Forming));
         Self {
             routes,
+            departures: RwLock::default(),
             access,
             roster,
             ended,
@@ -82,6 +85,8 @@ impl View {
     /// Rebuilds the view after the whole state was replaced, as by a snapshot. This takes long if there are many subscriptions.
     pub(crate) fn replace(&self, applier: &Applier) {
         let routes = applier.broker.routes();
+        *self.departures.write() =
+            Departures::after(LogIndex(applier.last_applied.map_or(0, |last| last.index)));
         *self.routes.write() = routes;
         self.access.send_replace(applier.broker.access().clone());
         self.follow(applier);

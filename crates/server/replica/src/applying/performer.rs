@@ -1,7 +1,6 @@
 //! Passes the effects of an applied entry to this node's connections, its shared `View` and its diagnostic log. The order of the steps
 //! matters.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -41,7 +40,13 @@ impl Performer {
                 log.add(Missed { receiver: Some(receiver), reason, count }, now);
             }
         }
-        let dead = self.dead_connections(&outcome.routes, &outcome.left_in_order);
+        let mut dead = Vec::new();
+        for (session, connection) in outcome.routes.iter().filter_map(|change| self.ended_at_peer(change)) {
+            view.departures.write().note(session, LogIndex(index));
+            if !outcome.left_in_order.contains(&connection) {
+                dead.push(connection);
+            }
+        }
         if !outcome.peers_qos0.is_empty() || !dead.is_empty() {
             before_entry(&self.qos0_receiver, LogIndex(index), &outcome.peers_qos0, &dead);
         }
@@ -69,19 +74,13 @@ impl Performer {
         }
     }
 
-    /// The connections that an entry ends with their wills, if they have any. Call it before the routes follow that entry.
-    fn dead_connections(
-        &self,
-        changes: &[RouteChange],
-        left_in_order: &BTreeSet<ConnectionId>,
-    ) -> Vec<ConnectionId> {
-        let ended = changes.iter().filter_map(|change| match change {
-            RouteChange::Attached { session, .. } | RouteChange::Detached { session } => {
-                self.view.routes.read().owner(*session)
-            }
-            _ => None,
-        });
-        ended.filter(|connection| !left_in_order.contains(connection)).collect()
+    /// The connection of another node that a change ends. Call it before the routes follow that change.
+    fn ended_at_peer(&self, change: &RouteChange) -> Option<(SessionSlot, ConnectionId)> {
+        let (RouteChange::Attached { session, .. } | RouteChange::Detached { session }) = change else {
+            return None;
+        };
+        let owner = self.view.routes.read().owner(*session)?;
+        (Some(owner.origin()) != *self.view.origin.borrow()).then_some((*session, owner))
     }
 
     /// Adds an entry's outcome to the counters. Called only once the entry is complete, so that a replay after a panic does not count

@@ -8,6 +8,7 @@
 //! through the log can wait for its earlier direct messages.
 
 mod delayed_messages;
+pub(crate) mod departures;
 pub(crate) mod inbox;
 mod peer_queue;
 pub(crate) mod receive;
@@ -61,6 +62,8 @@ pub struct QoS0Publisher {
     pub after: LogIndex,
     /// Whether the connection has a will. A peer delivers no message after it.
     pub has_will: bool,
+    /// The last entry that its node had applied when it chose the peers.
+    pub routed_at: LogIndex,
 }
 
 /// Forwards QoS 0 messages to peers, through one bounded queue for each.
@@ -114,6 +117,7 @@ impl QoS0Sender {
             after: publisher.after.0.max(self.after.load(Ordering::Acquire)),
             publisher: Some(publisher.serial),
             has_will: publisher.has_will,
+            routed_at: Some(publisher.routed_at.0),
         };
         if !queue.push(message, self.limit) {
             counters.qos0_dropped.one();

@@ -234,7 +234,7 @@ async fn a_disconnect_just_before_a_shutdown_cancels_the_will() {
 }
 
 fn publisher(after: LogIndex) -> quartet_replica::QoS0Publisher {
-    quartet_replica::QoS0Publisher { serial: 1, after, has_will: false }
+    quartet_replica::QoS0Publisher { serial: 1, after, has_will: false, routed_at: after }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -90,3 +90,19 @@ fn all_that_a_cut_loses_is_counted_and_logged() {
         assert!(!log::said("QoS 0 messages were dropped").is_empty());
     });
 }
+
+/// The other subscriber makes the messages go to the far node at all. `judge` finds those that come twice.
+#[test]
+fn subscriber_that_moves_to_a_far_node_gets_no_message_twice() {
+    process::test(2, || {
+        let mut cluster = Cluster::start(3, "");
+        let [_, near, far] = cluster.roles();
+        let hopping = Some(Hopping { stays: SECOND / 2, away: SECOND / 100, farewell: Farewell::Close });
+        cluster.add_client(Plan { hopping, ..Plan::SUBSCRIBER });
+        cluster.add_client(Plan::SUBSCRIBER.at(far));
+        cluster.add_client(Plan::publisher(Publishing::every(100, QoS::AtMostOnce)).at(near));
+        cluster.inject(Fault::Lines(vec![(near, far)], Line::delayed(150)));
+        cluster.run_for(15 * SECOND);
+        cluster.judge();
+    });
+}

@@ -195,5 +195,9 @@ fn message(sent: proto::QoS0Message) -> Option<QoS0Message> {
         true => Bytes::copy_from_slice(&sent.message),
         false => sent.message,
     };
-    Some(QoS0Message { message: decode_message(bytes).ok()?, chosen: chosen.collect() })
+    Some(QoS0Message {
+        message: decode_message(bytes).ok()?,
+        chosen: chosen.collect(),
+        routed_at: sent.routed_at.map(LogIndex),
+    })
 }
