@@ -132,6 +132,8 @@ struct MailboxItems {
     /// Number of QoS 0 messages dropped because the mailbox was full.
     dropped: u64,
     overflowed: bool,
+    /// While this is set, the QoS 0 items stay at the end of `queue`, and are not taken.
+    awaits_connack: bool,
     /// Number of pending [`ServerPacket::Routed`] confirmations. Their order does not matter, so they are counted instead of queued.
     routed: usize,
     /// Number of items in `queue` that end the connection.
@@ -178,6 +180,12 @@ impl Mailbox {
             unsent_packets: items.queue.len(),
             dropped: items.dropped,
         })
+    }
+
+    /// Keeps QoS 0 messages back until the CONNACK is here. They bypass the log, so another node or thread can route one to this connection
+    /// before its CONNECT has had its effects here.
+    pub(crate) fn await_connack(&self) {
+        self.items.lock().awaits_connack = true;
     }
 
     /// Records the index of the log entry whose item is about to be pushed.
@@ -260,11 +268,16 @@ impl Mailbox {
                 (item, size) = (item.without_message(), 0);
             }
         }
-        items.queue.push_back(Waiting { item, size, parts });
+        let mut place = items.queue.len();
+        if items.awaits_connack && !item.is_qos0() {
+            place -= items.qos0;
+            items.awaits_connack =
+                !matches!(item, MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. });
+        }
+        items.queue.insert(place, Waiting { item, size, parts });
         items.ends += usize::from(is_end);
-        let first = items.queue.len() == 1;
         drop(items);
-        if first || is_end {
+        if place == 0 || is_end {
             was_empty();
         }
         PushOutcome::Kept
@@ -281,6 +294,7 @@ impl Mailbox {
         into.extend(std::iter::repeat_with(routed).take(std::mem::take(&mut items.routed)));
         let mut taken = 0;
         while taken < TAKEN
+            && !items.is_kept_back()
             && let Some(Waiting { item, size, parts }) = items.queue.pop_front()
         {
             drop(parts);
@@ -294,6 +308,9 @@ impl Mailbox {
             }
             items.ends -= usize::from(item.is_end());
             into.push_back(item);
+        }
+        if items.is_kept_back() {
+            return;
         }
         if !items.queue.is_empty() {
             return self.arrived.raise();
@@ -321,6 +338,12 @@ impl Mailbox {
     /// Waits until there may be items.
     pub(crate) fn arrived(&self) -> impl Future<Output = ()> + Send {
         self.arrived.wait()
+    }
+}
+
+impl MailboxItems {
+    fn is_kept_back(&self) -> bool {
+        self.awaits_connack && self.queue.front().is_some_and(|first| first.item.is_qos0())
     }
 }
 

@@ -206,6 +206,7 @@ impl Task {
         if let Err(refusal) = self.ask_registry(&mut connect) {
             return Some(refusal);
         }
+        self.mailbox.await_connack();
         self.rights.know(&connect);
         self.check_will(&connect);
         self.will_topic = connect.will.as_ref().map(|will| will.message.topic.detach());

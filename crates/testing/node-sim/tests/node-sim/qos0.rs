@@ -1,8 +1,9 @@
 //! QoS 0 messages that go directly from node to node, beside those that go through the log.
 
-use quartet_node_sim::client::{Farewell, Hopping, Plan, Publishing};
+use quartet_node_sim::client::{Farewell, Hopping, Plan, Publishing, Subscription};
 use quartet_node_sim::cluster::Cluster;
 use quartet_node_sim::faults::Fault;
+use quartet_node_sim::history::Delivery;
 use quartet_node_sim::world::network::Line;
 use quartet_node_sim::{history, log, process};
 use quartet_packet::QoS;
@@ -104,5 +105,28 @@ fn subscriber_that_moves_to_a_far_node_gets_no_message_twice() {
         cluster.inject(Fault::Lines(vec![(near, far)], Line::delayed(150)));
         cluster.run_for(15 * SECOND);
         cluster.judge();
+    });
+}
+
+/// The publisher's node chooses the member as soon as it has applied its CONNECT. `judge` finds a packet before CONNACK, as a fault.
+#[test]
+fn message_for_a_shared_subscriber_waits_for_its_connack() {
+    process::test(1, || {
+        let mut cluster = Cluster::start(3, "");
+        let [leader, early, late] = cluster.roles();
+        let hopping = Some(Hopping { stays: SECOND, away: SECOND / 2, farewell: Farewell::Disconnect });
+        let subscription = Some(Subscription { qos: QoS::ExactlyOnce, is_shared: true });
+        let member = cluster.add_client(Plan { hopping, subscription, ..Plan::IDLE.at(late) });
+        cluster.add_client(Plan::publisher(Publishing::every(30, QoS::AtMostOnce)).at(early));
+        cluster.inject(Fault::Lines(vec![(leader, late)], Line::delayed(150)));
+        cluster.run_for(6 * SECOND);
+        cluster.judge();
+        history::with(|history| {
+            let has_waited = |delivery: &Delivery| {
+                Some(history.messages[delivery.message].sent + SECOND / 20)
+                    < history.connections[delivery.connection].accepted
+            };
+            assert!(history.clients[member].deliveries.iter().any(has_waited));
+        });
     });
 }
