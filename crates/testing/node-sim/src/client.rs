@@ -125,8 +125,9 @@ impl Visit<'_> {
             Ok(None) => return End::ByNode(None),
             Err(_) => return End::GivenUp,
         }
+        let stays = self.client.plan.hopping.map_or(Duration::ZERO, |hopping| hopping.stays);
         let leaves =
-            now() + random::around(self.client.plan.hopping.map_or(Duration::ZERO, |hopping| hopping.stays));
+            if random::chance(self.client.plan.flaps) { now() } else { now() + random::around(stays) };
         let mut next_burst = now();
         loop {
             self.client.plan = plan_of(self.client.index);

@@ -14,6 +14,7 @@ use crate::client::{self, Audience, Plan, Publishing};
 use crate::node::Node;
 use crate::process::fail;
 use crate::world::machine::Machine;
+use crate::world::network::Line;
 use crate::world::{self, now, threads};
 use crate::{balancer, history, operator};
 
@@ -39,6 +40,8 @@ pub struct Cluster {
     /// What `quartet status` has said last.
     pub health: Health,
     pub(crate) seeds: Vec<Machine>,
+    /// The good lines that are longer than those in one room.
+    pub(crate) long_lines: BTreeMap<(Machine, Machine), Line>,
     keys: String,
     /// The only node of the site `west`, if the cluster has sites. The others are in `east`.
     pub(crate) west: Option<Machine>,
@@ -61,6 +64,7 @@ impl Cluster {
             voters,
             standbys: Vec::from_iter(west),
             west,
+            long_lines: BTreeMap::new(),
             health: Health::Forming,
             seeds: seeds.clone(),
             keys: keys.to_owned(),

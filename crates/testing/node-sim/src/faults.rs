@@ -63,6 +63,7 @@ pub(crate) const KINDS: &[Kind] = &[
     |node, _| Fault::Pause(node, pause()),
     |node, _| Fault::Stall(node, pick(&[0, 1]), pause()),
     |node, all| Fault::Lines(some_lines(node, all), Line::CUT),
+    |node, all| Fault::Lines(both_ways(&[node], all), Line::CUT),
     |node, all| Fault::Lines(some_lines(node, all), Line::delayed(pick(&[5, 30, 100, 400]))),
     |node, all| {
         Fault::Lines(
@@ -75,7 +76,7 @@ pub(crate) const KINDS: &[Kind] = &[
     },
     |node, all| Fault::Lines(some_lines(node, all), Line { loss: pick(&[2, 10, 30]), ..Line::GOOD }),
     |node, all| Fault::Reset(node, pick(all)),
-    |node, _| Fault::SlowDisk(node, Duration::from_millis(pick(&[30, 300, 2000, 15_000]))),
+    |node, _| Fault::SlowDisk(node, Duration::from_millis(pick(&[30, 300, 2000, 30_000]))),
     |node, _| Fault::FullDisk(node, pick(&[100 << 20, 400 << 20])),
     |node, _| Fault::FullMemory(node),
     |node, _| Fault::ClockStep(node, pick(&[1, -1]) * pick(&[5, 3600, 400 * 86_400])),
@@ -141,11 +142,15 @@ impl Cluster {
         }
     }
 
+    pub(crate) fn mend_line(&self, from: Machine, to: Machine) {
+        network::set_line(from, to, self.long_lines.get(&(from, to)).copied().unwrap_or(Line::GOOD));
+    }
+
     /// Mends all lines and machines, and starts the members that are down.
     pub fn heal(&mut self) {
         tracing::info!("all faults end");
         let all = Vec::from_iter(self.nodes.keys().copied());
-        lines(&all, &all).into_iter().for_each(|(from, to)| network::set_line(from, to, Line::GOOD));
+        lines(&all, &all).into_iter().for_each(|(from, to)| self.mend_line(from, to));
         for machine in all {
             machine.change(|hardware| *hardware = Hardware { started: hardware.started, ..Hardware::GOOD });
             threads::end_waits(machine);

@@ -4,11 +4,13 @@ mod disasters;
 mod disks;
 mod workload;
 
-use crate::checks::WITHIN;
+use std::time::Duration;
+
 use crate::cluster::Cluster;
-use crate::faults::{Fault, KINDS, Kind};
+use crate::faults::{Fault, KINDS, Kind, lines};
 use crate::operator::{Change, chores};
 use crate::world::machine::Machine;
+use crate::world::network::{self, Line};
 use crate::world::random::{chance, millis, number, pick};
 
 /// Configuration that a seed may draw, with its chance in percent. Small sizes let a short run reach checkpoints, snapshots and backlogs.
@@ -36,7 +38,7 @@ pub(crate) fn run() {
     let (seeds, joining) = pick(&[(3, 0), (3, 0), (3, 0), (3, 0), (3, 0), (5, 0), (1, 2)]);
     let has_standby = seeds == 3 && chance(15);
     tracing::info!(has_standby, "{seeds} seeds and {joining} more nodes, with {keys:?}");
-    let kinds = (0..number(1..=5)).map(|_| pick(KINDS)).collect();
+    let kinds = (0..number(2..=5)).map(|_| pick(KINDS)).collect();
     let mut scenario = Scenario { cluster: Cluster::forming(seeds, has_standby, &keys.join("\n")), kinds };
     scenario.form(joining);
     workload::draw(&mut scenario.cluster);
@@ -65,6 +67,13 @@ pub(crate) fn run() {
 
 impl Scenario {
     fn form(&mut self, joining: u8) {
+        // Most races between nodes need one way to be slower than another.
+        if chance(60) {
+            for pair in lines(&self.cluster.seeds, &self.cluster.seeds) {
+                self.cluster.long_lines.insert(pair, Line::delayed(pick(&[1, 1, 10, 45])));
+                self.cluster.mend_line(pair.0, pair.1);
+            }
+        }
         if chance(15) {
             self.cluster.run_for(millis(2000..=3500));
             self.inject();
@@ -110,10 +119,26 @@ impl Scenario {
             self.cluster.run_for(millis(pick(&[0..=20, 0..=1000, 0..=6000])));
         }
         if chance(60) {
-            self.cluster.run_for(WITHIN / 4);
+            // Shorter and longer than `node_down_after`.
+            self.cluster.run_for(Duration::from_secs(pick(&[5, 12])));
             self.cluster.until_promises_are_kept();
         }
+        if chance(50) {
+            self.mend_lines_in_turn();
+        }
         self.cluster.heal();
+    }
+
+    fn mend_lines_in_turn(&mut self) {
+        let all = self.cluster.members();
+        let mut cut = Vec::from_iter(
+            lines(&all, &all).into_iter().filter(|(from, to)| network::line(*from, *to) == Line::CUT),
+        );
+        while !cut.is_empty() {
+            let (from, to) = cut.swap_remove(number(1..=cut.len() as u64) as usize - 1);
+            self.cluster.mend_line(from, to);
+            self.cluster.run_for(millis(0..=1000));
+        }
     }
 
     fn restart_in_turn(&mut self) {

@@ -32,6 +32,8 @@ pub struct Plan {
     pub subscription: Option<Subscription>,
     /// How it comes and goes. Without this, it stays.
     pub hopping: Option<Hopping>,
+    /// If it comes and goes: the percentage of its connections that it leaves right after its first packets.
+    pub flaps: u64,
 }
 
 /// What a client publishes.
@@ -109,6 +111,7 @@ impl Plan {
         publishing: None,
         subscription: None,
         hopping: None,
+        flaps: 0,
     };
 
     /// A subscriber at QoS 2.

@@ -34,7 +34,7 @@ pub(super) fn draw(cluster: &mut Cluster) {
         patience: Duration::from_secs(pick(&[2, 10, 20])),
         will: chance(50).then(|| pick(&ANY_QOS)),
         hopping: chance(50).then(|| Hopping {
-            stays: millis(500..=8000),
+            stays: millis(pick(&[200..=2000, 500..=8000])),
             away: Duration::from_millis(pick(&[0, 0, 300, 2000, 15_000])),
             farewell: pick(&[
                 Farewell::Disconnect,
@@ -43,6 +43,7 @@ pub(super) fn draw(cluster: &mut Cluster) {
                 Farewell::Vanish,
             ]),
         }),
+        flaps: pick(&[0, 50]),
         ..Plan::IDLE
     };
     for _ in 0..number(1..=2) {
