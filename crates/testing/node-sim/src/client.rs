@@ -76,8 +76,8 @@ pub(crate) async fn run(index: usize) {
     let mut left_open = None;
     loop {
         let mut pause = BACKOFF;
-        if !history::with(|history| history.are_clients_cut)
-            && let Some(node) = client.plan.node.or_else(balancer::choose)
+        if let Some(node) = client.plan.node.or_else(balancer::choose)
+            && !history::with(|history| history.cut_from_clients.contains(&node))
             && let Ok(Ok(mut transport)) = timeout(CONNECT_TIMEOUT, Transport::open(node, &client.plan)).await
             && let End::Disconnected(_) | End::Left | End::Dropped = client.visit(node, &mut transport).await
             && let Some(Hopping { away, farewell, .. }) = client.plan.hopping

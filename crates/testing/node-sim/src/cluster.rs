@@ -143,7 +143,7 @@ impl Cluster {
     pub fn add_client(&mut self, plan: Plan) -> usize {
         history::with(|history| {
             let client = history.clients.len();
-            tracing::debug!("client {client} has {plan:?}");
+            tracing::info!("client {client} has {plan:?}");
             history.clients.push(history::Client {
                 plan,
                 subscribed: None,

@@ -92,7 +92,7 @@ fn pause() -> Duration {
 fn some_lines(node: Machine, all: &[Machine]) -> Vec<(Machine, Machine)> {
     let here = if chance(20) { vec![node, pick(all)] } else { vec![node] };
     let mut there = Vec::from_iter(all.iter().copied().filter(|other| !here.contains(other)));
-    if !there.is_empty() && chance(40) {
+    if !there.is_empty() && chance(60) {
         there = vec![pick(&there)];
     }
     match number(1..=4) {

@@ -26,8 +26,8 @@ pub struct History {
     pub messages: Vec<Message>,
     /// For each node, when the newest message that it has acknowledged was first sent.
     pub acknowledged_up_to: BTreeMap<Machine, Duration>,
-    /// Whether clients cannot reach any node just now.
-    pub(crate) are_clients_cut: bool,
+    /// The nodes that no client can connect to just now.
+    pub(crate) cut_from_clients: Vec<Machine>,
     /// When the cluster went on from one disk, by `--accept-loss`.
     pub(crate) accepted_losses: Vec<Duration>,
     /// When a node has begun or ceased to serve.

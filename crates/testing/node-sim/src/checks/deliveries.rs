@@ -65,9 +65,14 @@ pub(super) fn none_is_lost(history: &History) -> Result<(), Finding> {
         let Some((first, _)) = lost.first() else { continue };
         let proof =
             format!("clients {:?} lack {}, first {}", receiver.clients, lost.len(), history.describe(*first));
+        // A node writes its line a moment after the drop, and not again when it replays the log.
+        let have_all_stopped = !history
+            .acknowledged_up_to
+            .keys()
+            .any(|node| history.stayed_in_service(*node, history.messages[*first].sent..Duration::MAX));
         match (history.clients[receiver.clients[0]].undelivered, log::said("messages were dropped: ").len()) {
             (None, _) => return Err(("no message is lost", proof)),
-            (Some(counted), 1..) if counted >= lost.len() as u64 => {}
+            (Some(counted), lines) if counted >= lost.len() as u64 && (lines > 0 || have_all_stopped) => {}
             (Some(counted), lines) => {
                 return Err((COUNTED, format!("{counted} counted, {lines} lines; {proof}")));
             }

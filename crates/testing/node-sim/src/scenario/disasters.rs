@@ -98,7 +98,7 @@ impl Scenario {
         self.cluster.until_all_serve();
         self.until_caught_up(heir);
         tracing::info!("fault: all clients are cut off");
-        history::with(|history| history.are_clients_cut = true);
+        history::with(|history| history.cut_from_clients = self.cluster.members());
         for node in self.cluster.members() {
             history::note_break_in_service(node);
             network::reset_connections(Machine::CLIENTS, node);
@@ -123,13 +123,14 @@ impl Scenario {
                 self.cluster.node(*node).wipe();
             }
         }
-        history::with(|history| history.are_clients_cut = false);
+        history::with(|history| history.cut_from_clients.clear());
     }
 
-    /// A new cluster pauses its links.
+    /// The manual's last steps: delete the old data, and resume the links.
     fn go_on_with(&mut self, heir: Machine) {
         self.cluster.until_served_by(&[heir]);
         self.cluster.node(heir).has_own_disk = true;
+        std::fs::remove_dir_all(self.cluster.node(heir).path("data/before-recovery")).ok();
         for link in self.cluster.ask(|| ListLinks {}).links {
             self.cluster.ask(|| ResumeLink { name: link.name.clone() });
         }

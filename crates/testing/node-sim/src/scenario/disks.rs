@@ -8,6 +8,7 @@ use super::Scenario;
 use crate::checks::WITHIN;
 use crate::client::{Audience, Plan, Publishing};
 use crate::faults::Fault;
+use crate::history;
 use crate::operator::Change;
 use crate::world::disk;
 use crate::world::machine::Machine;
@@ -56,9 +57,13 @@ impl Scenario {
     }
 
     /// A node misses one change of the state. It must stop, and get the state of a peer at its next start.
+    /// Until then no guarantee holds for its clients, or for any if it leads (docs/members.md). So it is a follower without clients.
     pub(super) fn diverge(&mut self) {
         self.cluster.until_all_serve();
-        let node = pick(&self.cluster.voters);
+        let leader = self.cluster.leader();
+        let node =
+            pick(&Vec::from_iter(self.cluster.voters.iter().copied().filter(|node| Some(*node) != leader)));
+        history::with(|history| history.cut_from_clients.push(node));
         tracing::info!("fault: {node} starts, and will compute another state");
         self.cluster.inject(Fault::Kill(node));
         let publishing = Publishing {
@@ -71,6 +76,7 @@ impl Scenario {
         self.cluster.node(node).has_own_disk = false;
         self.cluster.node(node).start();
         self.cluster.until("a node with another state stops", |cluster| !cluster.nodes[&node].runs());
+        history::with(|history| history.cut_from_clients.clear());
         self.cluster.node(node).start();
         self.suffer();
         self.cluster.until_all_serve();

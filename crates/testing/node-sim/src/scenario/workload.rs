@@ -75,13 +75,13 @@ pub(super) fn draw(cluster: &mut Cluster) {
             ..any()
         });
     }
-    for publisher in 0..number(1..=3) {
+    for publisher in 0..number(2..=3) {
         let (burst, interval) = pick(&[(1, 300), (3, 1000), (12, 2500)]);
         let largest = if publisher == 0 { largest } else { 0 };
         let publishing = Publishing {
             burst,
             largest,
-            retained: pick(&[0, 25]),
+            retained: pick(&[0, 25, 25]),
             ..Publishing::every(interval, pick(&ANY_QOS))
         };
         cluster.add_client(Plan { publishing: Some(publishing), ..any() });
