@@ -27,6 +27,9 @@ const BACKOFF: Duration = Duration::from_millis(600);
 /// How often a client looks at its plan and at the balancer.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// After this time the bytes of a connection have reached its node. Without it, the next CONNECT could overtake them in the network.
+const HEAD_START: Duration = Duration::from_millis(20);
+
 /// The bytes of most payloads.
 const SMALL: usize = 16;
 
@@ -302,7 +305,10 @@ impl Visit<'_> {
         self.transport.flush();
         match farewell {
             Farewell::Disconnect => {}
-            Farewell::DisconnectAndGo if !self.transport.is_backed_up() => return End::Left,
+            Farewell::DisconnectAndGo if !self.transport.is_backed_up() => {
+                sleep(HEAD_START).await;
+                return End::Left;
+            }
             _ => return End::Dropped,
         }
         let closed = async { while self.transport.receive().await.is_some() {} };

@@ -76,7 +76,9 @@ pub(super) fn draw(cluster: &mut Cluster) {
         });
     }
     for publisher in 0..number(2..=3) {
-        let (burst, interval) = pick(&[(1, 300), (3, 1000), (12, 2500)]);
+        let is_gateway = publisher == 1 && chance(15);
+        let (burst, interval) =
+            if is_gateway { (60, 1000) } else { pick(&[(1, 300), (3, 1000), (12, 2500)]) };
         let largest = if publisher == 0 { largest } else { 0 };
         let publishing = Publishing {
             burst,

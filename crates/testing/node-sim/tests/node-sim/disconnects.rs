@@ -38,3 +38,23 @@ fn socket_closes_after_the_disconnect_is_committed() {
 fn socket_closes_after_a_disconnect_that_cannot_be_committed() {
     process::test(1, || assert_eq!(wait_for_the_close(Line::CUT).as_secs(), 2));
 }
+
+/// The retained messages wait for the other nodes, and the DISCONNECT behind them. `judge` finds a will.
+#[test]
+fn disconnect_behind_a_burst_discards_the_will_of_a_client_that_returns_at_once() {
+    process::test(1, || {
+        let mut cluster = Cluster::start(3, "");
+        let all = cluster.voters.clone();
+        cluster.inject(Fault::Lines(lines(&all, &all), Line::delayed(40)));
+        all.into_iter().for_each(|node| _ = cluster.add_client(Plan::SUBSCRIBER.at(node)));
+        let hopping =
+            Some(Hopping { stays: SECOND / 4, away: Duration::ZERO, farewell: Farewell::DisconnectAndGo });
+        let burst =
+            Publishing { burst: 12, largest: 5000, retained: 25, ..Publishing::every(300, QoS::AtMostOnce) };
+        for _ in 0..3 {
+            cluster.add_client(Plan { hopping, will: Some(QoS::ExactlyOnce), ..Plan::publisher(burst) });
+        }
+        cluster.run_for(25 * SECOND);
+        cluster.judge();
+    });
+}
