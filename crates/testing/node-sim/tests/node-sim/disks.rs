@@ -3,9 +3,9 @@
 use quartet_node_sim::client::Plan;
 use quartet_node_sim::cluster::Cluster;
 use quartet_node_sim::faults::{Fault, both_ways};
-use quartet_node_sim::world::disk;
 use quartet_node_sim::world::machine::Machine;
 use quartet_node_sim::world::network::Line;
+use quartet_node_sim::world::{self, disk};
 use quartet_node_sim::{history, log, process};
 
 use crate::{SECOND, loaded};
@@ -79,6 +79,13 @@ fn disk_that_was_set_back_follows_no_deposed_leader() {
         cluster.node(old).set_back();
         cluster.inject(Fault::Lines(both_ways(&[deposed], &[old]), Line::GOOD));
         cluster.node(old).start();
+        // The copy hears from the good node once. Then the deposed leader has it to itself.
+        cluster.run_for(SECOND / 10);
+        cluster.inject(Fault::Kill(good));
+        let killed = world::now();
+        cluster.run_for(10 * SECOND);
+        history::with(|history| assert!(history.acknowledged_up_to.values().all(|sent| *sent < killed)));
+        cluster.node(good).start();
         cluster.until_served_by(&[old, good]);
         cluster.judge();
     });

@@ -82,8 +82,8 @@ fn leader_that_reaches_only_one_of_four_followers_is_replaced() {
         let [leader, near, far, farther, dead] = cluster.roles();
         cluster.inject(Fault::Kill(dead));
         cluster.inject(Fault::Lines(both_ways(&[leader], &[far, farther]), Line::CUT));
-        cluster.run_for(SECOND);
-        cluster.until_promises_are_kept();
+        // That is before any node leaves service.
+        cluster.run_for(SECOND * 9 / 2);
         assert!(cluster.leader().is_some_and(|now| [near, far, farther].contains(&now)));
         cluster.judge();
     });

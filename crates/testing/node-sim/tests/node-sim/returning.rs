@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use quartet_node_sim::stage::on_stage;
+use quartet_node_sim::faults::Fault;
+use quartet_node_sim::stage::{Stage, machine, on_stage};
+use quartet_node_sim::world::network::Line;
 use quartet_tests::{BOTH, Client, Connect, Event, Packet, Version, Will, frame, unique};
 
-/// The number of reconnects to the same node, and to another node. That is ample to catch a race that used to hit every third one.
-const TIMES: usize = 60;
+/// The number of reconnects to the same node, and to another node. Each pair of nodes has three turns.
+const TIMES: usize = 18;
 
 /// Whether a client reconnects to the same node or to another.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +29,12 @@ impl Back {
     }
 }
 
+/// Without the wait for the old connection, a CONNECT at another node would always overtake the last packets at this one.
+fn delay_one_follower(cluster: &Stage) {
+    let [leader, follower, _] = cluster.roles().map(machine);
+    cluster.cluster().inject(Fault::Lines(vec![(follower, leader)], Line::delayed(20)));
+}
+
 /// Sends DISCONNECT and closes without waiting for an answer.
 async fn leave(mut client: Client) -> Result<()> {
     client.send(&frame::disconnect()).await
@@ -36,6 +44,7 @@ async fn leave(mut client: Client) -> Result<()> {
 #[test]
 fn disconnect_discards_the_will_even_if_the_client_reconnects_at_once() {
     on_stage(1, "", async |cluster| -> Result<()> {
+        delay_one_follower(cluster);
         let topic = unique("goodbye");
         let mut watcher =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("watcher"))).await?;
@@ -65,6 +74,7 @@ fn disconnect_discards_the_will_even_if_the_client_reconnects_at_once() {
 #[test]
 fn acknowledged_message_is_not_resent_after_an_immediate_reconnect() {
     on_stage(1, "", async |cluster| -> Result<()> {
+        delay_one_follower(cluster);
         let mut publisher =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("sends"))).await?;
         for back in [Back::ToTheSame, Back::ToAnother] {
