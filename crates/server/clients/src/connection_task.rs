@@ -49,7 +49,7 @@ use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_host::net::TcpStream;
 use quartet_packet::{ReasonCode, Topic};
-use quartet_replica::ProposalPermit;
+use quartet_replica::{ProposalPermit, SentQoS0};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -199,8 +199,8 @@ struct Task {
     session: Option<SessionSlot>,
     /// The topic of the client's will message, if it has one.
     will_topic: Option<Topic>,
-    /// Whether a QoS 0 message has bypassed the log, and nothing has waited for it yet.
-    has_sent_directly: bool,
+    /// The QoS 0 messages that went directly to peers, and that no command has waited for yet.
+    sent_directly: SentQoS0,
     handshake_clock: HandshakeClock,
     open_handshakes: OpenHandshakes,
     send_window: SendWindow,
@@ -282,7 +282,7 @@ impl Task {
             protocol,
             session: None,
             will_topic: None,
-            has_sent_directly: false,
+            sent_directly: SentQoS0::default(),
             handshake_clock: HandshakeClock::default(),
             open_handshakes: OpenHandshakes::default(),
             send_window: SendWindow::default(),

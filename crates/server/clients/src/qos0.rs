@@ -17,7 +17,7 @@ use quartet_broker::{
     ConnectionId, Message, MessageHandle, NodeId, Origin, Routes, ServerPacket, SessionSlot,
 };
 use quartet_packet::{QoS, sparkplug};
-use quartet_replica::{ChosenConsumer, QoS0Message, QoS0Publisher, Replica};
+use quartet_replica::{ChosenConsumer, QoS0Message, QoS0Publisher, Replica, SentQoS0};
 use tokio::sync::watch;
 
 use crate::mailbox::{Mailbox, MailboxItem};
@@ -90,6 +90,7 @@ impl Qos0Router {
         serial: u64,
         mailbox: &Mailbox,
         has_will: bool,
+        sent: &mut SentQoS0,
         message: Message,
     ) -> Option<Message> {
         // Drop the message under severe memory pressure, unless it may be a Sparkplug birth: later data would then be decoded with outdated
@@ -116,7 +117,7 @@ impl Qos0Router {
         // message back until they have applied that entry.
         let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox), has_will, routed_at };
         for (node, chosen) in receivers.nodes {
-            replica.send_qos0(node, &message, &chosen, publisher);
+            replica.send_qos0(node, &message, &chosen, publisher, sent);
         }
         self.deliver(receivers.here, message);
         None

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod backup;
 mod lifetime;
+mod qos0;
 mod read_messages;
 mod read_status;
 mod removal;
@@ -18,7 +19,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::RwLock;
 use quartet_broker::{
     Broker, ClusterCommand, ConnectionCommand, ConnectionId, Faults, LogIndex, Message, MessageHandle,
-    NodeId, Origin, Routes, SessionSlot,
+    NodeId, Origin, Routes,
 };
 use quartet_host::thread::spawn_blocking;
 use quartet_packet::{Topic, Utf8String};
@@ -35,7 +36,7 @@ use crate::members::upgrade::{self, UpgradeOutcome};
 use crate::members::{MajorityRule, MembershipChange, change, membership_view::furthest_voter};
 use crate::proposing::permit::ProposalPermit;
 use crate::service::{PeerService, PeerServiceServer};
-use crate::sink::{ChosenConsumer, Sink};
+use crate::sink::Sink;
 use crate::start::{self, Parts};
 use crate::status::{BacklogFiles, Status};
 use crate::{Error, Shortage};
@@ -280,37 +281,6 @@ impl Replica {
     #[must_use]
     pub fn routes(&self) -> Arc<RwLock<Routes>> {
         Arc::clone(&self.parts.view.routes)
-    }
-
-    /// Whether a session may have been connected to another node after `entry`. If so, it may have got the QoS 0 messages of that time.
-    #[must_use]
-    pub fn was_elsewhere(&self, session: SessionSlot, entry: LogIndex) -> bool {
-        self.parts.view.departures.read().was_elsewhere(session, entry)
-    }
-
-    /// Sends a QoS 0 message to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. The
-    /// message is dropped if the peer's queue is full. Returns at once.
-    pub fn send_qos0(
-        &self,
-        node: NodeId,
-        message: &Message,
-        chosen: &[ChosenConsumer],
-        publisher: crate::QoS0Publisher,
-    ) {
-        let Some(formed) = self.formation.formed().filter(|formed| formed.node() != node) else {
-            self.parts.counters.qos0_dropped.one();
-            return;
-        };
-        formed.qos0.send(node, message, chosen, publisher);
-    }
-
-    /// Holds back the further commands of a connection, and its takeover, until the peers have the QoS 0 messages that were sent so far.
-    /// That takes a round trip, and some seconds at most.
-    pub fn hold_behind_qos0(&self, serial: u64) {
-        if let Some(arrival) = self.formation.formed().and_then(|formed| formed.qos0.arrival()) {
-            let _on = self.lifetime.runtime().enter();
-            self.parts.inlet.pause_during(serial, arrival);
-        }
     }
 
     /// A message of the state, from memory or from disk; `None` if it was released in the meantime. Blocks.

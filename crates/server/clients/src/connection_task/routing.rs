@@ -35,10 +35,10 @@ impl Task {
                 self.id.serial,
                 &self.mailbox,
                 self.will_topic.is_some(),
+                &mut self.sent_directly,
                 message,
             ),
         };
-        self.has_sent_directly |= logged.is_none();
         if let Some(message) = logged {
             let command = self.connection.through_log(session, message);
             self.propose(command, permit);
@@ -47,20 +47,20 @@ impl Task {
 
     /// Keeps a logged QoS 0 message, or a will, from overtaking the QoS 0 messages that went directly to other nodes.
     pub(super) fn keep_order(&mut self, command: &ConnectionCommand) {
-        let must_follow = match command {
-            ConnectionCommand::Publish(publish) => publish.packet_id.is_none(),
-            ConnectionCommand::Disconnect(end) => end.will_due && self.will_topic.is_some(),
-            _ => false,
-        };
-        if must_follow {
-            self.follow_direct_messages();
+        match command {
+            ConnectionCommand::Publish(publish) if publish.packet_id.is_none() => {
+                self.follow_direct_messages()
+            }
+            ConnectionCommand::Disconnect(end) if !end.will_due => {
+                self.context.replica.shorten_hold(self.id.serial)
+            }
+            ConnectionCommand::Disconnect(_) if self.will_topic.is_some() => self.follow_direct_messages(),
+            _ => {}
         }
     }
 
     /// Holds this connection's next commands until the other nodes have its direct messages.
     pub(super) fn follow_direct_messages(&mut self) {
-        if std::mem::take(&mut self.has_sent_directly) {
-            self.context.replica.hold_behind_qos0(self.id.serial);
-        }
+        self.context.replica.hold_behind_qos0(self.id.serial, std::mem::take(&mut self.sent_directly));
     }
 }

@@ -66,6 +66,19 @@ pub struct QoS0Publisher {
     pub routed_at: LogIndex,
 }
 
+/// The last QoS 0 message that a connection has sent to each peer, by its number.
+#[derive(Debug, Default)]
+pub struct SentQoS0(Vec<(NodeId, u64)>);
+
+impl SentQoS0 {
+    fn note(&mut self, node: NodeId, number: u64) {
+        match self.0.iter_mut().find(|(peer, _)| *peer == node) {
+            Some((_, last)) => *last = number,
+            None => self.0.push((node, number)),
+        }
+    }
+}
+
 /// Forwards QoS 0 messages to peers, through one bounded queue for each.
 pub(crate) struct QoS0Sender {
     peers: Arc<Peers>,
@@ -96,6 +109,7 @@ impl QoS0Sender {
         message: &Message,
         chosen: &[ChosenConsumer],
         publisher: QoS0Publisher,
+        sent: &mut SentQoS0,
     ) {
         let counters = &self.peers.counters;
         let Some(queue) = self.queue(node) else {
@@ -119,22 +133,24 @@ impl QoS0Sender {
             has_will: publisher.has_will,
             routed_at: Some(publisher.routed_at.0),
         };
-        if !queue.push(message, self.limit) {
-            counters.qos0_dropped.one();
+        match queue.push(message, self.limit) {
+            Some(number) => sent.note(node, number),
+            None => counters.qos0_dropped.one(),
         }
     }
 
-    /// A bounded wait until the peers have all messages that were sent so far. `None` if there is nothing to wait for.
-    pub(crate) fn arrival(&self) -> Option<impl Future<Output = ()> + use<>> {
-        let open = Vec::from_iter(
-            self.queues
-                .lock()
-                .values()
-                .filter_map(|queue| Some((queue.ask_for_receipt()?, Arc::clone(queue)))),
-        );
+    /// A bounded wait until the peers have these messages. `None` if there is nothing to wait for.
+    pub(crate) fn arrival(&self, SentQoS0(sent): SentQoS0) -> Option<impl Future<Output = ()> + use<>> {
+        let queues = sent.into_iter().filter_map(|(node, last)| Some((last, self.queue(node)?)));
+        let open = Vec::from_iter(queues.filter(|(last, queue)| queue.ask_for_receipt(*last)));
         (!open.is_empty()).then_some(async move {
             join_all(open.iter().map(|(last, queue)| queue.wait_for(*last))).await;
         })
+    }
+
+    /// The longest time for which a peer has owed a receipt.
+    pub(crate) fn silence(&self) -> Duration {
+        self.queues.lock().values().filter_map(|queue| queue.silence()).max().unwrap_or_default()
     }
 
     /// Returns the queue for `node`, creating it and its sending task on first use. `None` if the node is not a member.
@@ -223,13 +239,14 @@ async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
         loop {
             sent.notified().await;
             tick(RECEIPT_INTERVAL).await;
-            queue.ask_for_receipt();
+            queue.ask_for_receipt(u64::MAX);
         }
     };
     let call = async {
         let mut client = channels.proposals.clone();
         let response = client.qo_s0(peers.request(ReceiverStream::new(outbound))).await;
         let mut receipts = peers.answer(channels.node, response)?;
+        queue.note_answer();
         while let Some(proto::QoS0Receipt { last }) = receipts.message().await? {
             queue.note_receipt(last);
         }

@@ -142,6 +142,15 @@ impl Inlet {
         wait: impl Future<Output = ()> + Send + 'static,
     ) {
         self.waiting.lock().outbox.pause(serial);
+        self.resume_after(serial, wait);
+    }
+
+    /// Ends one pause of a connection after `wait`, if it still has one.
+    pub(crate) fn resume_after(
+        self: &Arc<Self>,
+        serial: u64,
+        wait: impl Future<Output = ()> + Send + 'static,
+    ) {
         let inlet = Arc::clone(self);
         tokio::spawn(async move {
             wait.await;

@@ -248,6 +248,7 @@ async fn a_qos0_message_goes_once_to_the_given_node() {
             &message("q", format!("q-{n}")),
             chosen,
             publisher(LogIndex(0)),
+            &mut Default::default(),
         );
     }
     until("all have come", async || (cluster.node(1).told.0.lock().qos0.len() == 50).then_some(())).await;
@@ -259,7 +260,13 @@ async fn a_qos0_message_goes_once_to_the_given_node() {
     assert_eq!(chosen[0], ChosenConsumer { boot: Boot(25), serial: 7, identifier: NonZeroU32::new(9) });
     assert_eq!(of(&payloads, "q-"), numbered("q", 50));
     assert!(cluster.node(2).told.0.lock().qos0.is_empty());
-    cluster.node(0).replica.send_qos0(NodeId(9), &message("q", "nobody"), &[], publisher(LogIndex(0)));
+    cluster.node(0).replica.send_qos0(
+        NodeId(9),
+        &message("q", "nobody"),
+        &[],
+        publisher(LogIndex(0)),
+        &mut Default::default(),
+    );
     assert_eq!(cluster.node(0).replica.status().counters.qos0_dropped, 1);
 }
 
@@ -268,7 +275,13 @@ async fn forwarded_qos0_message_is_held_until_the_preceding_log_entry_is_applied
     let cluster = Cluster::start(3, |_| {}).await;
     let after = LogIndex(cluster.node(1).replica.applied().0 + 20);
     for (payload, after) in [("late", after), ("later", after), ("at once", LogIndex(0))] {
-        cluster.node(0).replica.send_qos0(NodeId(2), &message("q", payload), &[], publisher(after));
+        cluster.node(0).replica.send_qos0(
+            NodeId(2),
+            &message("q", payload),
+            &[],
+            publisher(after),
+            &mut Default::default(),
+        );
     }
     let heard = || -> Vec<_> {
         cluster.node(1).told.0.lock().qos0.iter().map(|sent| sent.message.payload.clone()).collect()

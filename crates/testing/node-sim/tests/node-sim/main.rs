@@ -4,6 +4,7 @@
 mod broadcasts;
 mod disconnects;
 mod disks;
+mod holds;
 mod leaders;
 mod linearizable;
 mod paused_subscribers;

@@ -75,10 +75,17 @@ fn data_before_a_disconnect_arrives_however_late() {
 #[test]
 fn data_that_is_too_late_for_its_will_is_dropped_and_counted() {
     process::test(1, || {
-        let hopping = Some(Hopping { stays: SECOND / 10, away: SECOND * 3, farewell: Farewell::Close });
-        let once =
-            Plan { hopping, publishing: Some(Publishing { burst: 20, ..DATA }), ..leaving(Farewell::Close) };
-        let [lost, counted] = across(Line::delayed(1200), once);
+        let hopping = Some(Hopping { stays: SECOND * 7, away: SECOND * 60, farewell: Farewell::Close });
+        let once = Plan {
+            hopping,
+            publishing: Some(Publishing {
+                burst: 2,
+                largest: 100_000,
+                ..Publishing::every(10, QoS::AtMostOnce)
+            }),
+            ..leaving(Farewell::Close)
+        };
+        let [lost, counted] = across(Line { bytes_per_second: 125_000, ..Line::GOOD }, once);
         assert!(lost > 0 && counted == lost, "{lost} lost, {counted} counted");
     });
 }

@@ -5,7 +5,7 @@
 //! ```
 
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -16,10 +16,7 @@ use super::{cost, proto};
 /// The target size of a batch in bytes, including per-message overhead. A single message may be larger.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// Nobody waits for a peer that has sent no receipt for this long. That is several round trips across the world.
-const SILENCE: Duration = Duration::from_secs(1);
-
-/// The longest wait for a peer that is slow but sends receipts. A connection's acknowledgements wait as long.
+/// The longest wait for a slow peer. A connection's acknowledgements wait as long. The call to a silent peer breaks sooner.
 const LONGEST_WAIT: Duration = Duration::from_secs(4);
 
 #[derive(Default)]
@@ -39,23 +36,28 @@ struct State {
     /// A receipt is wanted for the messages up to this number, and was asked for up to that one.
     wanted: u64,
     asked: u64,
+    /// When a receipt was first wanted after the last one.
+    wanted_since: Option<Instant>,
     /// After a wait in vain, nobody waits again until the message with this number has its receipt.
     late: Option<u64>,
+    /// The last call has broken, and no new one is answered yet. Nobody waits for such a peer.
+    is_broken: bool,
 }
 
 impl PeerQueue {
-    /// Returns false if the message does not fit into `limit` bytes.
-    pub(super) fn push(&self, message: proto::QoS0Message, limit: usize) -> bool {
+    /// Returns the number of the message, or `None` if it does not fit into `limit` bytes.
+    pub(super) fn push(&self, message: proto::QoS0Message, limit: usize) -> Option<u64> {
         let (cost, mut state) = (cost(&message), self.state.lock());
         if state.bytes + cost > limit {
-            return false;
+            return None;
         }
         state.bytes += cost;
         state.queued += 1;
         state.waiting.push_back(message);
+        let number = state.queued;
         drop(state);
         self.filled.notify_one();
-        true
+        Some(number)
     }
 
     /// The next batch. It has no message if it only asks for a receipt.
@@ -75,29 +77,40 @@ impl PeerQueue {
         (wants_receipt || !messages.is_empty()).then_some(proto::QoS0Batch { messages, last, wants_receipt })
     }
 
-    /// Asks for the receipt of all messages so far. Returns the number of the last one, if it is worth waiting for.
-    pub(super) fn ask_for_receipt(&self) -> Option<u64> {
+    /// Asks for a receipt, unless the messages up to `last` have one. Returns whether it is worth waiting for.
+    pub(super) fn ask_for_receipt(&self, last: u64) -> bool {
         let mut state = self.state.lock();
-        if state.queued <= *self.settled.borrow() {
-            return None;
+        if last.min(state.queued) <= *self.settled.borrow() {
+            return false;
         }
         state.wanted = state.queued;
+        state.wanted_since.get_or_insert_with(Instant::now);
         self.filled.notify_one();
-        state.late.is_none().then_some(state.queued)
+        state.late.is_none() && !state.is_broken
+    }
+
+    /// How long the peer has owed a receipt on a call that is not known to be broken.
+    pub(super) fn silence(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        if state.is_broken { None } else { state.wanted_since.map(|since| since.elapsed()) }
+    }
+
+    pub(super) fn note_answer(&self) {
+        self.state.lock().is_broken = false;
     }
 
     pub(super) fn note_receipt(&self, last: u64) {
-        self.state.lock().late.take_if(|late| *late <= last);
+        let mut state = self.state.lock();
+        state.late.take_if(|late| *late <= last);
+        state.wanted_since = None;
+        drop(state);
         self.settled.send_modify(|settled| *settled = last.max(*settled));
     }
 
     /// Waits until the messages up to `last` are settled, or until the peer proves too slow.
     pub(super) async fn wait_for(&self, last: u64) {
         let mut settled = self.settled.subscribe();
-        let progress = async {
-            while *settled.borrow_and_update() < last && timeout(SILENCE, settled.changed()).await.is_ok() {}
-        };
-        timeout(LONGEST_WAIT, progress).await.ok();
+        timeout(LONGEST_WAIT, settled.wait_for(|settled| *settled >= last)).await.ok();
         let mut state = self.state.lock();
         if *settled.borrow() < last {
             state.late = Some(state.queued);
@@ -108,7 +121,7 @@ impl PeerQueue {
     pub(super) fn clear(&self) -> u64 {
         let mut state = self.state.lock();
         let dropped = state.queued.saturating_sub(self.settled.send_replace(state.queued));
-        *state = State { queued: state.queued, late: state.late, ..State::default() };
+        *state = State { queued: state.queued, is_broken: true, ..State::default() };
         dropped
     }
 }

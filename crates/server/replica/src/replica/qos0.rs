@@ -1,0 +1,58 @@
+//! What connections need for the QoS 0 messages that bypass the log (`peers/qos0.rs`).
+
+use std::time::Duration;
+
+use quartet_broker::{LogIndex, Message, NodeId, SessionSlot};
+
+use super::Replica;
+use crate::{ChosenConsumer, QoS0Publisher, SentQoS0};
+
+/// The longest hold of a DISCONNECT. A node that cannot ask this one lets the client's next CONNECT wait for `DRAIN_TIMEOUT`, and the
+/// DISCONNECT must be committed before. That node waits only once, so this time counts from the start of its silence.
+const LAST_HOLD: Duration = Duration::from_secs(1);
+
+impl Replica {
+    /// Whether a session may have been connected to another node after `entry`. If so, it may have got the QoS 0 messages of that time.
+    #[must_use]
+    pub fn was_elsewhere(&self, session: SessionSlot, entry: LogIndex) -> bool {
+        self.parts.view.departures.read().was_elsewhere(session, entry)
+    }
+
+    /// Sends a QoS 0 message to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. The
+    /// message is dropped if the peer's queue is full. Returns at once.
+    pub fn send_qos0(
+        &self,
+        node: NodeId,
+        message: &Message,
+        chosen: &[ChosenConsumer],
+        publisher: QoS0Publisher,
+        sent: &mut SentQoS0,
+    ) {
+        let Some(formed) = self.formation.formed().filter(|formed| formed.node() != node) else {
+            self.parts.counters.qos0_dropped.one();
+            return;
+        };
+        formed.qos0.send(node, message, chosen, publisher, sent);
+    }
+
+    /// Holds back the further commands of a connection, and its takeover, until the peers have the QoS 0 messages that it has `sent`.
+    /// That takes a round trip, and some seconds at most.
+    pub fn hold_behind_qos0(&self, serial: u64, sent: SentQoS0) {
+        if let Some(arrival) = self.formation.formed().and_then(|formed| formed.qos0.arrival(sent)) {
+            let _on = self.lifetime.runtime().enter();
+            self.parts.inlet.pause_during(serial, arrival);
+        }
+    }
+
+    /// Ends such a hold soon, since the client's DISCONNECT waits in it.
+    pub fn shorten_hold(&self, serial: u64) {
+        if self.parts.inlet.awaiting_turn(serial) > 0
+            && let Some(formed) = self.formation.formed()
+        {
+            let _on = self.lifetime.runtime().enter();
+            self.parts
+                .inlet
+                .resume_after(serial, tokio::time::sleep(LAST_HOLD.saturating_sub(formed.qos0.silence())));
+        }
+    }
+}
