@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use quartet_broker::{ConnectionId, LogIndex, RouteChange, SessionSlot};
+use quartet_broker::{ConnectionId, LogIndex, RouteChange, ServerPacket, SessionSlot};
 use quartet_raft_log::Poisoned;
-use quartet_replica_core::apply::{EntryOutcome, Tally};
+use quartet_replica_core::apply::{ConnectionEffect, EntryOutcome, Tally};
 
 use super::client_warnings::WarningLog;
 use super::undelivered_log::{Missed, UndeliveredLog};
@@ -46,6 +46,13 @@ impl Performer {
             if !outcome.left_in_order.contains(&connection) {
                 dead.push(connection);
             }
+        }
+        if !outcome.routes.is_empty() {
+            outcome
+                .deliveries
+                .iter()
+                .filter_map(new_session)
+                .for_each(|session| view.departures.write().note_new(session));
         }
         if !outcome.peers_qos0.is_empty() || !dead.is_empty() {
             before_entry(&self.qos0_receiver, LogIndex(index), &outcome.peers_qos0, &dead);
@@ -137,5 +144,15 @@ impl Performer {
             routes.apply(change);
         }
         drained
+    }
+}
+
+fn new_session(effect: &ConnectionEffect) -> Option<SessionSlot> {
+    match effect {
+        ConnectionEffect::Send {
+            packet: ServerPacket::ConnAck { session, session_present: false, .. },
+            ..
+        } => Some(*session),
+        _ => None,
     }
 }

@@ -24,6 +24,11 @@ impl Departures {
         self.by_slot[slot] = entry;
     }
 
+    /// A new session has got no message anywhere, whoever had its slot before.
+    pub(crate) fn note_new(&mut self, session: SessionSlot) {
+        self.note(session, LogIndex(0));
+    }
+
     /// Whether the session may have had a connection at another node, after this entry was applied.
     pub(crate) fn was_elsewhere(&self, SessionSlot(slot): SessionSlot, entry: LogIndex) -> bool {
         entry < *self.by_slot.get(slot as usize).unwrap_or(&self.known_after)

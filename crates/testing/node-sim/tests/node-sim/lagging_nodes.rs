@@ -1,7 +1,9 @@
-//! The order of QoS 0 messages at a subscriber whose node is paused, and then gets the log and the direct messages at once.
+//! Direct QoS 0 messages while one node is behind in the log.
 
 use anyhow::{Result, ensure};
-use quartet_node_sim::stage::on_stage;
+use quartet_node_sim::faults::Fault;
+use quartet_node_sim::stage::{machine, on_stage};
+use quartet_node_sim::world::network::Line;
 use quartet_tests::{AckKind, Client, Connect, Version, Will, frame, numbered, parse_numbered, unique};
 
 /// How often the publisher reconnects with a clean session while the subscriber's node is paused.
@@ -82,5 +84,25 @@ fn qos_0_sent_through_the_log_does_not_overtake_qos_0_sent_directly() {
         ensure!(came.len() as u64 > ROUNDS, "no direct message came: {came:?}");
         ensure!(cluster.metric(behind, "quartet_qos0_dropped_total") == 2 * ROUNDS - came.len() as u64);
         Ok(())
+    })
+}
+
+#[test]
+fn new_session_gets_messages_from_a_node_that_lags_although_a_stranger_has_just_left() {
+    on_stage(1, "", async |cluster| -> Result<()> {
+        let [leader, behind, other] = cluster.roles();
+        let connect = async |node, name| {
+            Client::connect(cluster.address(node), &Connect::clean(Version::V311, name)).await
+        };
+        let (mut first, mut stranger) = (connect(other, "first").await?, connect(leader, "stranger").await?);
+        first.subscribe(1, &[("t", 0)]).await?;
+        let mut publisher = connect(behind, "publisher").await?;
+        cluster.cluster().inject(Fault::Lines(vec![(machine(leader), machine(behind))], Line::delayed(300)));
+        stranger.send(&frame::disconnect()).await?;
+        stranger.closed().await?;
+        let mut new = connect(other, "new").await?;
+        new.subscribe(1, &[("t", 0)]).await?;
+        publisher.publish("t", "x", 0, 0).await?;
+        new.take().await.map(drop)
     })
 }
