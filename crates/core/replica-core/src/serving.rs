@@ -22,6 +22,10 @@ const MAX_LAG_CARRY_OVER: Duration = Duration::from_secs(5);
 /// If other nodes have had a leader for this many beats (seconds, by default) and this node has not, the leader cannot reach this node.
 const UNREACHABLE_BEATS: u32 = 2;
 
+/// A check that is so many beats late shows that the process has stood still, and so could hear no leader. It then gets as long again,
+/// which is enough for the leader to open a new connection.
+const PAUSE_BEATS: u32 = 2;
+
 /// When its site becomes the standby (backup) site, a node keeps serving clients for this many beats (seconds, by default), so that load
 /// balancers can notice the switch.
 const SWITCH_OVER_BEATS: u32 = 5;
@@ -122,6 +126,8 @@ pub(crate) struct ServingRule {
     others_led: Since,
     standby: Since,
     checked: Moment,
+    /// After this process has stood still, it has until then to hear its leader again.
+    listens_until: Moment,
     pub(crate) vitals: Vitals,
 }
 
@@ -142,6 +148,7 @@ impl ServingRule {
             others_led,
             standby,
             checked,
+            listens_until: Moment::START,
             vitals,
         }
     }
@@ -171,9 +178,14 @@ impl ServingRule {
         LocalState { applied, is_live, stall, is_stalled, leader }: LocalState,
         outputs: &mut Vec<Output>,
     ) -> Duration {
+        let had_leader = self.led.is_some_and(|led| self.checked - led < self.leaderless);
+        if had_leader && now - self.checked >= IDLE_TICK + self.beat * PAUSE_BEATS {
+            self.listens_until = now + self.beat * PAUSE_BEATS;
+        }
         self.led =
             self.led.max(report.since_leader_contact.and_then(|ago| now.0.checked_sub(ago)).map(Moment));
         let silent = self.led.map_or(Duration::MAX, |led| now - led);
+        let is_leaderless = silent >= self.leaderless && now >= self.listens_until;
         let position = LogPosition { applied: applied.0, committed: report.committed.0, last: report.last.0 };
         let is_behind = self.apply_lag.is_behind(position, now);
         let lag = self.apply_lag.lag(now);
@@ -199,7 +211,7 @@ impl ServingRule {
             .is_some_and(|time| !self.has_clients || time >= self.beat * SWITCH_OVER_BEATS);
         let serving = if report.awaited == Some(Serving::Replaced) {
             Serving::Replaced
-        } else if silent >= self.leaderless {
+        } else if is_leaderless {
             if is_unreachable { Serving::Sick(Sickness::Unreachable) } else { Serving::NoLeader }
         } else if let Some(sickness) = shortage.or(delay) {
             Serving::Sick(sickness)
@@ -233,7 +245,7 @@ impl ServingRule {
             stall,
             is_healthy: self.has_clients && report.shortage.is_none(),
             out_for: self.out.update(self.is_sick() && is_live, now).unwrap_or_default(),
-            lacks_majority: self.led.is_some() && silent >= self.leaderless,
+            lacks_majority: self.led.is_some() && is_leaderless,
             wall: report.wall,
             ..Vitals::default()
         };

@@ -221,9 +221,26 @@ fn clients_are_closed_once_after_some_seconds_without_a_leader() {
     let mut fixture = Fixture::led_by(OTHER.node);
     assert_eq!(fixture.handle(Input::Check(&led())), [Output::Serving(Serving::Yes)]);
     let closed = vec![Output::Serving(Serving::NoLeader), Output::CloseAll(CloseAllReason::NoLeader)];
-    for (milliseconds, expected) in [(4999, vec![]), (1, closed), (5000, vec![])] {
+    for (milliseconds, expected) in
+        [(2000, vec![]), (2000, vec![]), (999, vec![]), (1, closed), (5000, vec![])]
+    {
         fixture.advance_millis(milliseconds);
         assert_eq!(fixture.handle(Input::Check(&Report::default())), expected);
+    }
+}
+
+#[test]
+fn node_that_has_stood_still_listens_for_its_leader_once_before_it_closes_its_clients() {
+    for steps in [&[7000, 1999, 1][..], &[7000, 7000]] {
+        let mut fixture = Fixture::led_by(OTHER.node);
+        fixture.handle(Input::Check(&led()));
+        let closes = |milliseconds: &u64| {
+            fixture.advance_millis(*milliseconds);
+            fixture
+                .handle(Input::Check(&Report::default()))
+                .contains(&Output::CloseAll(CloseAllReason::NoLeader))
+        };
+        assert_eq!(steps.iter().position(closes), Some(steps.len() - 1));
     }
 }
 
@@ -233,7 +250,7 @@ fn node_disconnects_its_clients_when_only_other_nodes_hear_the_leader() {
     fixture.handle(Input::Check(&led()));
     let closed =
         vec![Output::Serving(Serving::Sick(Sickness::Unreachable)), Output::CloseAll(CloseAllReason::Sick)];
-    for (milliseconds, expected) in [(2000, vec![]), (3000, closed)] {
+    for (milliseconds, expected) in [(2000, vec![]), (2000, vec![]), (1000, closed)] {
         fixture.advance_millis(milliseconds);
         assert_eq!(
             fixture.handle(Input::Check(&Report { others_have_leader: true, ..Report::default() })),

@@ -31,3 +31,22 @@ fn ping_that_has_waited_in_the_socket_during_a_pause_keeps_its_client_alive() {
         cluster.judge();
     });
 }
+
+/// The pause is longer than `no_leader_after`, and shorter than `node_down_after`.
+#[test]
+fn node_does_not_take_its_own_pause_for_the_silence_of_its_leader() {
+    process::test(3, || {
+        let mut cluster = crate::loaded(3);
+        let [leader, follower, _] = cluster.roles();
+        for node in [follower, leader] {
+            let client = cluster.add_client(Plan { keep_alive: 60, ..Plan::IDLE.at(node) });
+            cluster.run_for(SECOND);
+            cluster.inject(Fault::Pause(node, 7 * SECOND));
+            cluster.run_for(12 * SECOND);
+            history::with(|history| {
+                assert!(history.connections.iter().all(|open| open.client != client || open.ended.is_none()))
+            });
+        }
+        cluster.judge();
+    });
+}
