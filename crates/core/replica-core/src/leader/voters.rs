@@ -58,6 +58,9 @@ pub(crate) struct Voters {
     has_heard_all: bool,
     term: Since,
     transfer: Since,
+    /// Since when a majority is served, and whether that has ever lasted for longer than a stuck leader can hide.
+    served: Since,
+    has_served: bool,
     next_attempt: Moment,
 }
 
@@ -122,6 +125,8 @@ impl Voters {
         unapplied: Duration,
         sickness: Option<Sickness>,
     ) -> Option<Output> {
+        let serves = self.serves_majority(local, beat * MAX_DELAY_BEATS);
+        self.has_served |= self.served.update(serves, now) >= Some(beat * (MAX_DELAY_BEATS + 1));
         let is_unreached = |vitals: &Vitals| {
             vitals.stall
                 >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
@@ -160,20 +165,34 @@ impl Voters {
     }
 
     /// A voter that might do better, if this leader serves no majority. That happens when its lines lose only large packets, for example.
-    /// A node that has failed as leader gets no second try soon. So if all lines are thin, the last leader has the time that it needs.
+    /// A node that has failed as leader gets a second try only from a leader that has done better. So if all lines are thin, the last
+    /// leader has the time that it needs.
     fn successor_if_stuck(&self, beat: Duration, leader: NodeId, local: Vitals) -> Option<NodeId> {
-        let waits = |vitals: &Vitals| vitals.lag.max(vitals.stall).max(local.lag) >= beat * MAX_DELAY_BEATS;
-        let heard = || self.all.iter().filter_map(|(_, vitals)| vitals.as_ref());
-        let is_stuck = heard().any(waits)
-            && !self.is_majority(heard().filter(|vitals| vitals.is_healthy && !waits(vitals)).count());
+        let limit = beat * MAX_DELAY_BEATS;
+        let is_stuck =
+            self.delays(local).any(|(_, delay)| delay >= limit) && !self.serves_majority(local, limit);
         if !is_stuck || !self.is_majority(self.without(leader).count()) {
             return None;
         }
         // Such a voter applies what it gets, so its own disk and processor are not the cause.
         let fit = self.without(leader).filter(|(_, vitals)| {
-            vitals.lag < beat && (vitals.is_healthy || vitals.stall >= beat) && !vitals.declines_lead
+            vitals.lag < beat
+                && (vitals.is_healthy || vitals.stall >= beat)
+                && (self.has_served || !vitals.declines_lead)
         });
-        fit.map(|(node, _)| node).min_by_key(|node| self.rank(*node))
+        fit.min_by_key(|(node, vitals)| (vitals.declines_lead, self.rank(*node))).map(|(node, _)| node)
+    }
+
+    /// For each voter that is heard: whether it is healthy, and how long its clients wait.
+    fn delays(&self, local: Vitals) -> impl Iterator<Item = (bool, Duration)> {
+        let heard = self.all.iter().filter_map(|(_, vitals)| vitals.as_ref());
+        heard.map(move |vitals| (vitals.is_healthy, vitals.lag.max(vitals.stall).max(local.lag)))
+    }
+
+    fn serves_majority(&self, local: Vitals, within: Duration) -> bool {
+        self.is_majority(
+            self.delays(local).filter(|(is_healthy, delay)| *is_healthy && *delay < within).count(),
+        )
     }
 
     fn without(&self, node: NodeId) -> impl Iterator<Item = (NodeId, Vitals)> {
@@ -242,6 +261,22 @@ mod tests {
         assert_eq!(successor([fit(5, 0), failed, failed]), None);
         assert_eq!(successor([fit(5, 0), None, fit(0, 0)]), None, "one voter cannot be elected");
         assert_eq!(successor([fit(0, 0), fit(5, 5), fit(0, 0)]), None, "a majority is served");
+    }
+
+    #[test]
+    fn only_a_leader_that_has_served_gives_way_to_a_voter_that_has_failed() {
+        let gives_way = |stuck_from: u32| {
+            let (mut voters, failed) =
+                (Voters::default(), fit(0, 0).map(|vitals| Vitals { declines_lead: true, ..vitals }));
+            (0..30_u32).any(|second| {
+                let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(stuck_from), 0));
+                voters.update(now, BEAT, (0..).map(NodeId).zip([local, failed, failed]).collect());
+                local
+                    .and_then(|local| voters.hand_over(now, BEAT, NodeId(0), local, Duration::ZERO, None))
+                    .is_some()
+            })
+        };
+        assert_eq!([0, 1, 2].map(gives_way), [false, false, true]);
     }
 
     #[test]
