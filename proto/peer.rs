@@ -283,11 +283,14 @@ pub struct LeaderGoneResponse {
     #[prost(bytes = "bytes", tag = "2")]
     pub last: ::prost::bytes::Bytes,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IsLedRequest {
     /// Of the caller. Missing before 0.7.0.
     #[prost(message, optional, tag = "1")]
     pub commits: ::core::option::Option<Commits>,
+    /// Ignored. It makes the call need a full packet.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub padding: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IsLedResponse {

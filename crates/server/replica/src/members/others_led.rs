@@ -81,9 +81,9 @@ pub(crate) async fn is_any_led(formed: &Formed) -> bool {
 }
 
 async fn ask_all(formed: &Formed, patience: Duration) -> bool {
-    let request = proto::IsLedRequest { commits: committed::known(formed) };
+    let request = &proto::IsLedRequest { commits: committed::known(formed), ..Default::default() };
     let answers = formed.other_members().await.into_iter().map(|(node, member)| async move {
-        let answer = ask(formed, node, &member, request, patience).await?;
+        let answer = ask(formed, node, &member, request.clone(), patience).await?;
         committed::hear(formed, answer.commits).await;
         Some(answer.is_led)
     });
@@ -98,7 +98,9 @@ pub(super) async fn ask(
     request: proto::IsLedRequest,
     patience: Duration,
 ) -> Option<proto::IsLedResponse> {
-    let mut client = formed.peers.channels(node, member).ok()?.control.clone();
+    let channels = formed.peers.channels(node, member).ok()?;
+    // A large packet can block its connection, and votes must not wait behind it.
+    let mut client = if request.padding.is_empty() { &channels.control } else { &channels.log }.clone();
     let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
     formed.peers.answer(node, answer.ok()?).ok()
 }

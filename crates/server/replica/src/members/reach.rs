@@ -20,6 +20,9 @@ const INTERVAL: Duration = Duration::from_secs(3);
 /// How long an answer may take. That is enough for a TLS handshake across the world.
 const PATIENCE: Duration = Duration::from_secs(2);
 
+/// More than an Ethernet packet holds, so that a wrong MTU shows.
+const PADDING: &[u8] = &[0; 1600];
+
 /// Calls the other followers until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     formed.shutdown.stopping.run_until_cancelled(keep_calling(&formed)).await;
@@ -28,13 +31,12 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 async fn keep_calling(formed: &Formed) {
     // Since when each voter has failed to answer under each leader's term.
     let mut silent = BTreeMap::<(NodeId, u64), Instant>::new();
+    let request = proto::IsLedRequest { commits: None, padding: PADDING.into() };
     loop {
         tick(if silent.is_empty() { INTERVAL } else { LIVENESS }).await;
         let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
         let answers = join_all(
-            peers
-                .iter()
-                .map(|(node, member)| ask(formed, *node, member, proto::IsLedRequest::default(), PATIENCE)),
+            peers.iter().map(|(node, member)| ask(formed, *node, member, request.clone(), PATIENCE)),
         )
         .await;
         let failed =
@@ -50,7 +52,7 @@ async fn keep_calling(formed: &Formed) {
             && !names.is_empty()
         {
             tracing::warn!(
-                "this node cannot call {}, although the leader can; check the firewall and the network",
+                "this node cannot call {}, although the leader can; check the firewall, the network and its MTU",
                 names.join(", ")
             );
         }

@@ -9,16 +9,18 @@ use quartet_node_sim::{log, process};
 use crate::SECOND;
 
 #[test]
-fn cut_between_the_followers_is_an_alarm_and_no_loss_is_tolerated() {
+fn cut_or_wrong_mtu_between_the_followers_is_an_alarm_and_no_loss_is_tolerated() {
     process::test(1, || {
         let mut cluster = Cluster::start(3, "");
         let [_, a, b] = cluster.roles();
-        cluster.inject(Fault::Lines(both_ways(&[a], &[b]), Line::CUT));
-        cluster.run_for(20 * SECOND);
-        assert!(matches!(cluster.health, Health::Degraded { tolerates: 0, .. }), "{:?}", cluster.health);
-        cluster.heal();
-        cluster.run_for(8 * SECOND);
-        assert_eq!(cluster.health, Health::Healthy { tolerates: 1 });
+        for line in [Line::CUT, Line { largest_packet: 1450, ..Line::GOOD }] {
+            cluster.inject(Fault::Lines(both_ways(&[a], &[b]), line));
+            cluster.run_for(20 * SECOND);
+            assert!(matches!(cluster.health, Health::Degraded { tolerates: 0, .. }), "{:?}", cluster.health);
+            cluster.heal();
+            cluster.run_for(8 * SECOND);
+            assert_eq!(cluster.health, Health::Healthy { tolerates: 1 });
+        }
     });
 }
 
