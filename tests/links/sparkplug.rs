@@ -52,18 +52,21 @@ fn each_sparkplug_value_becomes_one_named_row_while_nodes_and_database_are_kille
             node
         };
         let mut edges = node().args((0..3).map(|node| stage.cluster.address(node).to_string())).spawn()?;
-        let mut host = Command::new("java")
-            .args([
-                "-XX:TieredStopAtLevel=1",
-                "-cp",
-                &format!("{tahu}:{tahu}/*"),
-                "Host",
-                &format!("tcp://{}", stage.cluster.address(0)),
-            ])
-            .stdout(File::create(stage.file("host"))?)
-            .kill_on_drop(true)
-            .spawn()?;
-        let seen = stage.file("host");
+        let (seen, addresses) = (stage.file("host"), stage.cluster.addresses_from(0));
+        let start_host = |node: usize| {
+            Command::new("java")
+                .args([
+                    "-XX:TieredStopAtLevel=1",
+                    "-cp",
+                    &format!("{tahu}:{tahu}/*"),
+                    "Host",
+                    &format!("tcp://{}", addresses[node]),
+                ])
+                .stdout(File::options().create(true).append(true).open(&seen)?)
+                .kill_on_drop(true)
+                .spawn()
+        };
+        let (mut hosts_node, mut host) = (2, start_host(2)?);
         let of_host = || {
             fs::read_to_string(&seen).map(|text| {
                 Vec::from_iter(
@@ -85,6 +88,12 @@ fn each_sparkplug_value_becomes_one_named_row_while_nodes_and_database_are_kille
                 stage.link_where("live", |link| link["waiting_messages"].as_u64() > Some(600)).await?;
             }
             let node = (0..3).find(|node| link["node"] == quartet_tests::Cluster::name(*node)).unwrap_or(0);
+            // A host that loses its connection can miss a birth, and keeps the old aliases. A new one waits for a birth.
+            if node == hosts_node {
+                host.kill().await?;
+                hosts_node = (node + 1) % 3;
+                host = start_host(hosts_node)?;
+            }
             stage.cluster.kill(node).and_then(|()| stage.cluster.restart(node))?;
             stage.cluster.serves().await?;
             if round % 2 == 1 {
@@ -105,14 +114,8 @@ fn each_sparkplug_value_becomes_one_named_row_while_nodes_and_database_are_kille
         let values = output(node().stdin(File::open(stage.file("stream"))?)).await?;
         let all = BTreeSet::from_iter(values.lines());
         ensure!(all.len() > 3000, "the stream has only {} values", all.len());
-        // The Tahu host application only cross-checks the metric names that this test expects. Its node is killed too, so it can miss a
-        // birth and need not agree on every value. The rows checked below must all be right.
-        let (same, other): (Vec<_>, Vec<_>) =
-            of_host()?.into_iter().partition(|metric| all.contains(metric.as_str()));
-        let comparison =
-            format!("the host agrees with the stream on {} values, but not on {other:?}", same.len());
-        ensure!(same.len() > 4 * other.len(), "{comparison}");
-        quartet_tests::tell(format_args!("    {comparison}"));
+        let other = Vec::from_iter(of_host()?.into_iter().filter(|metric| !all.contains(metric.as_str())));
+        ensure!(other.is_empty(), "Tahu's host has other names than the stream: {other:?}");
         for table in ["live", "past"] {
             eventually("each value is one row", SOON, || async {
                 let rows = sql(
