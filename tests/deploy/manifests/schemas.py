@@ -1,10 +1,15 @@
 """Whether each document has the shape that its API server insists on: unknown fields are faults."""
 
+import functools
+
 import jsonschema
 import kubernetes_validate
 
 # The oldest release that has all we use, and the newest that has schemas here.
 RELEASES = ("1.32", "1.37")
+
+# The library would parse its megabyte of definitions again for each document.
+kubernetes_validate.utils.schema_contents = functools.cache(kubernetes_validate.utils.schema_contents)
 
 
 def closed(required=(), **properties):
