@@ -1,5 +1,7 @@
 //! What this node publishes of its state, for readers that must not wait for the entry that is being applied.
 
+mod departures;
+
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
@@ -13,8 +15,8 @@ use quartet_packet::{Topic, Utf8String};
 use quartet_replica_core::{CLUSTER_COMMANDS, Serving, WIDE};
 use tokio::sync::{Notify, broadcast, watch};
 
+use self::departures::Departures;
 use crate::long_work::SubscriptionCounts;
-use crate::peers::qos0::departures::Departures;
 use crate::state::Applier;
 use crate::state::roster::Roster;
 

@@ -8,7 +8,6 @@
 //! through the log can wait for its earlier direct messages.
 
 mod delayed_messages;
-pub(crate) mod departures;
 pub(crate) mod inbox;
 mod peer_queue;
 pub(crate) mod receive;
