@@ -17,7 +17,7 @@ pub(crate) use monitor::Monitor;
 /// The time within which a majority of good nodes acknowledges a message, and within which a false status ends.
 pub const WITHIN: Duration = Duration::from_secs(20);
 
-/// How long the end of a run waits for a message that is owed.
+/// How long the end of a run waits for a message that is owed, after the last delivery.
 const LAST_DELIVERIES: Duration = Duration::from_secs(40);
 
 /// A property that does not hold, and the proof.
@@ -50,7 +50,7 @@ impl Cluster {
         let readers = Vec::from_iter(
             self.voters.clone().into_iter().map(|node| self.add_client(Plan::SUBSCRIBER.at(node))),
         );
-        let (last, counted) = (now() + LAST_DELIVERIES, |cluster: &Self| {
+        let (begun, counted) = (now(), |cluster: &Self| {
             let names = ["quartet_qos0_dropped", "quartet_messages_dropped", "quartet_messages_undelivered"];
             cluster.nodes.values().flat_map(|node| names.map(|name| node.metric(name))).sum()
         });
@@ -69,7 +69,9 @@ impl Cluster {
             });
             match (right, complete) {
                 (Ok(()), Ok(())) => break,
-                (Ok(()), Err(_)) if now() < last => {}
+                (Ok(()), Err(_))
+                    if now()
+                        < history::with(|history| history.last_delivery()).max(begun) + LAST_DELIVERIES => {}
                 (Err((property, proof)), _) | (_, Err((property, proof))) => fail(property, proof),
             }
         }

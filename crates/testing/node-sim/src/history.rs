@@ -138,6 +138,14 @@ impl History {
         self.clients[client].connection.is_some_and(|last| self.connections[last].is_open())
     }
 
+    /// When a client has last got a message that was new to it.
+    pub(crate) fn last_delivery(&self) -> Duration {
+        let new = |client: &Client| {
+            client.deliveries.iter().rfind(|delivery| !delivery.is_resent).map(|delivery| delivery.at)
+        };
+        self.clients.iter().filter_map(new).max().unwrap_or_default()
+    }
+
     /// Whether a publisher's handshake was open at an `--accept-loss`. Its resend then counts as a new message (docs/sites.md).
     pub(crate) fn may_come_twice(&self, message: usize) -> bool {
         let Message { sent, answer, .. } = self.messages[message];
