@@ -378,13 +378,17 @@ impl Member {
         let (beat, node) = (self.config.beat(), self.config.node);
         leader.voters.update(now, beat, voters);
         leader.voters.set_ranks(report.members.iter().map(|member| (member.node, member.rank)).collect());
+        // A full leader stays in service if a voter is missing. But another leader may reach that voter, and so do without this node.
+        let full = report
+            .shortage
+            .filter(|shortage| *shortage == crate::Sickness::ShortOfDisk && leader.voters.misses_one());
         let hand_over = leader.voters.hand_over(
             now,
             beat,
             node,
             self.serving.vitals,
             self.serving.unapplied(now),
-            self.serving.sickness(),
+            self.serving.sickness().or(full),
         );
         if hand_over.is_some() {
             self.declines_lead_until = Some(now + beat * DECLINE_LEAD_BEATS);

@@ -70,6 +70,11 @@ impl Voters {
         self.all = all;
     }
 
+    /// Whether a voter is silent, although it has had the time to answer this leader.
+    pub(crate) fn misses_one(&self) -> bool {
+        self.has_heard_all && self.all.iter().any(|(_, vitals)| vitals.is_none())
+    }
+
     pub(crate) fn set_ranks(&mut self, ranks: Vec<(NodeId, LeadRank)>) {
         self.ranks = ranks;
     }

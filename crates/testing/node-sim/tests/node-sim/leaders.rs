@@ -88,3 +88,17 @@ fn leader_that_reaches_only_one_of_four_followers_is_replaced() {
         cluster.judge();
     });
 }
+
+#[test]
+fn full_leader_that_misses_a_follower_gives_way_to_one_that_reaches_it() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, b] = cluster.roles();
+        cluster.inject(Fault::Lines(vec![(a, leader)], Line::CUT));
+        cluster.run_for(6 * SECOND);
+        cluster.inject(Fault::FullDisk(leader, 400 << 20));
+        cluster.run_for(25 * SECOND);
+        assert_eq!(cluster.leader(), Some(b));
+        cluster.judge();
+    });
+}
