@@ -173,6 +173,9 @@ fn http_publishers_stuck_in_login_are_capped_so_that_other_clients_are_served() 
         );
         let plant = Plant::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
         let (address, erp) = (plant.cluster.http_address(0), basic("erp", &plant.run("user add erp").await?));
+        // A node reports that it is ready only a second after it has begun to serve.
+        let is_ready = async || Ok(http::get(address, "/readyz").await?.status == 200);
+        until("the node is ready", is_ready).await?;
         quartet_edge::limits::open_files::raise_limit();
         let mut waiting = Vec::new();
         for (user, all, of_erp) in [("shop", 1024, " 200 "), ("mill", 1536, " 429 ")] {
@@ -190,7 +193,7 @@ fn http_publishers_stuck_in_login_are_capped_so_that_other_clients_are_served() 
         for _ in 0..700 {
             silent.push(TcpStream::connect(address).await?);
         }
-        ensure!(http::get(address, "/readyz").await?.status == 200);
+        ensure!(is_ready().await?);
         plant.ask(0, "POST users", json!({"name": "ann"}), 201).await?;
         plant.connect(0, &Connect::clean(Version::V5, "device")).await?;
         drop(hanging);
