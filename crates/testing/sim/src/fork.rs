@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quartet_broker::invariants::check_all;
 use quartet_broker::{
-    AckKind, Broker, ClusterCommand, ConnectionCommand, Disconnect, Effect, ForkKind, Mutant, NodeUp,
-    ServerPacket, SessionSlot, Settings, Timestamp,
+    AckKind, Broker, CloseReason, ClusterCommand, ConnectionCommand, Disconnect, Effect, ForkKind, Mutant,
+    NodeUp, ServerPacket, SessionSlot, Settings, Timestamp,
 };
 use quartet_packet::QoS;
 
@@ -46,6 +46,7 @@ struct ForkRun {
     habit: Habit,
     has_restores: bool,
     has_guessed: bool,
+    has_protocol_error: bool,
     main: SiteState,
     standby: SiteState,
     senders: [Sender; 2],
@@ -62,7 +63,7 @@ struct ForkRun {
 /// Runs one seed, and returns how many messages were delivered.
 ///
 /// # Errors
-/// A message is lost, a handshake never ends, or an invariant of the core is broken.
+/// A message is lost, a handshake never ends, a client is blamed, or an invariant of the core is broken.
 pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
     let (mut random, mut run) = (Random::new(seed), ForkRun::new(planted));
     run.habit = [Habit::Answers, Habit::Answers, Habit::Ignores, Habit::Closes][random.below(4)];
@@ -75,6 +76,7 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
                 ForkKind::Restore
             }),
             16 => run.report_silence(),
+            17..20 if seed.is_multiple_of(3) => run.send_at_qos1(step),
             1..4 => run.standby = run.main.clone(),
             // Never cut the connection of a subscriber that closes on an unexpected PUBREL: without a fork, a resent PUBREL would leave it
             // stuck for good.
@@ -88,6 +90,9 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
         if (0..10 * STEPS).all(|_| (0..4).any(|way| run.carry(way))) {
             return Err("the subscriber never stops closing".to_owned());
         }
+    }
+    if run.has_protocol_error {
+        return Err("a correct client is closed with Protocol Error".to_owned());
     }
     check_all(&run.main.broker).map_err(|finding| finding.to_string())?;
     match run.main.acknowledged.difference(&run.delivered).next() {
@@ -109,6 +114,7 @@ impl ForkRun {
             habit: Habit::Answers,
             has_restores: false,
             has_guessed: false,
+            has_protocol_error: false,
             standby: main.clone(),
             main,
             senders: [(0, SessionSlot(0)); 2],
@@ -165,6 +171,11 @@ impl ForkRun {
             .push_back((publish(self.senders[PUBLISHER], id, QoS::ExactlyOnce, false), Some(message)));
     }
 
+    fn send_at_qos1(&mut self, message: u32) {
+        self.up[PUBLISHER]
+            .push_back((publish(self.senders[PUBLISHER], 4, QoS::AtLeastOnce, false), Some(message)));
+    }
+
     /// Delivers one packet. `way` 0 and 1 lead from the two clients to the broker, and 2 and 3 lead back. Returns false if no packet waits.
     fn carry(&mut self, way: usize) -> bool {
         match way {
@@ -182,6 +193,8 @@ impl ForkRun {
             publish.message.payload = message.to_string().into();
         }
         for effect in apply_alone(&mut self.main.broker, command) {
+            self.has_protocol_error |=
+                matches!(effect, Effect::Close { reason: CloseReason::ProtocolError, .. });
             let Effect::Send { to, packet } = effect else { continue };
             match (self.senders.iter().position(|(serial, _)| *serial == to.serial), packet) {
                 (Some(client), ServerPacket::ConnAck { session, .. }) => self.senders[client].1 = session,
@@ -207,6 +220,10 @@ impl ForkRun {
             ServerPacket::PubComp(id, _) => {
                 self.open.remove(&id.get());
                 return;
+            }
+            ServerPacket::Publish { handle, packet_id: Some(id), qos: QoS::AtLeastOnce, .. } => {
+                self.delivered.insert(self.main.stored[&handle.number()]);
+                (AckKind::PubAck, id)
             }
             ServerPacket::Publish { handle, packet_id: Some(id), .. } => {
                 self.has_guessed |= self.habit != Habit::Answers

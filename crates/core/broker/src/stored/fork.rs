@@ -95,8 +95,7 @@ impl Broker {
                     session.inbound.shrink();
                 }
                 if session.link.is_none() && !mutant!(mutants, ForkReusesIds) {
-                    session.outbound.set_unfreed_ids((u16::MAX, Vec::new()));
-                    session.outbound.freeing_answers = Default::default();
+                    session.outbound.begin_freeing();
                 }
             });
         }

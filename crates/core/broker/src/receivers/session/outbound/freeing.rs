@@ -62,6 +62,13 @@ impl Outbound {
         awaited.into_iter().for_each(|packet_id| _ = self.sent.freeing.insert(packet_id));
     }
 
+    /// Called at a fork. If a message still waits from an earlier fork, its PUBREL is the first of the new round. Otherwise a QoS 1
+    /// message would overtake it, and its PUBCOMP would look like a protocol error.
+    pub(crate) fn begin_freeing(&mut self) {
+        self.unfreed = u16::MAX - u16::from(!self.waiting_for_ids().is_empty());
+        self.freeing_answers = FreeingAnswers::default();
+    }
+
     /// After a restore, the client may still hold `packet_id` and would drop a new message as a duplicate. Decides whether a PUBREL must
     /// clear the identifier first, and if so, marks the PUBLISH as waiting.
     pub(super) fn free_first(&mut self, packet_id: PacketId, qos: QoS) {
