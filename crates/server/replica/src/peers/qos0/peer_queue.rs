@@ -103,7 +103,7 @@ impl PeerQueue {
         let mut state = self.state.lock();
         state.late.take_if(|late| *late <= last);
         state.wanted_since = None;
-        drop(state);
+        // Still under the lock: a request in between would want a receipt that has already come.
         self.settled.send_modify(|settled| *settled = last.max(*settled));
     }
 
