@@ -131,13 +131,14 @@ impl Qos0Router {
         let Some(RunningReplica { replica, routes, origin }) = self.running.get() else { return };
         let Some(own) = *origin.borrow() else { return };
         let mut here = Vec::new();
-        routes.read().route(&message.topic, None, |session, merged, connection| {
-            if connection.origin() == own
-                && !routed_at.is_some_and(|entry| replica.was_elsewhere(session, entry))
-            {
+        let routes = routes.read();
+        let was_elsewhere = routed_at.map(|entry| replica.was_elsewhere(entry));
+        routes.route(&message.topic, None, |session, merged, connection| {
+            if connection.origin() == own && !was_elsewhere.as_ref().is_some_and(|was| was(session)) {
                 here.push((connection.serial, merged.subscription_identifiers));
             }
         });
+        drop((was_elsewhere, routes));
         let chosen = chosen.into_iter().filter(|consumer| consumer.boot == own.boot);
         here.extend(
             chosen.map(|consumer| (consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect())),

@@ -70,6 +70,10 @@ pub struct QoS0Publisher {
 pub struct SentQoS0(Vec<(NodeId, u64)>);
 
 impl SentQoS0 {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     fn note(&mut self, node: NodeId, number: u64) {
         match self.0.iter_mut().find(|(peer, _)| *peer == node) {
             Some((_, last)) => *last = number,

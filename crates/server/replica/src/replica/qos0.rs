@@ -12,10 +12,11 @@ use crate::{ChosenConsumer, QoS0Publisher, SentQoS0};
 const LAST_HOLD: Duration = Duration::from_secs(1);
 
 impl Replica {
-    /// Whether a session may have been connected to another node after `entry`. If so, it may have got the QoS 0 messages of that time.
-    #[must_use]
-    pub fn was_elsewhere(&self, session: SessionSlot, entry: LogIndex) -> bool {
-        self.parts.view.departures.read().was_elsewhere(session, entry)
+    /// A test of whether a session may have been connected to another node after `entry`. If so, it may have got the QoS 0 messages of
+    /// that time. The test holds a lock: take it after that of the routes, and drop it soon.
+    pub fn was_elsewhere(&self, entry: LogIndex) -> impl Fn(SessionSlot) -> bool {
+        let departures = self.parts.view.departures.read();
+        move |session| departures.was_elsewhere(session, entry)
     }
 
     /// Sends a QoS 0 message to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. The
@@ -38,7 +39,9 @@ impl Replica {
     /// Holds back the further commands of a connection, and its takeover, until the peers have the QoS 0 messages that it has `sent`.
     /// That takes a round trip, and some seconds at most.
     pub fn hold_behind_qos0(&self, serial: u64, sent: SentQoS0) {
-        if let Some(arrival) = self.formation.formed().and_then(|formed| formed.qos0.arrival(sent)) {
+        if !sent.is_empty()
+            && let Some(arrival) = self.formation.formed().and_then(|formed| formed.qos0.arrival(sent))
+        {
             let _on = self.lifetime.runtime().enter();
             self.parts.inlet.pause_during(serial, arrival);
         }
