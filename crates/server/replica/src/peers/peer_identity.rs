@@ -172,7 +172,7 @@ impl PeerIdentity {
 struct AcceptedProcess {
     boot: Boot,
     incarnation: u64,
-    release: Release,
+    cluster_version: u16,
 }
 
 /// Adds this node's identity to calls and answers, and checks those of peers.
@@ -213,7 +213,7 @@ impl PeerCheck {
 
     /// The newest cluster version that `node` knows, if this process has met it.
     pub(crate) fn cluster_version_of(&self, node: NodeId) -> Option<u16> {
-        self.known.lock().get(&node).map(|known| known.release.cluster_version)
+        self.known.lock().get(&node).map(|known| known.cluster_version)
     }
 
     /// The error for this node if a peer refused it because its disk belongs to another cluster.
@@ -311,7 +311,10 @@ impl PeerCheck {
             return Err(PeerRefusal::StaleBoot { node: shown.node, shown: shown.boot, known: highest });
         }
         let PeerIdentity { boot, incarnation, ref release, .. } = shown;
-        known.insert(shown.node, AcceptedProcess { boot, incarnation, release: release.clone() });
+        known.insert(
+            shown.node,
+            AcceptedProcess { boot, incarnation, cluster_version: release.cluster_version },
+        );
         Ok(shown)
     }
 }
