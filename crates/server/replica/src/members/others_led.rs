@@ -15,13 +15,16 @@ use quartet_broker::NodeId;
 use quartet_raft_log::MemberRecord;
 use quartet_replica_core::own_disk::{EntryId, Evidence};
 use tokio::time::timeout;
+use tonic::transport::Channel;
 
 use crate::Error;
 use crate::disk::judge::entry_id;
 use crate::disk::stale;
 use crate::formed::{Formed, LIVENESS};
 use crate::members::committed;
+use crate::peers::channels::PeerChannels;
 use crate::peers::proto;
+use crate::peers::proto::peer_client::PeerClient;
 use crate::tick::tick;
 
 /// How long a starting node waits for each member before it votes or follows. That is enough for a TLS handshake across the world, and
@@ -83,7 +86,7 @@ pub(crate) async fn is_any_led(formed: &Formed) -> bool {
 async fn ask_all(formed: &Formed, patience: Duration) -> bool {
     let request = &proto::IsLedRequest { commits: committed::known(formed), ..Default::default() };
     let answers = formed.other_members().await.into_iter().map(|(node, member)| async move {
-        let answer = ask(formed, node, &member, request.clone(), patience).await?;
+        let answer = ask(formed, node, &member, |to| &to.control, request.clone(), patience).await?;
         committed::hear(formed, answer.commits).await;
         Some(answer.is_led)
     });
@@ -95,12 +98,12 @@ pub(super) async fn ask(
     formed: &Formed,
     node: NodeId,
     member: &MemberRecord,
+    channel: fn(&PeerChannels) -> &PeerClient<Channel>,
     request: proto::IsLedRequest,
     patience: Duration,
 ) -> Option<proto::IsLedResponse> {
     let channels = formed.peers.channels(node, member).ok()?;
-    // A large packet can block its connection, and votes must not wait behind it.
-    let mut client = if request.padding.is_empty() { &channels.control } else { &channels.log }.clone();
+    let mut client = channel(&channels).clone();
     let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
     formed.peers.answer(node, answer.ok()?).ok()
 }

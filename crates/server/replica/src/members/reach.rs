@@ -35,8 +35,11 @@ async fn keep_calling(formed: &Formed) {
     loop {
         tick(if silent.is_empty() { INTERVAL } else { LIVENESS }).await;
         let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
+        // A large packet can block its connection, so it does not take that of the votes.
         let answers = join_all(
-            peers.iter().map(|(node, member)| ask(formed, *node, member, request.clone(), PATIENCE)),
+            peers
+                .iter()
+                .map(|(node, member)| ask(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)),
         )
         .await;
         let failed =
