@@ -14,6 +14,8 @@ use crate::cluster_queue::{ClusterQueue, QueuedCommand};
 use crate::digests::DigestVotes;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
+use crate::leader::voters::LeaderHealth;
+use crate::serving::sickness::Sickness;
 use crate::serving::{LocalState, ServingRule};
 use crate::standby::StandbyProgress;
 use crate::state_facts::StateFacts;
@@ -378,18 +380,13 @@ impl Member {
         let (beat, node) = (self.config.beat(), self.config.node);
         leader.voters.update(now, beat, voters);
         leader.voters.set_ranks(report.members.iter().map(|member| (member.node, member.rank)).collect());
-        // A full leader stays in service if a voter is missing. But another leader may reach that voter, and so do without this node.
-        let full = report
-            .shortage
-            .filter(|shortage| *shortage == crate::Sickness::ShortOfDisk && leader.voters.misses_one());
-        let hand_over = leader.voters.hand_over(
-            now,
-            beat,
-            node,
-            self.serving.vitals,
-            self.serving.unapplied(now),
-            self.serving.sickness().or(full),
-        );
+        let health = LeaderHealth {
+            vitals: self.serving.vitals,
+            unapplied: self.serving.unapplied(now),
+            sickness: self.serving.sickness(),
+            is_full: report.shortage == Some(Sickness::ShortOfDisk),
+        };
+        let hand_over = leader.voters.hand_over(now, beat, node, health);
         if hand_over.is_some() {
             self.declines_lead_until = Some(now + beat * DECLINE_LEAD_BEATS);
         }

@@ -176,7 +176,8 @@ impl Driver {
                     }
                     HandOverReason::Slow => "this node is far slower; check its disk and processor",
                     HandOverReason::Outranked => "this node is a witness, or not in the preferred site",
-                    HandOverReason::Sick => "this node has left service, or is short of disk",
+                    HandOverReason::Sick => "this node has left service",
+                    HandOverReason::Full => "this node is short of disk, and does not reach a voter",
                 };
                 tracing::warn!("handing the leadership to {}: {why}", formed.view.name_of(to));
                 if reason != HandOverReason::Stuck {

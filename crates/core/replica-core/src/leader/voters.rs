@@ -45,8 +45,22 @@ pub enum HandOverReason {
     Slow,
     /// The leader has stopped serving clients because it is unhealthy.
     Sick,
+    /// The leader is short of disk, and stays in service only because it misses a voter. Another leader may reach that voter.
+    Full,
     /// Another node has a higher priority for leading ([`LeadRank`]), for example because it is in the preferred site.
     Outranked,
+}
+
+/// What a leader knows of its own health.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LeaderHealth {
+    pub(crate) vitals: Vitals,
+    /// How long a committed entry has been waiting to be applied.
+    pub(crate) unapplied: Duration,
+    /// Why the leader has left service.
+    pub(crate) sickness: Option<Sickness>,
+    /// Whether it is short of disk, in service or not.
+    pub(crate) is_full: bool,
 }
 
 /// The leader's view of the voters' health, for one term.
@@ -71,7 +85,7 @@ impl Voters {
     }
 
     /// Whether a voter is silent, although it has had the time to answer this leader.
-    pub(crate) fn misses_one(&self) -> bool {
+    fn misses_one(&self) -> bool {
         self.has_heard_all && self.all.iter().any(|(_, vitals)| vitals.is_none())
     }
 
@@ -119,16 +133,13 @@ impl Voters {
         self.has_heard_all
     }
 
-    /// Returns a leadership transfer if this leader is unreachable, sick or far slower than a follower. `local` is the leader's health
-    /// data, and `unapplied` is how long a committed entry has been waiting to be applied on it.
+    /// Returns a leadership transfer if this leader is unreachable, sick or far slower than a follower.
     pub(crate) fn hand_over(
         &mut self,
         now: Moment,
         beat: Duration,
         leader: NodeId,
-        local: Vitals,
-        unapplied: Duration,
-        sickness: Option<Sickness>,
+        LeaderHealth { vitals: local, unapplied, sickness, is_full }: LeaderHealth,
     ) -> Option<Output> {
         let serves = self.serves_majority(local, beat * MAX_DELAY_BEATS);
         self.has_served |= self.served.update(serves, now) >= Some(beat * (MAX_DELAY_BEATS + 1));
@@ -153,6 +164,7 @@ impl Voters {
                         HandOverReason::Unreachable
                     }
                     () if best.is_healthy && is_sick => HandOverReason::Sick,
+                    () if best.is_healthy && is_full && self.misses_one() => HandOverReason::Full,
                     () if best.is_healthy
                         && unapplied >= (beat * MAX_DELAY_BEATS).max(best.lag * SLOW_FACTOR) =>
                     {
@@ -232,9 +244,12 @@ mod tests {
                 now,
                 BEAT,
                 NodeId(0),
-                local,
-                local.lag,
-                (!local.is_healthy).then_some(Sickness::Slow),
+                LeaderHealth {
+                    vitals: local,
+                    unapplied: local.lag,
+                    sickness: (!local.is_healthy).then_some(Sickness::Slow),
+                    is_full: false,
+                },
             )
         }));
         (voters, outputs)
@@ -277,7 +292,14 @@ mod tests {
                 let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(stuck_from), 0));
                 voters.update(now, BEAT, (0..).map(NodeId).zip([local, failed, failed]).collect());
                 local
-                    .and_then(|local| voters.hand_over(now, BEAT, NodeId(0), local, Duration::ZERO, None))
+                    .and_then(|vitals| {
+                        voters.hand_over(
+                            now,
+                            BEAT,
+                            NodeId(0),
+                            LeaderHealth { vitals, ..LeaderHealth::default() },
+                        )
+                    })
                     .is_some()
             })
         };
