@@ -59,19 +59,27 @@ impl Cluster {
 
     /// Repeats a request at the leader until it succeeds.
     pub fn ask<O: Operation + Sync>(&mut self, request: impl Fn() -> O) -> O::Answer {
-        let mut answer = None;
-        self.until("a request succeeds", |cluster| {
+        self.repeat("a request succeeds", |cluster| {
             let asked = cluster.request(cluster.leader().unwrap_or(cluster.voters[0]), request());
-            answer = cluster.finish("a request ends", asked).inspect_err(|_| cluster.run_for(AGAIN)).ok();
-            answer.is_some()
+            cluster.finish("a request ends", asked).ok()
+        })
+    }
+
+    fn repeat<T>(&mut self, what: &str, mut attempt: impl FnMut(&mut Self) -> Option<T>) -> T {
+        let mut result = None;
+        self.until(what, |cluster| {
+            result = attempt(cluster);
+            if result.is_none() {
+                cluster.run_for(AGAIN);
+            }
+            result.is_some()
         });
-        answer.expect("the wait has ended")
+        result.expect("the wait has ended")
     }
 
     /// Repeats `quartet backup create` at a node until it has a whole backup.
     pub(crate) fn back_up(&mut self, node: Machine) -> Vec<u8> {
-        let mut backup = Vec::new();
-        self.until("a node makes a backup", |cluster| {
+        let backup = self.repeat("a node makes a backup", |cluster| {
             let download = cluster.spawn(async move {
                 let parts = address(node)
                     .ask(Backup::default())
@@ -85,9 +93,7 @@ impl Cluster {
                     .inspect_err(|error| tracing::info!("{node} {error}"))
                     .ok()
             });
-            backup = cluster.finish("a backup ends", download).unwrap_or_default();
-            cluster.run_for(if backup.is_empty() { AGAIN } else { Duration::ZERO });
-            !backup.is_empty()
+            cluster.finish("a backup ends", download)
         });
         let mut examiner = BackupExaminer::default();
         if let Err(error) = examiner.push(&backup).and_then(|()| examiner.finish()) {

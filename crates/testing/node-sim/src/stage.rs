@@ -5,8 +5,7 @@ use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use quartet_replica::Status;
@@ -16,6 +15,7 @@ use crate::faults::Fault;
 use crate::node::MQTT_PORT;
 use crate::process::{self, fail};
 use crate::world::machine::Machine;
+use crate::world::woken::Woken;
 use crate::world::{self, now};
 
 /// A script hangs if it takes this much simulated time.
@@ -23,14 +23,6 @@ const LIMIT: Duration = Duration::from_secs(400);
 
 /// Three simulated nodes. Time passes while the script awaits something, and in the methods that wait.
 pub struct Stage(RefCell<Cluster>);
-
-struct Woken(AtomicBool);
-
-impl Wake for Woken {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Relaxed);
-    }
-}
 
 /// The body of a `#[test]`: runs `script` under each of the first `seeds`. `keys` are lines for the configuration of each node.
 pub fn on_stage<E: Debug>(
@@ -54,10 +46,11 @@ pub fn machine(node: usize) -> Machine {
 
 impl Stage {
     fn block_on<T>(&self, script: impl Future<Output = T>) -> T {
-        let (woken, runtime) = (Arc::new(Woken(true.into())), self.cluster().outside.clone());
+        let (woken, runtime) = (Arc::new(Woken::default()), self.cluster().outside.clone());
         let (waker, mut script, mut next_look) = (Waker::from(Arc::clone(&woken)), pin!(script), now());
+        waker.wake_by_ref();
         while now() < LIMIT {
-            if woken.0.swap(false, Relaxed) {
+            if woken.take() {
                 let _entered = runtime.enter();
                 if let Poll::Ready(result) = script.as_mut().poll(&mut Context::from_waker(&waker)) {
                     return result;
@@ -69,7 +62,7 @@ impl Stage {
                 next_look = now() + TICK;
                 self.cluster().look();
             }
-            world::run_until(next_look, || woken.0.load(Relaxed));
+            world::run_until(next_look, || woken.is_set());
         }
         fail("the script ends", "it still waits")
     }

@@ -10,6 +10,7 @@ pub mod machine;
 pub mod network;
 pub mod random;
 pub mod threads;
+pub(crate) mod woken;
 
 use std::cell::Cell;
 use std::io;

@@ -5,11 +5,12 @@ use std::cell::Cell;
 use std::pin::Pin;
 use std::ptr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Wake, Waker};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use corosensei::Yielder;
+
+use super::woken::Woken;
 
 /// What the code in a coroutine needs in order to wait.
 struct Inside<'a> {
@@ -20,15 +21,6 @@ struct Inside<'a> {
 thread_local! {
     /// Points into the stack of the running coroutine. Null while none runs.
     static INSIDE: Cell<*const Inside<'static>> = const { Cell::new(ptr::null()) };
-}
-
-#[derive(Default)]
-struct Woken(AtomicBool);
-
-impl Wake for Woken {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
-    }
 }
 
 /// Dropping it unwinds its stack, and runs none of its remaining work.
@@ -51,12 +43,12 @@ impl Coroutine {
 
     /// Whether the future that it waits for can go on.
     pub(super) fn is_woken(&self) -> bool {
-        self.woken.0.load(Ordering::Relaxed)
+        self.woken.is_set()
     }
 
     /// Runs it until it waits, and returns until when: `Duration::MAX` if it waits for a future. `None` at its end.
     pub(super) fn resume(&mut self) -> Option<Duration> {
-        self.woken.0.store(false, Ordering::Relaxed);
+        self.woken.take();
         let outer = INSIDE.get();
         let until = self.stack.resume(()).as_yield();
         INSIDE.set(outer);
