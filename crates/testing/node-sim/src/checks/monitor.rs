@@ -20,6 +20,10 @@ use crate::world::{now, threads};
 /// A line or a disk is good up to this delay. That covers the zones of one region, and a hard disk.
 const GOOD_DELAY: Duration = Duration::from_millis(50);
 
+/// A node is unready 11 s after the last commit of any of its clients, since an overloaded node must stay ready. One commit for another
+/// client starts that time anew, so the client that this check watches can wait twice as long.
+const UNREADY_WITHIN: Duration = Duration::from_secs(25);
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Promise {
     /// These good nodes are a majority, and can talk.
@@ -61,7 +65,8 @@ impl Monitor {
                 );
             }
             let kept = kept.max(kept_before);
-            if now() > kept + WITHIN {
+            let within = if matches!(promise, Promise::Ready(_)) { UNREADY_WITHIN } else { WITHIN };
+            if now() > kept + within {
                 let property = match promise {
                     Promise::Progress(_) => "a majority of good nodes acknowledges",
                     Promise::Ready(_) => "a ready node acknowledges",
