@@ -20,6 +20,9 @@ pub const WITHIN: Duration = Duration::from_secs(20);
 /// How long the end of a run waits for a message that is owed, after the last delivery.
 const LAST_DELIVERIES: Duration = Duration::from_secs(40);
 
+/// The bound of that wait while deliveries go on. The slowest subscriber needs a fraction of it for the longest queue.
+const ALL_DELIVERIES: Duration = Duration::from_secs(1200);
+
 /// A property that does not hold, and the proof.
 type Finding = (&'static str, String);
 
@@ -67,11 +70,10 @@ impl Cluster {
                     .and_then(|()| wills::none_is_false(history, &self.monitor));
                 (complete, right)
             });
+            let last = history::with(|history| history.last_delivery()).clamp(begun, begun + ALL_DELIVERIES);
             match (right, complete) {
                 (Ok(()), Ok(())) => break,
-                (Ok(()), Err(_))
-                    if now()
-                        < history::with(|history| history.last_delivery()).max(begun) + LAST_DELIVERIES => {}
+                (Ok(()), Err(_)) if now() < last + LAST_DELIVERIES => {}
                 (Err((property, proof)), _) | (_, Err((property, proof))) => fail(property, proof),
             }
         }

@@ -146,11 +146,11 @@ impl History {
         self.clients.iter().filter_map(new).max().unwrap_or_default()
     }
 
-    /// Whether a publisher's handshake was open at an `--accept-loss`. Its resend then counts as a new message (docs/sites.md).
-    pub(crate) fn may_come_twice(&self, message: usize) -> bool {
+    /// How often a message may come. At each `--accept-loss` with its handshake open, its resend counts as a new message (docs/sites.md).
+    pub(crate) fn allowed_copies(&self, message: usize) -> usize {
         let Message { sent, answer, .. } = self.messages[message];
-        answer
-            .is_some_and(|(answered, _)| self.accepted_losses.iter().any(|at| (sent..answered).contains(at)))
+        let open = sent..answer.map_or(sent, |(answered, _)| answered);
+        1 + self.accepted_losses.iter().filter(|at| open.contains(*at)).count()
     }
 
     /// A message with its connection, for a finding.

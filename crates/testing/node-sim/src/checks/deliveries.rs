@@ -83,11 +83,10 @@ pub(super) fn none_is_lost(history: &History) -> Result<(), Finding> {
 
 pub(super) fn none_comes_twice(history: &History) -> Result<(), Finding> {
     for receiver in receivers(history) {
-        let mut seen = BTreeSet::new();
+        let mut copies = vec![0; history.messages.len()];
         if let Some(again) = receiver.deliveries.iter().find(|delivery| {
-            delivery.qos != QoS::AtLeastOnce
-                && !seen.insert(delivery.message)
-                && !history.may_come_twice(delivery.message)
+            copies[delivery.message] += usize::from(delivery.qos != QoS::AtLeastOnce);
+            copies[delivery.message] > history.allowed_copies(delivery.message)
         }) {
             return Err((
                 "no message comes twice",

@@ -28,7 +28,7 @@ pub(super) fn is_kept(history: &History) -> Result<(), Finding> {
                 _ => Flow::Connection(message.connection),
             };
             // At QoS 1, the first copy of an earlier message may have come before the subscription, or met a full queue.
-            if (message.qos == QoS::AtLeastOnce || history.may_come_twice(delivery.message))
+            if (message.qos == QoS::AtLeastOnce || history.allowed_copies(delivery.message) > 1)
                 && (client.undelivered > Some(0)
                     || client.subscribed.is_none_or(|subscribed| message.sent < subscribed))
             {
