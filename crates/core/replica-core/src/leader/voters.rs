@@ -192,12 +192,16 @@ impl Voters {
             return None;
         }
         // Such a voter applies what it gets, so its own disk and processor are not the cause.
-        let fit = self.without(leader).filter(|(_, vitals)| {
-            vitals.lag < beat
-                && (vitals.is_healthy || vitals.stall >= beat)
-                && (self.has_served || !vitals.declines_lead)
-        });
-        fit.min_by_key(|(node, vitals)| (vitals.declines_lead, self.rank(*node))).map(|(node, _)| node)
+        let applying = || self.without(leader).filter(|(_, vitals)| vitals.lag < beat);
+        // A voter in quarantine has no clients, and so shows nothing about the lines. But it is a better choice than one that has failed.
+        let is_idle = |vitals: &Vitals| !vitals.is_healthy && vitals.stall < beat;
+        if applying().all(|(_, vitals)| is_idle(&vitals)) {
+            return None;
+        }
+        applying()
+            .filter(|(_, vitals)| self.has_served || !vitals.declines_lead)
+            .min_by_key(|(node, vitals)| (vitals.declines_lead, is_idle(vitals), self.rank(*node)))
+            .map(|(node, _)| node)
     }
 
     /// For each voter that is heard: whether it is healthy, and how long its clients wait.
@@ -279,6 +283,10 @@ mod tests {
             "each follower fails in one direction"
         );
         assert_eq!(successor([fit(5, 0), failed, failed]), None);
+        let in_quarantine = Some(Vitals::default());
+        assert_eq!(successor([fit(5, 0), failed, in_quarantine]), Some(2));
+        assert_eq!(successor([fit(5, 0), in_quarantine, fit(0, 0)]), Some(2));
+        assert_eq!(successor([fit(0, 0), in_quarantine, fit(5, 5)]), None, "both followers are slow");
         assert_eq!(successor([fit(5, 0), None, fit(0, 0)]), None, "one voter cannot be elected");
         assert_eq!(successor([fit(0, 0), fit(5, 5), fit(0, 0)]), None, "a majority is served");
     }

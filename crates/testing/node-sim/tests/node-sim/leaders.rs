@@ -35,6 +35,26 @@ fn leader_gives_way_if_one_follower_gets_no_entries_and_the_other_cannot_propose
 }
 
 #[test]
+fn stuck_leader_gives_way_to_a_node_in_quarantine_if_the_other_has_failed_as_leader() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [failed, a, b] = cluster.roles();
+        cluster.inject(Fault::Lines(both_ways(&[failed], &[a, b]), WRONG_MTU));
+        cluster.run_for(10 * SECOND);
+        cluster.heal();
+        cluster.until_all_serve();
+        let [leader, recovering] = if cluster.leader() == Some(a) { [a, b] } else { [b, a] };
+        cluster.inject(Fault::Lines(vec![(leader, recovering)], WRONG_MTU));
+        cluster.run_for(15 * SECOND);
+        cluster.heal();
+        cluster.inject(Fault::Lines(lines(&[a, b], &[failed]), WRONG_MTU));
+        cluster.run_for(20 * SECOND);
+        assert_eq!(cluster.leader(), Some(recovering));
+        cluster.judge();
+    });
+}
+
+#[test]
 fn sick_leader_is_not_elected_again_for_its_longer_log() {
     process::test(2, || {
         let mut cluster = loaded(3);
