@@ -264,8 +264,11 @@ impl Visit<'_> {
                 history.clients[client].in_flight -= 1;
                 let message = &mut history.messages[message_of(&publish)];
                 message.answer = Some((now(), code));
-                let newest = history.acknowledged_up_to.entry(self.node).or_default();
-                *newest = if code.is_error() { *newest } else { message.sent.max(*newest) };
+                if !code.is_error() {
+                    let newest = history.acknowledged_up_to.entry(self.node).or_default();
+                    *newest = message.sent.max(*newest);
+                    history.last_acknowledgement.insert(self.node, now());
+                }
             }
             Some(SessionEvent::Message(publish)) => {
                 let message = message_of(&publish);

@@ -35,6 +35,8 @@ pub struct Cluster {
     pub voters: Vec<Machine>,
     /// The voters after the change that is under way.
     pub next_voters: Vec<Machine>,
+    /// The voter that is being replaced. It has no vote until it has caught up.
+    pub(crate) replaced: Option<Machine>,
     /// The members of the site that is not the main one.
     pub standbys: Vec<Machine>,
     /// What `quartet status` has said last.
@@ -61,6 +63,7 @@ impl Cluster {
         let mut cluster = Self {
             nodes: BTreeMap::new(),
             next_voters: voters.clone(),
+            replaced: None,
             voters,
             standbys: Vec::from_iter(west),
             west,
@@ -105,11 +108,7 @@ impl Cluster {
             retained: 10,
             ..Publishing::every(1500, QoS::AtLeastOnce)
         };
-        self.add_client(Plan {
-            keep_alive: 3,
-            patience: Duration::from_secs(5),
-            ..Plan::publisher(publishing).at(machine)
-        });
+        self.add_client(Plan { keep_alive: 3, ..Plan::publisher(publishing).at(machine) });
     }
 
     /// An installed node.

@@ -26,6 +26,8 @@ pub struct History {
     pub messages: Vec<Message>,
     /// For each node, when the newest message that it has acknowledged was first sent.
     pub acknowledged_up_to: BTreeMap<Machine, Duration>,
+    /// For each node, when a client last got an acknowledgement from it.
+    pub(crate) last_acknowledgement: BTreeMap<Machine, Duration>,
     /// The nodes that no client can connect to just now.
     pub(crate) cut_from_clients: Vec<Machine>,
     /// When the cluster went on from one disk, by `--accept-loss`.

@@ -134,10 +134,13 @@ impl Cluster {
                 let name = if self.standbys == self.west.as_slice() { "west" } else { "east" };
                 self.request(leader, PromoteSite { name: name.to_owned() })
             }
-            Change::Replace(node) => self.request(
-                leader,
-                ReplaceMember { name: node.to_string(), address: String::new(), force: false },
-            ),
+            Change::Replace(node) => {
+                self.replaced = Some(node);
+                self.request(
+                    leader,
+                    ReplaceMember { name: node.to_string(), address: String::new(), force: false },
+                )
+            }
         }
     }
 
@@ -157,6 +160,7 @@ impl Cluster {
             Change::SwitchOver => self.standbys.clone_from(&self.voters),
         }
         self.voters.clone_from(&self.next_voters);
+        self.replaced = None;
     }
 
     /// Whether the status shows the result of a change.

@@ -10,6 +10,7 @@ use quartet_admin::members::Health;
 
 use super::WITHIN;
 use crate::cluster::Cluster;
+use crate::faults::lines;
 use crate::history;
 use crate::node::Node;
 use crate::process::fail;
@@ -23,6 +24,9 @@ const GOOD_DELAY: Duration = Duration::from_millis(50);
 /// A node is unready 11 s after the last commit of any of its clients, since an overloaded node must stay ready. One commit for another
 /// client starts that time anew, so the client that this check watches can wait twice as long.
 const UNREADY_WITHIN: Duration = Duration::from_secs(25);
+
+/// The simulated TCP's longest pause between two resends. Connections outlive the loss of large packets, so that fault lasts this much longer.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(12);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Promise {
@@ -41,6 +45,8 @@ pub(crate) struct Monitor {
     promises: BTreeMap<Promise, (Duration, Duration)>,
     /// The moments at which a fault was in place.
     faulty: Vec<Duration>,
+    /// For each line that has lost large packets, until when TCP may still pause on it.
+    backs_off_until: BTreeMap<(Machine, Machine), Duration>,
 }
 
 impl Monitor {
@@ -52,6 +58,12 @@ impl Monitor {
         }
         if !can_talk(&cluster.voters) || !cluster.voters.iter().all(|voter| is_good(&cluster.nodes[voter])) {
             self.note_fault();
+        }
+        let machines = Vec::from_iter(cluster.nodes.keys().copied());
+        for (from, to) in lines(&machines, &machines) {
+            if network::line(from, to).largest_packet < Line::GOOD.largest_packet {
+                self.backs_off_until.insert((from, to), now() + LONGEST_BACKOFF);
+            }
         }
         let before = std::mem::take(&mut self.promises);
         for (promise, kept) in promises(cluster) {
@@ -65,8 +77,7 @@ impl Monitor {
                 );
             }
             let kept = kept.max(kept_before);
-            let within = if matches!(promise, Promise::Ready(_)) { UNREADY_WITHIN } else { WITHIN };
-            if now() > kept + within {
+            if now() > self.deadline(&promise, kept) {
                 let property = match promise {
                     Promise::Progress(_) => "a majority of good nodes acknowledges",
                     Promise::Ready(_) => "a ready node acknowledges",
@@ -80,6 +91,21 @@ impl Monitor {
                 );
             }
             self.promises.insert(promise, (since, kept));
+        }
+    }
+
+    /// When a promise that was last `kept` at this time must be kept again.
+    fn deadline(&self, promise: &Promise, kept: Duration) -> Duration {
+        match promise {
+            Promise::Progress(group) => {
+                lines(group, group)
+                    .iter()
+                    .filter_map(|line| self.backs_off_until.get(line).copied())
+                    .fold(kept, Duration::max)
+                    + WITHIN
+            }
+            Promise::Ready(_) => kept + UNREADY_WITHIN,
+            _ => kept + WITHIN,
         }
     }
 
@@ -107,8 +133,10 @@ fn promises(cluster: &Cluster) -> Vec<(Promise, Duration)> {
     let having = |quality: fn(&Node) -> bool| {
         Vec::from_iter(cluster.nodes.values().filter(|node| quality(node)).map(|node| node.machine))
     };
-    let (good, running, voter_sets) =
-        (having(is_good), having(Node::runs), [&cluster.voters, &cluster.next_voters]);
+    let (good, running) = (having(is_good), having(Node::runs));
+    let staying =
+        Vec::from_iter(cluster.voters.iter().copied().filter(|voter| Some(*voter) != cluster.replaced));
+    let voter_sets = [&cluster.voters, &cluster.next_voters, &staying];
     let mut served = Vec::from_iter(cluster.nodes.keys().copied().map(acknowledged_up_to));
     served.sort_by(|a, b| b.cmp(a));
     let mut made = Vec::new();
@@ -124,15 +152,21 @@ fn promises(cluster: &Cluster) -> Vec<(Promise, Duration)> {
     }
     // A short disk refuses publishers and leaves nodes ready, so that subscribers can empty their queues (docs/operations.md).
     if running.iter().all(|node| has_room(node.hardware())) {
-        made.extend(
-            having(Node::is_ready).into_iter().map(|node| (Promise::Ready(node), acknowledged_up_to(node))),
-        );
+        // A ready node may be slow, so the acknowledgement of an old message counts too.
+        let last = |node| {
+            history::with(|history| history.last_acknowledgement.get(&node).copied().unwrap_or_default())
+        };
+        made.extend(having(Node::is_ready).into_iter().map(|node| (Promise::Ready(node), last(node))));
     }
     if let Health::Healthy { .. } = cluster.health {
         let served_by_all = |voters: &Vec<Machine>| voters.iter().copied().map(acknowledged_up_to).min();
         made.push((
             Promise::Healthy,
-            voter_sets.into_iter().filter_map(served_by_all).max().unwrap_or_default(),
+            [&cluster.voters, &cluster.next_voters]
+                .into_iter()
+                .filter_map(served_by_all)
+                .max()
+                .unwrap_or_default(),
         ));
     }
     if let Health::Healthy { tolerates: 1.. } | Health::Degraded { tolerates: 1.., .. } = cluster.health {
