@@ -58,7 +58,8 @@ const WINDOW: usize = 65_535;
 pub(crate) enum MailboxItem {
     /// A packet to write.
     Packet { packet: ServerPacket, message: Option<Arc<Message>> },
-    /// A PUBLISH whose message must be fetched before it is written. If `in_memory` is `None`, the message is on disk.
+    /// A PUBLISH whose message must be fetched before it is written. If `in_memory` is `None`, the message is on disk under
+    /// `handle`. Otherwise its place is looked up.
     Stored { packet: ServerPacket, handle: MessageHandle, in_memory: Option<Weak<Message>> },
     /// The replicated state ends the connection.
     Close(CloseReason),

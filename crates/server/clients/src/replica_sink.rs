@@ -2,7 +2,7 @@
 //!
 //! The replica calls this [`Sink`] on Raft's thread, in log order, so its methods never wait.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use quartet_broker::LogIndex;
@@ -37,8 +37,10 @@ impl Sink for ReplicaSink {
                     DeliveryContent::InMemory(message) => {
                         MailboxItem::Packet { packet, message: Some(message) }
                     }
-                    DeliveryContent::OnDisk(handle) => {
-                        MailboxItem::Stored { packet, handle, in_memory: None }
+                    DeliveryContent::OnDisk(place) => {
+                        // A backlog's copy of a message stands at the place of its original only until the next checkpoint.
+                        let handle = packet.handle().unwrap_or(place);
+                        MailboxItem::Stored { packet, handle, in_memory: (handle != place).then(Weak::new) }
                     }
                 };
                 (to, item)

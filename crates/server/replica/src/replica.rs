@@ -295,7 +295,15 @@ impl Replica {
         let mut applier = self.parts.applier.lock();
         let locations = Vec::from_iter(handles.iter().map(|handle| applier.messages.share(*handle)));
         drop(applier);
-        self.read_at(&locations)
+        let mut messages = self.read_at(&locations);
+        for ((message, location), handle) in messages.iter_mut().zip(&locations).zip(handles) {
+            // A checkpoint may have written a backlog's copy meanwhile, and deleted its original.
+            if message.is_none() && matches!(location, MessageLocation::Disk(original) if original != handle)
+            {
+                *message = self.read_messages(&[*handle]).pop().flatten();
+            }
+        }
+        messages
     }
 
     fn read_at(&self, locations: &[MessageLocation]) -> Vec<Option<Arc<Message>>> {

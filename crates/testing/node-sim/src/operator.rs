@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Repeats `quartet backup create` at a node until it has a whole backup.
-    pub(crate) fn back_up(&mut self, node: Machine) -> Vec<u8> {
+    pub fn back_up(&mut self, node: Machine) -> Vec<u8> {
         let backup = self.repeat("a node makes a backup", |cluster| {
             let download = cluster.spawn(async move {
                 let parts = address(node)

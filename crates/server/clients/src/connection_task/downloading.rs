@@ -42,28 +42,16 @@ enum State {
 }
 
 impl Task {
-    /// Starts tracking a large outgoing message at QoS 1 or 2. `stored_as` is the key of its loan (the copy in memory that all receivers
-    /// share).
-    pub(super) fn begin_download(
-        &mut self,
-        packet: &ServerPacket,
-        stored_as: MessageHandle,
-        message: &Message,
-    ) {
+    /// Starts tracking a large outgoing message at QoS 1 or 2.
+    pub(super) fn begin_download(&mut self, packet: &ServerPacket, message: &Message) {
         if let ServerPacket::Publish { packet_id: Some(_), handle, .. } = packet {
-            self.note_download(*handle, stored_as, message, Instant::now());
+            self.note_download(*handle, message, Instant::now());
         }
     }
 
-    fn note_download(
-        &mut self,
-        handle: MessageHandle,
-        stored_as: MessageHandle,
-        message: &Message,
-        since: Instant,
-    ) {
+    fn note_download(&mut self, handle: MessageHandle, message: &Message, since: Instant) {
         let (loan, end) = (
-            Arc::downgrade(&self.context.loans.of(LoanKey::Stored(stored_as))),
+            Arc::downgrade(&self.context.loans.of(LoanKey::Stored(handle))),
             message.payload.as_ptr_range().end.addr(),
         );
         self.download = Some(Box::new(Download {
@@ -112,7 +100,7 @@ impl Task {
         match message {
             Some(message) => {
                 self.outgoing.resume(&message.payload);
-                self.note_download(download.handle, download.handle, message, download.since);
+                self.note_download(download.handle, message, download.since);
             }
             // The message is gone because the session has moved on, or it is damaged. Part of the packet is already sent, so the connection
             // must close.

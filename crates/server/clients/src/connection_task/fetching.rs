@@ -117,7 +117,7 @@ impl Task {
         }
         if let Some(found) = &message {
             if bytes >= LARGE {
-                self.begin_download(&packet, handle, found);
+                self.begin_download(&packet, found);
             }
             return Some(MailboxItem::Packet { packet, message });
         }
@@ -170,10 +170,10 @@ impl Task {
         if self.resume_download(first) {
             return;
         }
-        if let (Some(MailboxItem::Stored { packet, handle, .. }), Some(message)) = (self.items.front(), first)
+        if let (Some(MailboxItem::Stored { packet, .. }), Some(message)) = (self.items.front(), first)
             && size(packet) >= LARGE
         {
-            self.begin_download(&packet.clone(), *handle, message);
+            self.begin_download(&packet.clone(), message);
         }
         let is_owed = |handle| self.context.replica.read(|broker| broker.refers_to(handle));
         if fill(&mut self.items, messages, is_owed) {

@@ -1,6 +1,7 @@
 //! Tests on whole nodes in the simulation. Besides its own assertions, each passes the checks that every seed passes.
 #![cfg(target_os = "linux")]
 
+mod backlogs;
 mod broadcasts;
 mod disconnects;
 mod disks;
