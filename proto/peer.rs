@@ -426,6 +426,8 @@ pub struct Vitals {
     pub standby_reached: ::core::option::Option<u64>,
     #[prost(bool, tag = "9")]
     pub lacks_majority: bool,
+    #[prost(uint32, optional, tag = "10")]
+    pub syncing_for: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProposeRequest {

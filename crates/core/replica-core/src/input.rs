@@ -117,6 +117,8 @@ pub struct Report {
     pub committed: LogIndex,
     /// The last entry of this node's log.
     pub last: LogIndex,
+    /// How long the running sync of the log has taken so far.
+    pub syncing_for: Duration,
     /// The log index of the newest checkpoint that is synced to disk. `None` if there is no checkpoint yet.
     pub checkpoint: Option<LogIndex>,
     /// The last purged entry.

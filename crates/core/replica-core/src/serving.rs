@@ -243,6 +243,7 @@ impl ServingRule {
                 .max(self.vitals.lag.saturating_sub((now - core::mem::replace(&mut self.checked, now)) / 2))
                 .min(lag + MAX_LAG_CARRY_OVER),
             stall,
+            syncing_for: Some(report.syncing_for),
             is_healthy: self.has_clients && report.shortage.is_none(),
             out_for: self.out.update(self.is_sick() && is_live, now).unwrap_or_default(),
             lacks_majority: self.led.is_some() && is_leaderless,

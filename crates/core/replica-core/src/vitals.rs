@@ -16,6 +16,8 @@ pub struct Vitals {
     pub lag: Duration,
     /// How long the node's proposals have made no progress: none was applied, or the leader did not answer.
     pub stall: Duration,
+    /// How long the running sync of its log has taken so far. `None` from a release that does not say.
+    pub syncing_for: Option<Duration>,
     /// Whether the node serves clients, and has enough disk and memory.
     pub is_healthy: bool,
     /// How long the node has refused clients because it is unhealthy. The leader declares it down if this lasts. Zero while it is healthy,

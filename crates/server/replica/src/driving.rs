@@ -169,7 +169,7 @@ impl Driver {
             Output::HandOver(to, reason) => {
                 let why = match reason {
                     HandOverReason::Stuck => {
-                        "most nodes answer, but their requests or its entries do not arrive; check the network and its MTU"
+                        "most nodes answer, but their requests or its entries do not arrive; check its disk, the network and its MTU"
                     }
                     HandOverReason::Unreachable => {
                         "most nodes cannot call this one; check the firewall and the network"

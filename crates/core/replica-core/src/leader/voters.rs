@@ -191,14 +191,19 @@ impl Voters {
         if !is_stuck || !self.is_majority(self.without(leader).count()) {
             return None;
         }
+        // A leader whose disk hangs can make every follower lag. So lag does not count if a majority has disks that work.
+        let syncs = |vitals: &Vitals| vitals.syncing_for.is_some_and(|time| time < beat / 2);
+        let hangs_alone = local.syncing_for >= Some(limit)
+            && self.is_majority(self.without(leader).filter(|(_, vitals)| syncs(vitals)).count());
         // Such a voter applies what it gets, so its own disk and processor are not the cause.
-        let applying = || self.without(leader).filter(|(_, vitals)| vitals.lag < beat);
+        let fit =
+            || self.without(leader).filter(|(_, vitals)| vitals.lag < beat || (hangs_alone && syncs(vitals)));
         // A voter in quarantine has no clients, and so shows nothing about the lines. But it is a better choice than one that has failed.
         let is_idle = |vitals: &Vitals| !vitals.is_healthy && vitals.stall < beat;
-        if applying().all(|(_, vitals)| is_idle(&vitals)) {
+        if !hangs_alone && fit().all(|(_, vitals)| is_idle(&vitals)) {
             return None;
         }
-        applying()
+        fit()
             .filter(|(_, vitals)| self.has_served || !vitals.declines_lead)
             .min_by_key(|(node, vitals)| (vitals.declines_lead, is_idle(vitals), self.rank(*node)))
             .map(|(node, _)| node)
@@ -287,6 +292,11 @@ mod tests {
         assert_eq!(successor([fit(5, 0), failed, in_quarantine]), Some(2));
         assert_eq!(successor([fit(5, 0), in_quarantine, fit(0, 0)]), Some(2));
         assert_eq!(successor([fit(0, 0), in_quarantine, fit(5, 5)]), None, "both followers are slow");
+        let syncing =
+            |beats: u32| fit(5, 5).map(|vitals| Vitals { syncing_for: Some(BEAT * beats), ..vitals });
+        assert_eq!(successor([syncing(5), syncing(0), syncing(0)]), Some(1), "only its own disk hangs");
+        assert_eq!(successor([syncing(5), syncing(0), syncing(5)]), None, "no election could end");
+        assert_eq!(successor([syncing(5), syncing(0), fit(5, 5)]), None, "an older release does not say");
         assert_eq!(successor([fit(5, 0), None, fit(0, 0)]), None, "one voter cannot be elected");
         assert_eq!(successor([fit(0, 0), fit(5, 5), fit(0, 0)]), None, "a majority is served");
     }

@@ -22,6 +22,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         formed.is_replaced().then_some(Serving::Replaced).or(gates.awaited(&formed.view.access.borrow()));
     let waiting = formed.applier.try_lock().map(|applier| (tick::now(), Waiting::in_state(&applier.broker)));
     let (led, stands_by) = (formed.led(), formed.stands_by());
+    let syncing_for = formed.log.statistics().syncing_for;
     let metrics = formed.raft.metrics();
     let metrics = metrics.borrow_watched();
     metrics.running_state.as_ref().map_err(|fatal| Error::Raft { why: fatal.to_string() })?;
@@ -61,6 +62,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         others_have_leader: formed.contact.are_others_led.load(Ordering::Relaxed),
         committed: LogIndex(committed.max(formed.contact.committed.load(Ordering::Relaxed))),
         last: LogIndex(metrics.last_log_index.unwrap_or(0)),
+        syncing_for,
         checkpoint,
         purged,
         awaited,

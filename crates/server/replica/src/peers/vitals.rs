@@ -24,10 +24,11 @@ pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap
         declines_lead,
         lacks_majority,
         standby_reached,
+        syncing_for,
         wall: _,
     } = member.read(|member| member.vitals_for(to));
-    let [lag, stall, out_for] =
-        [lag, stall, out_for].map(|time| time.as_millis().try_into().unwrap_or(u32::MAX));
+    let millis = |time: Duration| time.as_millis().try_into().unwrap_or(u32::MAX);
+    let [lag, stall, out_for] = [lag, stall, out_for].map(millis);
     metadata.insert_bin(
         KEY,
         MetadataValue::from_bytes(
@@ -40,6 +41,7 @@ pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap
                 declines_lead,
                 lacks_majority,
                 standby_reached: standby_reached.map(|index| index.0),
+                syncing_for: syncing_for.map(millis),
                 wall: crate::tick::wall_clock().0,
             }
             .encode_to_vec(),
@@ -58,6 +60,7 @@ pub(crate) fn read(metadata: &MetadataMap) -> Option<Vitals> {
         declines_lead,
         lacks_majority,
         standby_reached,
+        syncing_for,
         wall,
     } = Message::decode(metadata.get_bin(KEY)?.to_bytes().ok()?).ok()?;
     let [lag, stall, out_for] = [lag, stall, out_for].map(|time| Duration::from_millis(time.into()));
@@ -70,6 +73,7 @@ pub(crate) fn read(metadata: &MetadataMap) -> Option<Vitals> {
         declines_lead,
         lacks_majority,
         standby_reached: standby_reached.map(LogIndex),
+        syncing_for: syncing_for.map(|time| Duration::from_millis(time.into())),
         wall: Timestamp(wall),
     })
 }

@@ -54,6 +54,34 @@ fn stuck_leader_gives_way_to_a_node_in_quarantine_if_the_other_has_failed_as_lea
     });
 }
 
+/// One follower lacks committed entries, and the other has some that are never committed. So both lag, through no fault of their own.
+#[test]
+fn leader_with_a_hanging_disk_gives_way_although_its_followers_lag() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, _] = cluster.roles();
+        cluster.inject(Fault::Lines(vec![(leader, a)], WRONG_MTU));
+        cluster.run_for(3 * SECOND);
+        cluster.inject(Fault::SlowDisk(leader, 30 * SECOND));
+        cluster.run_for(15 * SECOND);
+        assert!(cluster.leader().is_some_and(|now| now != leader));
+        cluster.until_promises_are_kept();
+        cluster.judge();
+    });
+}
+
+#[test]
+fn leader_stays_if_most_disks_hang() {
+    process::test(1, || {
+        let mut cluster = loaded(3);
+        let [leader, a, _] = cluster.roles();
+        [leader, a].into_iter().for_each(|node| cluster.inject(Fault::SlowDisk(node, 8 * SECOND)));
+        cluster.run_for(30 * SECOND);
+        assert_eq!(log::said("handing the leadership"), []);
+        cluster.judge();
+    });
+}
+
 #[test]
 fn sick_leader_is_not_elected_again_for_its_longer_log() {
     process::test(2, || {
