@@ -116,7 +116,10 @@ impl Writer {
     pub(crate) fn run(mut self) {
         let panic_guard = PanicGuard(Arc::clone(&self.shared));
         while let Some(first) = self.requests.wait() {
+            // A frozen file system blocks any write, not only the sync.
+            self.shared.counters.syncing_since(Some(Instant::now()));
             self.commit(first);
+            self.shared.counters.syncing_since(None);
         }
         self.leave();
         drop(panic_guard);
@@ -274,7 +277,6 @@ impl Writer {
         self.chain.extend(database, &mut batch, self.number);
 
         let begun = Instant::now();
-        self.shared.counters.syncing_since(Some(begun));
         if let Some(delay) = self.sync_delay {
             // Sleep before the write: data that a slow disk has not written yet may be lost in a power cut.
             sleep(delay());
@@ -282,7 +284,6 @@ impl Writer {
         self.payloads.sync().map_err(|error| self.payload_failed(&error))?;
         database.write(batch)?;
         let took = begun.elapsed();
-        self.shared.counters.syncing_since(None);
         self.mark.advance(self.number).map_err(|e| explain(database.dir(), "marking the log durable", &e))?;
 
         let Tally { entries, bytes, request } = *tally;
