@@ -188,13 +188,16 @@ impl Voters {
         let limit = beat * MAX_DELAY_BEATS;
         let is_stuck =
             self.delays(local).any(|(_, delay)| delay >= limit) && !self.serves_majority(local, limit);
-        if !is_stuck || !self.is_majority(self.without(leader).count()) {
+        // A leader whose disk hangs can make every follower lag. So lag does not count if a majority may have disks that work. That
+        // includes a silent voter, which the next leader may reach.
+        let syncs = |vitals: &Vitals| vitals.syncing_for.is_some_and(|time| time < beat / 2);
+        let may_sync = self.all.iter().filter(|(_, vitals)| vitals.as_ref().is_none_or(syncs));
+        let hangs_alone = local.syncing_for >= Some(limit) && self.is_majority(may_sync.count());
+        let may_elect = hangs_alone || self.is_majority(self.without(leader).count());
+        // The delays that a new leader finds are the fault of the one before it.
+        if !is_stuck || !may_elect || !self.has_heard_all {
             return None;
         }
-        // A leader whose disk hangs can make every follower lag. So lag does not count if a majority has disks that work.
-        let syncs = |vitals: &Vitals| vitals.syncing_for.is_some_and(|time| time < beat / 2);
-        let hangs_alone = local.syncing_for >= Some(limit)
-            && self.is_majority(self.without(leader).filter(|(_, vitals)| syncs(vitals)).count());
         // Such a voter applies what it gets, so its own disk and processor are not the cause.
         let fit =
             || self.without(leader).filter(|(_, vitals)| vitals.lag < beat || (hangs_alone && syncs(vitals)));
@@ -295,10 +298,22 @@ mod tests {
         let syncing =
             |beats: u32| fit(5, 5).map(|vitals| Vitals { syncing_for: Some(BEAT * beats), ..vitals });
         assert_eq!(successor([syncing(5), syncing(0), syncing(0)]), Some(1), "only its own disk hangs");
+        assert_eq!(successor([syncing(5), None, syncing(0)]), Some(2), "the other two may reach each other");
         assert_eq!(successor([syncing(5), syncing(0), syncing(5)]), None, "no election could end");
         assert_eq!(successor([syncing(5), syncing(0), fit(5, 5)]), None, "an older release does not say");
         assert_eq!(successor([fit(5, 0), None, fit(0, 0)]), None, "one voter cannot be elected");
         assert_eq!(successor([fit(0, 0), fit(5, 5), fit(0, 0)]), None, "a majority is served");
+    }
+
+    #[test]
+    fn new_leader_is_not_stuck_by_the_delays_that_it_inherits() {
+        let mut voters = Voters::default();
+        for (second, lag) in (0..).zip([7, 5, 4, 3]) {
+            let (now, local) = (Moment(BEAT * second), fit(lag, 0));
+            voters.update(now, BEAT, (0..).map(NodeId).zip([local, fit(0, 0), fit(0, 0)]).collect());
+            let health = LeaderHealth { vitals: local.unwrap_or_default(), ..LeaderHealth::default() };
+            assert_eq!(voters.hand_over(now, BEAT, NodeId(0), health), None);
+        }
     }
 
     #[test]

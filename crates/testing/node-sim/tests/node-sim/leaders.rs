@@ -71,6 +71,39 @@ fn leader_with_a_hanging_disk_gives_way_although_its_followers_lag() {
 }
 
 #[test]
+fn leader_with_a_hanging_disk_gives_way_although_it_misses_a_follower() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, b] = cluster.roles();
+        cluster.inject(Fault::Lines(both_ways(&[leader], &[a]), Line::CUT));
+        cluster.run_for(3 * SECOND);
+        cluster.inject(Fault::SlowDisk(leader, 30 * SECOND));
+        cluster.run_for(15 * SECOND);
+        assert_eq!(cluster.leader(), Some(b));
+        cluster.until_promises_are_kept();
+        cluster.judge();
+    });
+}
+
+/// The leader cannot tell a dead follower from one that is only cut off, and so gives way in vain.
+#[test]
+fn two_nodes_serve_again_soon_after_the_disk_of_their_leader_has_hung() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, dead, b] = cluster.roles();
+        cluster.inject(Fault::Kill(dead));
+        cluster.run_for(3 * SECOND);
+        cluster.inject(Fault::SlowDisk(leader, 12 * SECOND));
+        cluster.run_for(11 * SECOND);
+        cluster.inject(Fault::SlowDisk(leader, SECOND / 1000));
+        cluster.until("the sync ends", |_| !log::said("slow syncs").is_empty());
+        cluster.run_for(3 * SECOND);
+        assert!(cluster.node(leader).is_ready() && cluster.node(b).is_ready());
+        cluster.judge();
+    });
+}
+
+#[test]
 fn leader_stays_if_most_disks_hang() {
     process::test(1, || {
         let mut cluster = loaded(3);
