@@ -25,8 +25,8 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$at_once}
 # The lints check them.
 compile() {
   local build=(cargo test --locked --no-run --message-format json-render-diagnostics)
-  # The tests with nodes take longest, so they come first. With `--bins` the other core has work meanwhile.
-  "${build[@]}" --test protocol --test exactly_once --bins || return
+  # The tests with nodes take longest, so they come first. With the two programs, the other core has work meanwhile.
+  "${build[@]}" --test protocol --test exactly_once --bin quartet --bin quartet-sim || return
   # The other integration tests wait too, while the unit tests compile.
   "${build[@]}" --test sim --test broker --test replica --test raft-log --test bench && "${build[@]}" --tests || return
   # The last two packages are named so that the dependencies keep their features.
