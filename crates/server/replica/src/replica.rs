@@ -534,7 +534,7 @@ impl Replica {
     async fn stop(&self) {
         self.parts.shutdown.stopping.cancel();
         // Raft keeps the log open, and the next start must be able to lock it.
-        let formed = self.formation.formed.send_replace(None);
+        let formed = self.formation.take_formed();
         if let Some(formed) = &formed {
             let step = self.parts.config.timing.shutdown;
             if tokio::time::timeout(step, formed.raft.shutdown()).await.is_err() {

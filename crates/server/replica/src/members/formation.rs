@@ -17,6 +17,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -62,8 +63,8 @@ pub(crate) struct Formation {
     /// The running parts, from the start of Raft until the stop.
     pub(crate) formed: watch::Sender<Option<Arc<Formed>>>,
     identity: watch::Sender<Option<Identity>>,
-    /// The disk belonged to a running cluster before this process started. Known before Raft starts.
-    lived: bool,
+    /// Whether the disk has belonged to a running cluster. It answers Hello before Raft starts, and after Raft has stopped.
+    lived: AtomicBool,
     /// The cluster's `Lineage` (id and ancestry) from this node's checkpoint. It is used to answer Hello until Raft runs.
     lineage: Option<Lineage>,
     /// The data directory has the data of an earlier cluster.
@@ -103,7 +104,7 @@ impl Formation {
         disk: Option<&Disk>,
     ) -> Self {
         let identity = watch::Sender::new(disk.map(|disk| disk.identity.clone()));
-        let lived = disk.is_some_and(|disk| !disk.log.is_pristine());
+        let lived = AtomicBool::new(disk.is_some_and(|disk| !disk.log.is_pristine()));
         let (formed, formatting, said) = Default::default();
         let lineage = disk.map(|disk| Roster::of(&disk.applier).lineage(disk.identity.cluster_id));
         let (has_left_a_cluster, incarnation) = (fenced::has_left_a_cluster(&config), rand::random());
@@ -127,6 +128,17 @@ impl Formation {
         self.formed.borrow().clone()
     }
 
+    /// Takes the running parts for the stop. Hello still says that the cluster exists, or an empty first seed would form it again.
+    pub(crate) fn take_formed(&self) -> Option<Arc<Formed>> {
+        self.lived.fetch_or(self.is_initialised(), Ordering::Release);
+        self.formed.send_replace(None)
+    }
+
+    fn is_initialised(&self) -> bool {
+        // In this order, because `take_formed` may run between the two reads.
+        self.formed().is_some_and(|formed| !formed.log.is_pristine()) || self.lived.load(Ordering::Acquire)
+    }
+
     /// The answer to a member's call before Raft runs.
     pub(crate) fn refuse_call(&self) -> tonic::Status {
         let mut status = tonic::Status::unavailable("this node does not belong to a cluster yet");
@@ -143,10 +155,9 @@ impl Formation {
         use proto::hello_response::State;
         let identity = self.identity.borrow().clone();
         let own = Release::own();
-        let initialised = self.lived || self.formed().is_some_and(|formed| !formed.log.is_pristine());
         let state = match &identity {
             None => State::Pristine,
-            Some(_) if initialised => State::Initialised,
+            Some(_) if self.is_initialised() => State::Initialised,
             Some(_) => State::Formatted,
         };
         let greeting = match self.formed() {

@@ -107,3 +107,23 @@ fn copy_on_another_machine_stops_although_its_original_misses_the_first_call() {
         cluster.judge();
     });
 }
+
+/// A node that stops still answers its peers while it closes its log. A slow disk makes that moment last.
+#[test]
+fn empty_seeds_form_no_cluster_while_the_last_member_stops() {
+    process::test(2, || {
+        let mut cluster = Cluster::start(3, "limits.shutdown_timeout = '60s'");
+        let (emptied, last) = ([Machine(1), Machine(2)], Machine(3));
+        cluster.inject(Fault::SlowDisk(last, 2 * SECOND));
+        cluster.run_for(2 * SECOND);
+        cluster.inject(Fault::PowerCut(emptied.to_vec()));
+        for node in emptied {
+            cluster.node(node).wipe();
+            cluster.node(node).start();
+        }
+        cluster.inject(Fault::Stop(last));
+        cluster.until("the last member has stopped", |cluster| !cluster.node(last).runs());
+        assert_eq!(log::said("the empty data directory now belongs to").len(), 3, "only at the first start");
+        assert!(log::said("exists and this node's disk is empty").contains(&emptied[0]));
+    });
+}
