@@ -298,16 +298,12 @@ impl Replica {
         let mut messages = self.read_at(&locations);
         for ((message, location), handle) in messages.iter_mut().zip(&locations).zip(handles) {
             // A checkpoint may have written a backlog's copy meanwhile, and deleted its original.
-            if message.is_none() && self.has_moved(*handle, location) {
-                *message = self.message(*handle);
+            if message.is_none() && matches!(location, MessageLocation::Disk(original) if original != handle)
+            {
+                *message = self.read_messages(&[*handle]).pop().flatten();
             }
         }
         messages
-    }
-
-    fn has_moved(&self, handle: MessageHandle, from: &MessageLocation) -> bool {
-        let to = self.parts.applier.lock().messages.get(handle);
-        matches!((from, to), (MessageLocation::Disk(from), MessageLocation::Disk(to)) if *from != to)
     }
 
     fn read_at(&self, locations: &[MessageLocation]) -> Vec<Option<Arc<Message>>> {
