@@ -104,7 +104,7 @@ async fn the_servers_packet_size(addresses: &[std::net::SocketAddr]) -> Result<(
 /// `[MQTT-3.2.2-18]`.
 async fn no_aliases(addresses: &[std::net::SocketAddr]) -> Result<()> {
     let mut client = Client::connect(addresses[0], &Connect::clean(Version::V5, unique("alias"))).await?;
-    ensure!(told(&client, 0x22).is_none_or(|maximum| maximum == 0), "told {:?}", told(&client, 0x22));
+    ensure!(told(&client, 0x22) == Some(0), "told {:?}", told(&client, 0x22));
     client.send(&frame::publish_with(Version::V5, "t", "x", 0, None, false, false, &[0x23, 0, 1])).await?;
     let reason = client.closed().await?;
     ensure!(reason == Some(0x94), "closed with {reason:02x?}");

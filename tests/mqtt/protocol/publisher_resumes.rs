@@ -361,6 +361,11 @@ async fn an_alias_ends_with_its_connection(stage: Stage) -> Result<()> {
         stage.closes(&mut handshake.publisher, &[0x82, 0x94]).await?;
         handshake.publisher = stage.connect(&handshake.connect).await?;
         ensure!(handshake.publisher.session_present(), "the session is gone");
+        let offered = handshake.publisher.connack().and_then(|connack| connack.connack_number(0x22));
+        ensure!(
+            offered == Some(0) || !stage.is_ours(),
+            "Paho for Java would go on using aliases: {offered:?}"
+        );
         handshake.release_held(1).await?;
         handshake.watchers.saw_exactly(&stage, &["once"]).await?;
     }

@@ -131,7 +131,8 @@ impl Client {
         connack.receive_maximum = Some(config.receive_maximum);
         connack.maximum_packet_size = core::num::NonZeroU32::new(config.maximum_packet_size);
         connack.assigned_client_identifier = self.assigned.then(|| self.client_id.clone());
-        connack.topic_alias_maximum = config.topic_alias_maximum;
+        // A 0 is written too: without the property, Paho for Java keeps the maximum of its previous connection.
+        connack.topic_alias_maximum = Some(config.topic_alias_maximum);
         connack.server_keep_alive = self.server_keep_alive.then_some(self.keep_alive);
         connack.authentication_data = self.authentication_data.clone();
         if self.response_information {

@@ -104,7 +104,7 @@ impl Connection {
         let mut connack = client.connack(&self.config, session_present, session_expiry, self.uses_keys);
         // Aliases are still accepted, since the client may have stored messages with them.
         if self.habits.is_some_and(|habits| habits.resends_aliases) {
-            connack.topic_alias_maximum = 0;
+            connack.topic_alias_maximum = Some(0);
         }
         connack.authentication_method =
             self.exchange.as_ref().and_then(|exchange| exchange.method().cloned());

@@ -29,8 +29,8 @@ pub struct ConnAck {
     pub maximum_packet_size: Option<NonZeroU32>,
     /// Assigned Client Identifier, for a client that gave none.
     pub assigned_client_identifier: Option<Utf8String>,
-    /// Topic Alias Maximum; 0, the default, allows none.
-    pub topic_alias_maximum: u16,
+    /// Topic Alias Maximum; absent is 0, which allows none.
+    pub topic_alias_maximum: Option<u16>,
     /// The human-readable Reason String.
     pub reason_string: Option<Utf8String>,
     /// User Properties, in order.
@@ -65,7 +65,7 @@ impl ConnAck {
             retain_available: true,
             maximum_packet_size: None,
             assigned_client_identifier: None,
-            topic_alias_maximum: 0,
+            topic_alias_maximum: None,
             reason_string: None,
             user_properties: UserProperties::default(),
             wildcard_subscription_available: true,
@@ -121,7 +121,7 @@ impl ConnAck {
                     let client_id = block.string("assigned client identifier")?;
                     self.assigned_client_identifier = Some(client_id);
                 }
-                id::TOPIC_ALIAS_MAXIMUM => self.topic_alias_maximum = block.u16()?,
+                id::TOPIC_ALIAS_MAXIMUM => self.topic_alias_maximum = Some(block.u16()?),
                 id::REASON_STRING => self.reason_string = Some(block.string("reason string")?),
                 id::USER_PROPERTY => user_properties.read(&mut block)?,
                 id::WILDCARD_SUBSCRIPTION_AVAILABLE => {
@@ -196,8 +196,7 @@ impl ConnAck {
         out.u32_property(id::MAXIMUM_PACKET_SIZE, maximum_packet_size);
         let client_id = self.assigned_client_identifier.as_ref();
         out.string_property(id::ASSIGNED_CLIENT_IDENTIFIER, client_id);
-        let topic_alias_maximum = Some(self.topic_alias_maximum).filter(|&maximum| maximum > 0);
-        out.u16_property(id::TOPIC_ALIAS_MAXIMUM, topic_alias_maximum);
+        out.u16_property(id::TOPIC_ALIAS_MAXIMUM, self.topic_alias_maximum);
         out.string_property(id::REASON_STRING, self.reason_string.as_ref());
         out.put(self.user_properties.as_bytes());
         let wildcards = self.wildcard_subscription_available;

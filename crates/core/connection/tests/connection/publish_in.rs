@@ -559,7 +559,9 @@ fn resend_with_an_alias_of_the_old_connection_is_left_to_the_broker() {
     }
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.deliver(answer);
-    assert!(matches!(&pair.received[..], [Packet::ConnAck(connack)] if connack.topic_alias_maximum == 0));
+    assert!(
+        matches!(&pair.received[..], [Packet::ConnAck(connack)] if connack.topic_alias_maximum == Some(0))
+    );
     let (stale, admit) = (PublishVerdict::StaleAlias, PublishVerdict::Admit);
     let resends =
         [(false, 1, stale), (true, 1, admit), (false, 1, admit), (true, 17, admit), (false, 17, stale)];

@@ -198,7 +198,7 @@ fn connack(version: Version) -> impl Strategy<Value = ConnAck> {
         v5(version, any::<NonZeroU16>()),
         v5_or(version, qos(), QoS::ExactlyOnce),
         v5(version, any::<NonZeroU32>()),
-        v5_or(version, any::<u16>(), 0),
+        v5(version, any::<u16>()),
         v5(version, any::<u16>()),
     );
     let available = v5_or(version, any::<[bool; 4]>(), [true; 4]);
