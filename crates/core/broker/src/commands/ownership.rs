@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::gate::events::SessionEnd;
 use crate::mutant;
 use crate::receivers::all::Receivers;
+use crate::receivers::jobs::answers::WorkerLoss;
 use crate::receivers::queue::Queue;
 use crate::receivers::queues::link_drops::DropNote;
 use crate::receivers::session::pulls::Pulls;
@@ -68,14 +69,28 @@ impl Broker {
         };
         effects.push(Effect::Close { connection, reason });
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
+        let loss = self.loss_of_connection(slot);
         self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.unpumped = false;
             session.outbound.detach();
         });
-        self.work_queues().worker_lost(slot, false, effects);
+        self.work_queues().worker_lost(slot, loss, effects);
         self.session_event("disconnected", slot, effects, |json| json.text("reason", reason.name()));
         self.arm_will(slot, self.cluster.time, effects);
+    }
+
+    /// Call this before the session is detached, which forgets its closed window.
+    fn loss_of_connection(&self, slot: SessionSlot) -> WorkerLoss {
+        match self
+            .receivers
+            .sessions
+            .get(slot)
+            .is_some_and(|session| session.outbound.window_limits.is_closed)
+        {
+            true => WorkerLoss::NodeStop,
+            false => WorkerLoss::Connection,
+        }
     }
 
     /// Marks a session as disconnected since the time `at`. Its expiry interval ([MQTT-3.1.2-23]) and its will delay start at that time.
@@ -89,6 +104,7 @@ impl Broker {
     ) -> u32 {
         let (is_awaited, may_give_back) =
             (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
+        let loss = self.loss_of_connection(slot);
         let expiry = self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.left_at =
@@ -104,7 +120,7 @@ impl Broker {
         };
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
         self.queues().update_presence(slot, effects);
-        let work = self.work_queues().worker_lost(slot, false, effects)
+        let work = self.work_queues().worker_lost(slot, loss, effects)
             + self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
         if expiry > 0 {
             return work + self.arm_will(slot, at, effects);
@@ -143,7 +159,7 @@ impl Broker {
             self.receivers.ends.remember(client_id, last_connect);
         }
         self.shared_groups().leave_groups(slot);
-        self.work_queues().worker_lost(slot, true, effects)
+        self.work_queues().worker_lost(slot, WorkerLoss::Session, effects)
             + self.publish_will(slot, effects)
             + self.session_event("session-ended", slot, effects, |json| json.text("reason", end.name()))
     }

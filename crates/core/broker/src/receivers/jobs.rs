@@ -2,7 +2,7 @@
 //!
 //! `work_queue.rs` holds the data, and defines the terms *job*, *worker*, *input queue* and *key queue*.
 
-mod answers;
+pub(crate) mod answers;
 mod barriers;
 mod begun;
 mod dispatch;

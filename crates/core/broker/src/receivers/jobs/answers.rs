@@ -36,6 +36,15 @@ pub(crate) enum Retry {
     Never,
 }
 
+/// How a worker was lost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WorkerLoss {
+    Connection,
+    /// Its connection has ended in a graceful stop of its node. No job is to blame for that.
+    NodeStop,
+    Session,
+}
+
 impl WorkQueues<'_> {
     /// Records the new packet identifier of a job that is assigned to a worker but not yet received by it. Identifiers can change after a
     /// restore or promotion, to avoid those that the client may still hold.
@@ -198,14 +207,15 @@ impl WorkQueues<'_> {
         Some(self.receivers.collectors.queue_mut(slot)?.change(key, change))
     }
 
-    /// Retries or fails the jobs of a worker whose connection has ended. QoS 2 jobs stay with the worker unless `session_ended` is true.
+    /// Retries or fails the jobs of a worker whose connection has ended. QoS 2 jobs stay with the worker while its session lasts.
     /// Returns the number of affected jobs, as a measure of the work done.
     pub(crate) fn worker_lost(
         &mut self,
         worker: SessionSlot,
-        session_ended: bool,
+        loss: WorkerLoss,
         effects: &mut Effects,
     ) -> u32 {
+        let session_ended = loss == WorkerLoss::Session;
         let has_jobs =
             self.receivers.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
         let moves_all = session_ended || mutant!(self.cluster.mutants, OpenJobMoved);
@@ -226,7 +236,7 @@ impl WorkQueues<'_> {
                     self.fail((*slot, *key), JobFailure::WorkerLost, Retry::Never, effects)
                 }
                 // Only the first job uses up an attempt, because it may have crashed the worker. The later jobs were only waiting.
-                0 if self.can_have_begun(worker, open.packet_id, current) => {
+                0 if loss != WorkerLoss::NodeStop && self.can_have_begun(worker, open.packet_id, current) => {
                     self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce, effects)
                 }
                 _ => self.end_attempt((*slot, *key), Stage::Ready, effects),

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use quartet_packet::QoS;
 
 use crate::receivers::jobs::WorkQueues;
+use crate::receivers::jobs::answers::WorkerLoss;
 use crate::receivers::queue::QueueItem;
 use crate::receivers::work_queue::key_queue::{OpenJob, Stage};
 use crate::receivers::work_queue::rules::JobKey;
@@ -61,7 +62,7 @@ impl WorkQueues<'_> {
                 });
             }
             if self.receivers.sessions.get(worker).is_some_and(|session| session.connection.is_none()) {
-                self.worker_lost(worker, false, effects);
+                self.worker_lost(worker, WorkerLoss::Connection, effects);
             }
         }
     }
