@@ -178,6 +178,12 @@ impl Connection {
         self.client.as_ref().is_none_or(|client| client.session_expiry == 0)
     }
 
+    /// Whether all that waits for this client is lost when the connection ends. A resumed session may have shared subscriptions that this
+    /// connection has not seen.
+    pub(crate) fn messages_end_with_it(&self) -> bool {
+        self.asked_for_no_expiry() && !self.has_shared && !self.is_resumed
+    }
+
     pub(crate) fn version(&self) -> Version {
         self.client.as_ref().map_or(Version::V5, |client| client.version)
     }

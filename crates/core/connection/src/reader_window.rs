@@ -84,6 +84,8 @@ pub(crate) struct ReaderWindow {
     /// The window size reached by doubling while the client is silent. Reset to 0 by a PUBREC or PUBCOMP.
     doubled: u32,
     batch: Batch,
+    /// Whether silence opens the window slowly beyond the reader's batch. If not, it doubles with each period.
+    pub(crate) opens_slowly: bool,
     /// The window limit that was last proposed to the broker.
     proposed: u32,
     now: MonotonicTime,
@@ -104,6 +106,7 @@ impl ReaderWindow {
             silent_since: now,
             doubled: 0,
             batch: Batch::new(batch),
+            opens_slowly: true,
             proposed: smallest(),
             now,
         }
@@ -235,10 +238,10 @@ impl ReaderWindow {
     fn doubling_at(&self) -> Option<MonotonicTime> {
         let in_window = self.in_window();
         let would_grow = in_window == self.count(Awaits::PubRec) && in_window >= self.doubled.max(smallest());
-        let silence = if in_window < self.batch.opening() {
-            self.period().min(LONGEST_FIRST_SILENCE)
-        } else {
+        let silence = if self.opens_slowly && in_window >= self.batch.opening() {
             SLOW_DOUBLING
+        } else {
+            self.period().min(LONGEST_FIRST_SILENCE)
         };
         would_grow.then(|| MonotonicTime(self.silent_since.0.saturating_add(silence)))
     }

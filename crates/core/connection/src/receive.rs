@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use quartet_broker::{
-    AckKind, ConnectionCommand, FilterRequest, SessionSlot, Subscribe, Unsubscribe, mutant,
+    AckKind, ConnectionCommand, FilterRequest, QUEUE_PREFIX, SessionSlot, Subscribe, Unsubscribe, mutant,
 };
 use quartet_packet::{
     self as packet, Disconnect, Packet, PingResp, PubAck, PubComp, PubRel, ReasonCode, SubscriptionOptions,
@@ -159,7 +159,7 @@ impl Connection {
         if !self.is_filter_granted(wish.topics()) {
             return FilterRequest::Refuse(ReasonCode::NotAuthorized);
         }
-        self.has_shared |= wish.filter.is_shared() || wish.filter.as_str().starts_with("$queue/");
+        self.has_shared |= wish.filter.is_shared() || wish.filter.as_str().starts_with(QUEUE_PREFIX);
         // A bridge needs No Local and Retain As Published. It cannot request these options in MQTT 3.x, so they are set here.
         let options = match self.client.as_ref().is_some_and(|client| client.bridge) {
             true => SubscriptionOptions {

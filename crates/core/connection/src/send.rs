@@ -124,9 +124,15 @@ impl Connection {
 
     /// Returns the adaptive QoS 2 window, creating it on first use. `None` if the broker does not use one for this connection.
     fn reader_window(&mut self, now: MonotonicTime) -> Option<&mut ReaderWindow> {
+        if !self.follows_reader {
+            return None;
+        }
+        // A slow opening makes a batch reader wait. That is wrong if no later connection gains by it, or no session could remember the batch.
+        let opens_slowly = self.habits.is_some() && !self.messages_end_with_it();
         let batch = self.habits.unwrap_or_default().batch;
-        self.follows_reader
-            .then(|| &mut **self.reader_window.get_or_insert_with(|| Box::new(ReaderWindow::new(now, batch))))
+        let window = self.reader_window.get_or_insert_with(|| Box::new(ReaderWindow::new(now, batch)));
+        window.opens_slowly = opens_slowly;
+        Some(window)
     }
 
     fn send_publish(

@@ -4,6 +4,7 @@
 
 mod authentication;
 mod backed_up;
+mod batches;
 mod bytes_in;
 mod characters;
 mod connect;
