@@ -1,14 +1,15 @@
 //! Finishes a connection's open handshakes before its node stops. Many libraries double a message whose handshake crosses a reconnect.
 //!
 //! ```text
-//!   the send window closes ─► its deliveries are complete ─► the client's messages are complete ─► DISCONNECT
-//!   └────────── PUBLISH is accepted ─────────────────────┘└──── a new PUBLISH is skipped ───────┘
+//!   the send window closes ─► its deliveries are complete ─► a moment in which nothing is open ─► DISCONNECT
+//!                                                         └► none comes: each new PUBLISH is skipped ─┘
 //! ```
 //! Deliveries come first, since a worker may acknowledge its job only when its result is accepted. A skipped PUBLISH gets no answer and has
-//! no effect, as if it had come after the close. It is read only to reach the acknowledgements behind it.
+//! no effect, as if it had come after the close. It is read only to reach the acknowledgements behind it. Some libraries never resend it,
+//! so only a client that leaves no gap between its handshakes is skipped.
 //!
-//! A session that ends with its connection would lose what is held back, and its client may not resend. So it is served until nothing is
-//! open, or nearly to the end. Its window closes only if other clients can take its messages.
+//! A session that ends with its connection would lose what is held back. So it is skipped only briefly, and its window closes only if other
+//! clients can take its messages.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -24,6 +25,9 @@ const FOR_PUBLISHES: Duration = Duration::from_secs(1);
 
 /// The same for a session that ends with its connection: enough to commit what it has sent.
 const FOR_LAST_COMMIT: Duration = Duration::from_millis(100);
+
+/// How long a client is still served after its deliveries, until it has no handshake open. Several handshakes of a distant client fit.
+const FOR_A_GAP: Duration = Duration::from_millis(500);
 
 const STOPPING: DisconnectReason = DisconnectReason::Stopped(StopReason::ServerStopping);
 
@@ -48,7 +52,7 @@ impl Connection {
     /// must put that behind the packets that wait now.
     #[must_use]
     pub fn keeps_window_open(&self) -> bool {
-        self.asked_for_no_expiry() && !self.has_shared && !self.is_resumed
+        self.messages_end_with_it()
     }
 
     pub(crate) fn begin_wind_down(&mut self, now: MonotonicTime, timeout: Duration) {
@@ -65,11 +69,11 @@ impl Connection {
     }
 
     pub(crate) fn window_is_empty(&mut self, now: MonotonicTime) {
-        let last_accept = self.asked_for_no_expiry().then(|| now.plus(FOR_PUBLISHES));
+        let (last_accept, has_no_expiry) = (now.plus(FOR_A_GAP), self.asked_for_no_expiry());
         let Some(wind_down) = &mut self.wind_down else { return };
         wind_down.is_window_empty = true;
-        wind_down.accepts_until = wind_down.accepts_until.min(last_accept);
-        if let Some(last_accept) = last_accept {
+        wind_down.accepts_until = wind_down.accepts_until.min(Some(last_accept));
+        if has_no_expiry {
             wind_down.closes_at = wind_down.closes_at.min(last_accept.plus(FOR_LAST_COMMIT));
         }
     }

@@ -24,6 +24,7 @@ fn accepted_messages_are_completed_and_later_ones_are_skipped() {
     pair.send(publish(2, 1, "result"));
     pair.deliver(ServerPacket::WindowEmpty);
     pair.deliver(ServerPacket::PubRec(id(1), ReasonCode::Success));
+    pair.pass(SECOND / 2);
     for (qos, packet_id) in [(0, 0), (1, 2), (2, 3), (0, 0)] {
         pair.send(publish(qos, packet_id, "late"));
     }
@@ -32,6 +33,19 @@ fn accepted_messages_are_completed_and_later_ones_are_skipped() {
     assert_eq!(pair.disconnect_reason, None);
     pair.deliver(ServerPacket::PubComp(id(1), ReasonCode::Success));
     assert!(matches!(pair.received[..], [Packet::PubRec(_), Packet::PubComp(_), Packet::Disconnect(_)]));
+    assert_eq!(pair.disconnect_code(), Some(0x8B));
+}
+
+#[test]
+fn nothing_is_skipped_if_the_client_soon_has_no_handshake_open() {
+    let mut pair = winding_down();
+    pair.send(publish(1, 1, "t"));
+    pair.deliver(ServerPacket::WindowEmpty);
+    pair.pass(SECOND / 4);
+    pair.send(publish(1, 2, "t"));
+    pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
+    assert_eq!((pair.proposed.len(), pair.disconnect_reason), (2, None));
+    pair.deliver(ServerPacket::PubAck(id(2), ReasonCode::Success));
     assert_eq!(pair.disconnect_code(), Some(0x8B));
 }
 
@@ -99,11 +113,11 @@ fn window_of_a_clean_session_closes_only_if_others_can_take_its_messages() {
 }
 
 #[test]
-fn clean_session_is_served_until_nothing_is_open_or_for_a_second() {
+fn clean_session_is_served_until_nothing_is_open_or_for_half_a_second() {
     for answers in [true, false] {
         let mut pair = clean_subscriber("t");
         pair.deliver(ServerPacket::WindowEmpty);
-        pair.pass(SECOND * 9 / 10);
+        pair.pass(SECOND * 9 / 20);
         pair.send(publish(1, 1, "t"));
         pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
         assert_eq!((pair.proposed.len(), pair.disconnect_reason), (1, None));
