@@ -30,6 +30,9 @@ const SLICE_INTERVAL: Duration = Duration::from_millis(10);
 /// Disconnecting clients may take at most `1 / PACE_SHARE` of the shutdown timeout. The batches are enlarged to fit.
 const PACE_SHARE: u32 = 3;
 
+/// Clients wait at most `1 / HAND_OVER_SHARE` of the shutdown timeout for a new leader.
+const HAND_OVER_SHARE: u32 = 5;
+
 /// Reports the node as not ready, and serves clients as before until balancers have noticed.
 pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
     life.enter(Phase::Draining);
@@ -52,7 +55,9 @@ pub(crate) async fn in_order(context: &ClientContext, grpc: grpc::GrpcServer) {
     );
     let steps = async {
         // Transfer leadership first, so that the cluster continues under another leader while clients are disconnected.
-        context.replica.transfer_leadership().await;
+        // The wait is short, since the other nodes may have stopped. The replica's shutdown tries again.
+        let limit = context.reloadable().shutdown_timeout / HAND_OVER_SHARE;
+        tokio::time::timeout(limit, context.replica.transfer_leadership()).await.ok();
         disconnect_clients(context).await;
         close_clients(context, StopReason::ServerStopping).await;
         // Close gRPC last: peers must be able to reach this node until the end of its boot (this run of the process) is committed.

@@ -493,10 +493,13 @@ impl Replica {
         let step = self.parts.config.timing.shutdown;
         self.parts.view.set_serving(Serving::Stopping);
         if let Some(formed) = self.formation.formed().filter(|_| !self.parts.shutdown.has_failed()) {
-            if !self.transfer_leadership().await && furthest_voter(&formed).is_some() {
+            // The last node of a cluster that stops as a whole waits for both in vain. In turn they would leave no time for its checkpoint.
+            let (has_handed_over, ended) =
+                tokio::join!(self.transfer_leadership(), tokio::time::timeout(step, Self::end_boot(&formed)));
+            if !has_handed_over && furthest_voter(&formed).is_some() {
                 tracing::warn!("no other node took over the leadership");
             }
-            if tokio::time::timeout(step, Self::end_boot(&formed)).await.is_err() {
+            if ended.is_err() {
                 tracing::warn!(
                     "the cluster has not confirmed the stop of this node in time: the leader declares it down after cluster.node_down_after"
                 );

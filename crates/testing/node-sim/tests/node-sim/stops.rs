@@ -80,3 +80,26 @@ fn clients_that_hear_nothing_do_not_hold_up_the_stop() {
         cluster.judge();
     });
 }
+
+/// The last nodes have no majority. They must still get to their checkpoint before `limits.shutdown_timeout`, which is 10 s.
+#[test]
+fn nodes_that_stop_together_end_in_time() {
+    process::test(2, || {
+        let mut cluster = crate::loaded(3);
+        cluster.add_client(Plan::publisher(Publishing::every(10, QoS::ExactlyOnce)));
+        let mut times = Vec::new();
+        for pause in [0, 1, 5, 20, 100, 500] {
+            cluster.run_for(SECOND);
+            for node in cluster.voters.clone() {
+                cluster.inject(Fault::Stop(node));
+                cluster.run_for(pause * SECOND / 1000);
+            }
+            let begun = now();
+            cluster.heal();
+            times.push(now() - begun);
+            cluster.until_all_serve();
+        }
+        assert!(times.iter().all(|time| *time < SECOND * 19 / 2), "{times:?}");
+        cluster.judge();
+    });
+}
