@@ -9,6 +9,7 @@
 //! ```
 
 mod ailment;
+mod error_output;
 mod local;
 mod loop_disk;
 mod process;

@@ -11,6 +11,7 @@ use quartet_client::{Login, Target, TargetFlags};
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use super::error_output::ErrorOutput;
 use crate::Error;
 use crate::brokers::{Abilities, BrokerAction, Brokers};
 use crate::client::Dialer;
@@ -96,11 +97,18 @@ impl TargetBrokers {
             let command =
                 command.ok_or_else(|| Error::Usage("there is no command for this fault".to_owned()))?;
             let failed = |said: String| Error::Command { command: command.clone(), said };
+            let (stderr, errors) = ErrorOutput::open().map_err(|error| failed(error.to_string()))?;
             let mut shell = Command::new("sh");
-            shell.arg("-c").arg(&command).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-            match timeout(COMMAND_TIMEOUT, shell.status()).await {
+            shell.arg("-c").arg(&command).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
+            let status = shell.status();
+            // `shell` holds the pipe open.
+            drop(shell);
+            match timeout(COMMAND_TIMEOUT, status).await {
                 Ok(Ok(status)) if status.success() => Ok(()),
-                Ok(Ok(status)) => Err(failed(format!("it ended with {status}; try it by hand"))),
+                Ok(Ok(status)) => Err(failed(match errors.beginning().await.trim() {
+                    "" => format!("it ended with {status}; try it by hand"),
+                    said => format!("it ended with {status}, and said: {said}"),
+                })),
                 Ok(Err(error)) => Err(failed(error.to_string())),
                 Err(_) => Err(failed(format!(
                     "it did not end within {} s; let it start the broker in the background",
@@ -179,6 +187,29 @@ mod tests {
         assert!(targets.kill(0).await.is_err(), "another node");
         let said = targets.start(1).await.expect_err("fails").to_string();
         assert_eq!(said, "\"exit 3\": it ended with exit status: 3; try it by hand");
+    }
+
+    #[tokio::test]
+    async fn failed_command_is_quoted_and_what_it_has_started_can_log_on() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let done = directory.path().join("done");
+        let commands = TargetCommands {
+            kill: Some("echo 'no pod {node}' >&2; false".to_owned()),
+            start: Some(format!("(seq 100000 >&2 && touch '{}') &", done.display())),
+            ..TargetCommands::default()
+        };
+        let targets =
+            TargetBrokers::new(&["a:1".to_owned()], &TargetFlags::default(), Login::default(), commands)
+                .expect("good");
+        let said = targets.kill(0).await.expect_err("fails").to_string();
+        assert!(said.ends_with("it ended with exit status: 1, and said: no pod 1"), "{said}");
+        targets.start(0).await.expect("it starts");
+        let has_logged = async {
+            while !done.exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(COMMAND_TIMEOUT, has_logged).await.expect("its stderr stays open");
     }
 
     #[test]
