@@ -14,7 +14,9 @@ fn window_in_silence(session_expiry: u32, filter: &str, remembered: Option<Habit
     if let ServerPacket::ConnAck { follows_reader, habits, .. } = &mut answer {
         (*follows_reader, *habits) = (true, remembered);
     }
-    pair.send(Packet::Connect(Connect { session_expiry, ..Connect::new(Version::V5, text("c")) }.into()));
+    pair.send(Packet::Connect(
+        Connect { session_expiry: Some(session_expiry), ..Connect::new(Version::V5, text("c")) }.into(),
+    ));
     pair.deliver(answer);
     subscribe(&mut pair, &[filter]);
     let (mut sent, mut window) = (0, 20);
