@@ -35,7 +35,7 @@ fn subscriber_that_batches_its_qos_2_acknowledgements_gets_every_message() -> Re
         backlog(&plant, "orders", 1000).await?;
         let mut reader = plant.connect(1, &connect).await?;
         let mut batch = Vec::new();
-        // A larger first batch takes minutes, so `reader_window/tests.rs` has those on virtual time.
+        // A larger first batch takes minutes, so the simulation of whole nodes has one in `batches.rs`.
         for number in 0..40 {
             let message = reader.receive_publish().await?;
             ensure!(message.payload == number.to_string().as_bytes(), "{message}");

@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 
 mod backlogs;
+mod batches;
 mod broadcasts;
 mod disconnects;
 mod disks;
