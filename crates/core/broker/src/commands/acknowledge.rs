@@ -9,6 +9,7 @@ use quartet_packet::{PacketId, ReasonCode};
 use crate::broker::Broker;
 use crate::receivers::session::Session;
 use crate::receivers::session::outbound::acknowledgements::{AckOutcome, Released};
+use crate::receivers::session::outbound::window::ClosedTo;
 use crate::values::ack::{Ack, AckKind};
 use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
@@ -44,7 +45,9 @@ impl Acknowledge {
         let rules = Rules {
             mutants: broker.cluster.mutants,
             may_guess: broker.cluster.has(Capability::GuessedIds),
-            winds_down: broker.cluster.has(Capability::WindDown),
+            closes_to: (self.acks.iter().any(|ack| ack.kind == AckKind::CloseWindow)
+                && broker.cluster.has(Capability::WindDown))
+            .then(|| broker.receivers.what_a_stop_holds_back(self.session)),
             keeps_habits: broker.cluster.has(Capability::Habits),
             passes_on: broker.cluster.has(Capability::PassingOn),
             confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
@@ -191,7 +194,7 @@ struct Rules {
     mutants: Mutants,
     passes_on: bool,
     may_guess: bool,
-    winds_down: bool,
+    closes_to: Option<ClosedTo>,
     keeps_habits: bool,
     confirms_repeated_pubrel: bool,
 }
@@ -225,7 +228,7 @@ impl Ack {
 
     /// Advances the handshake that this acknowledgement belongs to.
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
-        let Rules { mutants, passes_on, may_guess, winds_down, keeps_habits, confirms_repeated_pubrel } =
+        let Rules { mutants, passes_on, may_guess, closes_to, keeps_habits, confirms_repeated_pubrel } =
             rules;
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
@@ -253,7 +256,7 @@ impl Ack {
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
             AckKind::CloseWindow => {
-                outbound.window_limits.is_closed = winds_down;
+                outbound.window_limits.closed_to = closes_to;
                 return Step::Nothing;
             }
             AckKind::Batch => {

@@ -82,12 +82,7 @@ impl Broker {
 
     /// Call this before the session is detached, which forgets its closed window.
     fn loss_of_connection(&self, slot: SessionSlot) -> WorkerLoss {
-        match self
-            .receivers
-            .sessions
-            .get(slot)
-            .is_some_and(|session| session.outbound.window_limits.is_closed)
-        {
+        match self.receivers.sessions.get(slot).is_some_and(|session| session.outbound.is_closed()) {
             true => WorkerLoss::NodeStop,
             false => WorkerLoss::Connection,
         }

@@ -2,6 +2,7 @@
 
 mod dispatch;
 mod passing_on;
+mod stopping;
 
 use crate::receivers::all::Receivers;
 use crate::receivers::ledger::Ledger;

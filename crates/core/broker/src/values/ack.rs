@@ -34,8 +34,8 @@ pub enum AckKind {
     /// Not an MQTT packet: the node reports a timeout. After a restore, the broker sends PUBRELs to clear packet identifiers that the
     /// client may still hold, and the client has not answered in time. The packet identifier of this report is unused.
     Overdue,
-    /// Not an MQTT packet: the node stops, so this connection gets no new delivery. `ServerPacket::WindowEmpty` follows when the open ones
-    /// are complete. The packet identifier is unused.
+    /// Not an MQTT packet: the node stops, so this connection gets no new delivery that can wait. `ServerPacket::WindowEmpty` follows when
+    /// the open ones are complete. The packet identifier is unused.
     CloseWindow,
     /// Not an MQTT packet: the node reports the client's [batch](crate::Habits::batch), in place of a packet identifier.
     Batch,

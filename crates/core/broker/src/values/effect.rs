@@ -175,8 +175,8 @@ pub enum ServerPacket {
     /// Internal: marks the end of a batch of retained or queued QoS 0 messages. After writing the batch, the connection requests the next
     /// batch with [`AckKind::Replayed`](crate::values::ack::AckKind::Replayed).
     Replaying,
-    /// Internal: a stopping node need not wait for further deliveries. The broker sends it when a
-    /// [closed](crate::values::ack::AckKind::CloseWindow) window has emptied. If the window stays open, the node queues it itself.
+    /// Internal: the send window is [closed](crate::values::ack::AckKind::CloseWindow), and the last delivery of the kind that it holds back
+    /// is complete.
     WindowEmpty,
     /// Internal: a subscriber's queue is full, and MQTT 3.x has no way to reject a PUBLISH. So the publisher's connection sends no answer,
     /// and proposes the PUBLISH again later.

@@ -381,11 +381,13 @@ mod tests {
 
     #[test]
     fn habits_and_a_closed_window_round_trip() {
-        let (mut whole, mut row) = (empty_session(), BytesMut::new());
-        whole.habits = quartet_broker::Habits { batch: 300, resends_aliases: true };
-        whole.window_limits.is_closed = true;
-        put_session(&whole, &mut row);
-        assert_eq!(session(row.freeze()).expect("it reads"), whole);
+        for closed_to in [quartet_broker::ClosedTo::All, quartet_broker::ClosedTo::Jobs] {
+            let (mut whole, mut row) = (empty_session(), BytesMut::new());
+            whole.habits = quartet_broker::Habits { batch: 300, resends_aliases: true };
+            whole.window_limits.closed_to = Some(closed_to);
+            put_session(&whole, &mut row);
+            assert_eq!(session(row.freeze()).expect("it reads"), whole);
+        }
     }
 
     #[test]

@@ -7,8 +7,8 @@ use core::num::{NonZeroU16, NonZeroU64};
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Deduplication, DeduplicationTimes, FreeingAnswers, Habits, IdCount, KnownMessage, LinkMarks, Login,
-    Outcomes, RecentIds, SessionPart, WindowLimits,
+    ClosedTo, Deduplication, DeduplicationTimes, FreeingAnswers, Habits, IdCount, KnownMessage, LinkMarks,
+    Login, Outcomes, RecentIds, SessionPart, WindowLimits,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -48,6 +48,7 @@ const MISUSED: u8 = 20;
 const HAS_BEEN_DENSE: u8 = 21;
 const WINDOW_CLOSED: u8 = 22;
 const HABITS: u8 = 23;
+const WINDOW_CLOSED_TO_JOBS: u8 = 24;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -112,8 +113,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(WINDOW_BYTES);
         out.u16(units.get());
     }
-    if session.window_limits.is_closed {
-        out.u8(WINDOW_CLOSED);
+    match session.window_limits.closed_to {
+        Some(ClosedTo::All) => out.u8(WINDOW_CLOSED),
+        Some(ClosedTo::Jobs) => out.u8(WINDOW_CLOSED_TO_JOBS),
+        None => {}
     }
     if session.resumed_handshakes > 0 {
         out.u8(RESUMED_HANDSHAKES);
@@ -177,7 +180,8 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                 }
             }
             WINDOW_BYTES => session.window_limits.byte_units = NonZeroU16::new(reader.u16()?),
-            WINDOW_CLOSED => session.window_limits.is_closed = true,
+            WINDOW_CLOSED => session.window_limits.closed_to = Some(ClosedTo::All),
+            WINDOW_CLOSED_TO_JOBS => session.window_limits.closed_to = Some(ClosedTo::Jobs),
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
             FREEING_ANSWERS => {
                 session.freeing_answers = FreeingAnswers {

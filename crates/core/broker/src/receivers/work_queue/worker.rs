@@ -67,6 +67,7 @@ impl WorkQueue {
         // A session normally limits its open QoS 2 handshakes according to the client's speed. A window that an operator has set for the
         // work queue (`one_in_doubt` is false) replaces that limit.
         let load = match (worker.other_jobs, self.indexes.open_counts(worker.slot)) {
+            _ if session.outbound.is_closed() => None,
             (Some(other), here) => {
                 let (jobs, at_qos2) = (here.iter().chain(&other).sum(), here[1] + other[1]);
                 session.outbound.takes_job(jobs, at_qos2, self.rules.one_in_doubt).then_some(jobs)

@@ -39,8 +39,17 @@ pub struct WindowLimits {
     pub at_qos2: Option<NonZeroU16>,
     /// The limit for unacknowledged bytes, in units of 64 KiB. No new message is sent at or above it. `None` means no limit.
     pub byte_units: Option<NonZeroU16>,
-    /// Whether the window has no slots at all, because the connection's node stops.
-    pub is_closed: bool,
+    /// Set while the connection's node stops.
+    pub closed_to: Option<ClosedTo>,
+}
+
+/// What a send window holds back while its node stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClosedTo {
+    /// Every new delivery at QoS 1 or 2.
+    All,
+    /// Only jobs. Other messages would be lost with the session, which ends with its connection.
+    Jobs,
 }
 
 /// The parameters of the send window of a new connection.
@@ -96,14 +105,14 @@ impl WindowLimits {
             for_resumed: spare.min(resumed),
             at_qos2: terms.follows_reader.then_some(SMALLEST_READER_WINDOW),
             byte_units: terms.byte_units,
-            is_closed: false,
+            closed_to: None,
         }
     }
 
     /// Adds the window's limits to a hash. Adds nothing for the default value, so that older releases get the same digest.
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        let Self { for_resumed, at_qos2, byte_units, is_closed } = self;
-        let mixer = if is_closed { mixer.flag(true) } else { mixer };
+        let Self { for_resumed, at_qos2, byte_units, closed_to } = self;
+        let mixer = closed_to.map(|to| to == ClosedTo::All).into_iter().fold(mixer, DigestHasher::flag);
         let mixer =
             byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
         match self == Self::default() {
@@ -117,7 +126,7 @@ impl Outbound {
     /// The free window slots for the jobs of work queues, ignoring the QoS 2 limit that adapts to the client's speed. Messages that wait to
     /// be resent take no slot. The subtraction saturates because the window may have shrunk below the number of messages in flight.
     fn free_slots_for_jobs(&self) -> u64 {
-        if self.window_limits.is_closed {
+        if self.window_limits.closed_to == Some(ClosedTo::All) {
             return 0;
         }
         let window =
@@ -190,10 +199,18 @@ impl Outbound {
         length(self.sent.inflight.len()) - self.sent.held.resumed
     }
 
-    /// Whether the window is closed, and all that was sent on this connection is complete. The PUBRELs of earlier connections do not
-    /// count, since a restarted client never answers them.
+    /// Whether the connection's node stops. The client then gets no further job.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.window_limits.closed_to.is_some()
+    }
+
+    /// Whether the window is closed, and all that it holds back now is complete on this connection. The PUBRELs of earlier connections do
+    /// not count, since a restarted client never answers them.
     pub(crate) fn is_wound_down(&self) -> bool {
-        self.window_limits.is_closed && self.active_inflight() <= length(self.sent.owed.len())
+        self.window_limits.closed_to.is_some_and(|closed_to| match closed_to {
+            ClosedTo::All => self.active_inflight() <= length(self.sent.owed.len()),
+            ClosedTo::Jobs => self.sent.held.jobs == 0,
+        })
     }
 
     /// Whether QoS 2 handshakes from earlier connections fill the whole window. The client then gets no message until it sends a PUBCOMP.
