@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use quartet_broker::{AckKind, ServerPacket};
 use quartet_connection::{Config, Input, StopReason};
-use quartet_packet::{Connect, Disconnect, Packet, PubAck, PubRel, ReasonCode, Version};
+use quartet_packet::{Connect, Disconnect, Packet, PubAck, PubComp, PubRec, PubRel, ReasonCode, Version};
 
-use crate::pair::{Pair, delivery, id, message, publish, subscribe, text};
+use crate::pair::{Pair, delivery, id, message, publish, text};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -14,6 +14,17 @@ fn winding_down() -> Pair {
     let mut pair = Pair::usual(Version::V5);
     pair.input(Input::WindDown { timeout: 2 * SECOND, server_reference: None });
     assert_eq!(Vec::from_iter(pair.acks().iter().map(|ack| ack.kind)), [AckKind::CloseWindow]);
+    pair.forget();
+    pair
+}
+
+/// One open message has kept the client from being closed in a gap.
+fn skipping() -> Pair {
+    let mut pair = winding_down();
+    pair.send(publish(2, 100, "open"));
+    pair.deliver(ServerPacket::PubRec(id(100), ReasonCode::Success));
+    pair.deliver(ServerPacket::WindowEmpty);
+    pair.pass(SECOND / 2);
     pair.forget();
     pair
 }
@@ -50,13 +61,24 @@ fn nothing_is_skipped_if_the_client_soon_has_no_handshake_open() {
 }
 
 #[test]
-fn client_that_completes_no_delivery_is_closed_in_time_with_its_own_messages_complete() {
+fn client_with_an_open_delivery_may_publish_until_the_time_out() {
     let mut pair = winding_down();
-    pair.pass(SECOND);
-    pair.send(publish(1, 1, "late"));
-    assert_eq!((pair.proposed.len(), pair.disconnect_reason), (0, None));
-    pair.pass(SECOND);
+    pair.pass(SECOND * 19 / 10);
+    pair.send(publish(1, 1, "result"));
+    pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
+    assert_eq!((pair.proposed.len(), pair.disconnect_reason), (1, None));
+    pair.pass(SECOND / 10);
     assert_eq!(pair.disconnect_code(), Some(0x8B));
+}
+
+#[test]
+fn delivery_is_not_acknowledged_behind_a_skipped_result() {
+    let mut pair = skipping();
+    pair.send(publish(1, 1, "result"));
+    pair.send(Packet::PubAck(PubAck::new(id(7))));
+    pair.send(Packet::PubRec(PubRec::new(id(8))));
+    pair.send(Packet::PubComp(PubComp::new(id(9))));
+    assert_eq!((pair.proposed.len(), pair.disconnect_reason), (0, None));
 }
 
 #[test]
@@ -83,8 +105,7 @@ fn client_is_sent_to_the_other_server_even_if_the_majority_is_gone() {
 
 #[test]
 fn skipped_message_sets_its_alias_and_keeps_the_will() {
-    let mut pair = winding_down();
-    pair.pass(SECOND);
+    let mut pair = skipping();
     for (qos, packet_id) in [(1, 1), (0, 0)] {
         let Packet::Publish(mut aliased) = publish(qos, packet_id, "state") else { unreachable!() };
         aliased.topic_alias = std::num::NonZeroU16::new(1);
@@ -96,28 +117,15 @@ fn skipped_message_sets_its_alias_and_keeps_the_will() {
     assert_eq!(pair.disconnects(), [(None, true)]);
 }
 
-fn clean_subscriber(filter: &str) -> Pair {
-    let mut pair = Pair::connected(Version::V5, Config::default(), Connect::new(Version::V5, text("c")));
-    subscribe(&mut pair, &[filter]);
-    pair.deliver(ServerPacket::SubAck(id(10), vec![ReasonCode::GrantedQos1]));
-    pair.deliver_message(delivery(1, 7), &message(Vec::new()));
-    pair.input(Input::WindDown { timeout: 12 * SECOND, server_reference: None });
-    pair
-}
-
 #[test]
-fn window_of_a_clean_session_closes_only_if_others_can_take_its_messages() {
-    for (filter, closes) in [("t", 0), ("$share/g/t", 1), ("$queue/q", 1)] {
-        assert_eq!(clean_subscriber(filter).acks().len(), closes, "{filter}");
-    }
-}
-
-#[test]
-fn clean_session_is_served_until_nothing_is_open_or_for_half_a_second() {
+fn clean_session_is_served_until_nothing_is_open_or_nearly_to_the_end() {
     for answers in [true, false] {
-        let mut pair = clean_subscriber("t");
+        let mut pair = Pair::connected(Version::V5, Config::default(), Connect::new(Version::V5, text("c")));
+        pair.input(Input::WindDown { timeout: 2 * SECOND, server_reference: None });
+        pair.deliver_message(delivery(1, 7), &message(Vec::new()));
         pair.deliver(ServerPacket::WindowEmpty);
-        pair.pass(SECOND * 9 / 20);
+        pair.pass(SECOND * 18 / 10);
+        pair.forget();
         pair.send(publish(1, 1, "t"));
         pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::Success));
         assert_eq!((pair.proposed.len(), pair.disconnect_reason), (1, None));

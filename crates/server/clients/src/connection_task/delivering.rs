@@ -68,10 +68,6 @@ impl Task {
             timeout: config.wind_down_timeout(),
             server_reference: config.server_reference.as_ref(),
         });
-        if self.connection.keeps_window_open() {
-            let marker = MailboxItem::Packet { packet: ServerPacket::WindowEmpty, message: None };
-            self.context.mailboxes.send(std::iter::once((self.id.serial, marker)));
-        }
     }
 
     /// Handles a queued close request now, skipping the packets ahead of it. The session keeps the skipped QoS 1 and 2 messages.
