@@ -97,7 +97,7 @@ impl TargetBrokers {
             let command =
                 command.ok_or_else(|| Error::Usage("there is no command for this fault".to_owned()))?;
             let failed = |said: String| Error::Command { command: command.clone(), said };
-            let (stderr, errors) = ErrorOutput::open().map_err(|error| failed(error.to_string()))?;
+            let (stderr, errors) = ErrorOutput::open();
             let mut shell = Command::new("sh");
             shell.arg("-c").arg(&command).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
             let status = shell.status();
@@ -105,7 +105,7 @@ impl TargetBrokers {
             drop(shell);
             match timeout(COMMAND_TIMEOUT, status).await {
                 Ok(Ok(status)) if status.success() => Ok(()),
-                Ok(Ok(status)) => Err(failed(match errors.beginning().await.trim() {
+                Ok(Ok(status)) => Err(failed(match errors.end().await.trim() {
                     "" => format!("it ended with {status}; try it by hand"),
                     said => format!("it ended with {status}, and said: {said}"),
                 })),
@@ -194,7 +194,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let done = directory.path().join("done");
         let commands = TargetCommands {
-            kill: Some("echo 'no pod {node}' >&2; false".to_owned()),
+            kill: Some("seq 10000 >&2; echo 'no pod {node}' >&2; false".to_owned()),
             start: Some(format!("(seq 100000 >&2 && touch '{}') &", done.display())),
             ..TargetCommands::default()
         };
@@ -202,7 +202,7 @@ mod tests {
             TargetBrokers::new(&["a:1".to_owned()], &TargetFlags::default(), Login::default(), commands)
                 .expect("good");
         let said = targets.kill(0).await.expect_err("fails").to_string();
-        assert!(said.ends_with("it ended with exit status: 1, and said: no pod 1"), "{said}");
+        assert!(said.ends_with("\n10000\nno pod 1") && said.len() < 2200, "{said}");
         targets.start(0).await.expect("it starts");
         let has_logged = async {
             while !done.exists() {
