@@ -157,6 +157,8 @@ impl Node {
     /// Sends SIGTERM.
     pub fn stop(&mut self) {
         if let Some(process) = &mut self.process {
+            // The node reports this itself only after it has closed its clients, and a pause can come between the two.
+            history::note_break_in_service(self.machine);
             process.keep_running = None;
         }
     }

@@ -103,3 +103,26 @@ fn nodes_that_stop_together_end_in_time() {
         cluster.judge();
     });
 }
+
+/// The stop has closed the client, so its will is true, however late the node gets to its end.
+#[test]
+fn will_of_a_stop_is_not_false_if_the_node_is_paused_in_it() {
+    process::test(1, || {
+        let mut cluster = crate::loaded(3);
+        let [_, node, _] = cluster.roles();
+        cluster.add_client(Plan { will: Some(QoS::ExactlyOnce), ..Plan::IDLE.at(node) });
+        cluster.add_client(Plan::SUBSCRIBER.at(node));
+        cluster.run_for(SECOND);
+        // The subscriber's open deliveries keep the node in its stop.
+        let lines = vec![(Machine::CLIENTS, node)];
+        cluster.inject(Fault::Lines(lines.clone(), Line::CUT));
+        cluster.run_for(2 * SECOND);
+        cluster.inject(Fault::Stop(node));
+        cluster.run_for(SECOND);
+        assert!(cluster.node(node).runs());
+        cluster.inject(Fault::Pause(node, 11 * SECOND));
+        cluster.run_for(12 * SECOND);
+        cluster.inject(Fault::Lines(lines, Line::GOOD));
+        cluster.judge();
+    });
+}
