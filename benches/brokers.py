@@ -140,11 +140,8 @@ class Broker:
 class Quartet(Broker):
     setup = "three nodes with default settings; syncs on a majority before it acknowledges"
 
-    def __init__(self, name, program, commit_interval=None):
+    def __init__(self, name, program):
         self.name, self.program, self.environment = name, program.resolve(), {}
-        self.more = f'commit_interval = "{commit_interval}"' if commit_interval else ""
-        if commit_interval:
-            self.setup = f"the same with `cluster.{self.more}`"
 
     def version(self):
         return subprocess.check_output([self.program, "--version"], text=True).strip().removeprefix("quartet ")
@@ -164,7 +161,6 @@ class Quartet(Broker):
                 [cluster]
                 address = "{host}:{cluster[node]}"
                 seeds = {seeds}
-                {self.more}
                 [http]
                 address = "{HOST}:{self.http[node]}"
                 """
@@ -184,7 +180,14 @@ class Quartet(Broker):
 class Mosquitto(Broker):
     name = "Mosquitto"
     setup = "one process, in memory"
-    program = shutil.which("mosquitto") or "/usr/sbin/mosquitto"
+    # The program that the user has named, if any.
+    given = None
+
+    def __init__(self):
+        found = [PEERS / "mosquitto/mosquitto", shutil.which("mosquitto") or "/usr/sbin/mosquitto", "/usr/local/sbin/mosquitto"]
+        usable = [program for program in found if os.access(program, os.X_OK)]
+        newest = max(usable, key=lambda program: [int(part) for part in version_in(program, "-h").split(".")], default=found[0])
+        self.program = self.given or newest
 
     def version(self):
         return version_in(self.program, "-h")

@@ -33,7 +33,8 @@ def markdown(run):
             middle = {figure: median(values(result, figure)) for figure in result["turns"][0]}
             label = [title if name == "Quartet" else "", name]
             counts = [number(result["counts"].get(count)) for count in COUNTS]
-            costs.append([*label, number(middle["cores"]), number(middle.get("processor_us")), *counts, number(middle.get("loaded_megabytes"))])
+            cores = [number(middle["cores"]), ratio(results["Quartet"], result, "cores")]
+            costs.append([*label, *cores, number(middle.get("processor_us")), *counts, number(middle.get("loaded_megabytes"))])
             if "delivered" not in middle:
                 continue
             ratios = [ratio(results["Quartet"], result, figure) for figure in ("taken", "delivered")]
@@ -52,7 +53,7 @@ def markdown(run):
         "\n".join(f"- {name} {text}" for name, text in run["brokers"].items()),
         table(["case", "broker", "taken/s", "delivered/s", "Quartet takes", "Quartet delivers", "delivery, ms (syncs)", "handshake, ms"], rates),
         "Costs of all nodes together. Processor time and counts are for one delivered message; for an idle broker, for one second.",
-        table(["case", "broker", "cores", "processor, µs", *COUNTS.values(), "MB a node"], costs),
+        table(["case", "broker", "cores", "Quartet needs", "processor, µs", *COUNTS.values(), "MB a node"], costs),
         "\n".join(f"- {note}" for note in notes + [f"Not measured: {failure}" for failure in run["failures"]]),
     ]
     return "\n\n".join(filter(None, parts))

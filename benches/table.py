@@ -26,8 +26,6 @@ class Case(NamedTuple):
     flags: str
     peers: tuple = (Mosquitto,)
     reads_memory: bool = False
-    # Also measured with `cluster.commit_interval`.
-    is_quiet: bool = False
 
 
 def pairs(qos, count, **rest):
@@ -36,19 +34,22 @@ def pairs(qos, count, **rest):
 
 CASES = {
     "idle": Case("idle", ""),
-    "ordinary": Case("QoS 2, 10 pairs, 1,000 a second", "--qos 2 --clients 10 --rate 1000", is_quiet=True),
+    "ordinary": Case("QoS 2, 10 pairs, 1,000 a second", "--qos 2 --clients 10 --rate 1000"),
+    "sparse": Case("QoS 1, 1 pair, 25 a second", "--qos 1 --clients 1 --rate 25"),
+    "sparse-qos2": Case("QoS 2, 1 pair, 25 a second", "--qos 2 --clients 1 --rate 25"),
     "single": Case("QoS 2, 1 pair, window 1", "--qos 2 --clients 1 --window 1"),
     "qos2-4": pairs(2, 4),
     "qos2-64": pairs(2, 64, reads_memory=True),
+    "keys": Case("QoS 1 with keys, 4 pairs", "--qos 1 --clients 4 --window 100 -V 5 --keys", ()),
     "qos1-4": pairs(1, 4, peers=(Mosquitto, Nats)),
     "qos1-16": pairs(1, 16, peers=(RabbitMq,)),
     "qos1-64": pairs(1, 64),
     "fan-out": Case("QoS 1 to 100 subscribers", "--scenario fan-out --qos 1 --clients 100 --window 100"),
     "waiting": Case("QoS 1, 4,000 pairs, window 1, 16 B", "--qos 1 --clients 4000 --window 1 --size 16"),
-    "quiet-1000": Case("QoS 1, 1,000 pairs, one a second each", "--qos 1 --clients 1000 --rate 1000 --size 16", is_quiet=True),
+    "quiet-1000": Case("QoS 1, 1,000 pairs, one a second each", "--qos 1 --clients 1000 --rate 1000 --size 16"),
     # With a thousand pairs, these two need minutes for each turn, and take a core from the others meanwhile.
     "quiet-50": Case("QoS 1, 50 pairs, one a second each", "--qos 1 --clients 50 --rate 50 --size 16", (Nats, RabbitMq)),
-    "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16", is_quiet=True),
+    "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16"),
     "large": Case("QoS 1, 4 pairs, window 20, 64 KiB", "--qos 1 --clients 4 --window 20 --size 65536"),
     "broadcast": Case("QoS 1, 5 publishers to 1,000 subscribers, 250,000 a second", "--scenario broadcast --qos 1 --clients 1000 --hubs 5 --rate 250 --size 16"),
     "qos0-64": pairs(0, 64, peers=(Mosquitto, Nats)),
@@ -88,6 +89,8 @@ def parse():
     program = os.environ.get("QUARTET_BIN", TARGET / "release/quartet")
     parser.add_argument("--program", type=Path, default=program, help="the quartet to measure (default: %(default)s)")
     parser.add_argument("--baseline", type=Path, metavar="PROGRAM", action="append", default=[], help="another build of quartet, measured in the same turns; may be repeated")
+    parser.add_argument("--mosquitto", type=Path, metavar="PROGRAM", help="the Mosquitto to measure (default: the newest that is installed)")
+    parser.add_argument("--alone", action="store_true", help="measure only Quartet and its baselines")
     parser.add_argument("--out", type=Path, default=TARGET / "bench", help="for the results and the brokers' data (default: %(default)s)")
     options = parser.parse_args()
     if unknown := set(options.cases) - set(CASES):
@@ -97,6 +100,9 @@ def parse():
     for program in [options.program, *options.baseline]:
         if not os.access(program, os.X_OK):
             parser.error(f"{program} is no program; `make build` builds one")
+    if options.mosquitto and not os.access(options.mosquitto, os.X_OK):
+        parser.error(f"{options.mosquitto} is no program")
+    Mosquitto.given = options.mosquitto and options.mosquitto.absolute()
     options.out, options.program = options.out.resolve(), options.program.resolve()
     return options
 
@@ -114,7 +120,7 @@ def main():
     for name in options.cases or CASES:
         case = CASES[name]
         print(f"measuring: {case.title}", file=sys.stderr)
-        brokers = ours + [Quartet("Quartet, spaced", options.program, "8ms")] * case.is_quiet + [peer() for peer in case.peers]
+        brokers = ours + [peer() for peer in case.peers if not options.alone]
         for broker in brokers:
             run["brokers"][broker.name] = f"{broker.version()}: {broker.setup}" if broker.is_installed() else "is not installed"
         try:
