@@ -353,6 +353,22 @@ async fn an_alias_ends_with_its_connection(stage: Stage) -> Result<()> {
         if stage.is_ours() {
             handshake.publisher.send(&with("", true)).await?;
             handshake.pubrec(1).await?;
+            // The same with an alias that this connection has given another topic.
+            let (other, taken) = (unique("other"), [0x23, 0, 2]);
+            let version = stage.version();
+            handshake
+                .publisher
+                .send(&frame::publish_with(version, &other, "", 0, None, false, false, &taken))
+                .await?;
+            let mut reader = stage.connect(&Connect::clean(version, unique("reader"))).await?;
+            handshake.publisher.silence().await?;
+            reader.subscribe(1, &[(&other, 2)]).await?;
+            handshake
+                .publisher
+                .send(&frame::publish_with(version, "", "once", 2, Some(1), true, false, &taken))
+                .await?;
+            handshake.pubrec(1).await?;
+            reader.silence().await?;
             let unknown = frame::publish_with(stage.version(), "", "other", 2, Some(2), true, false, &alias);
             handshake.publisher.send(&unknown).await?;
             ensure!(handshake.publisher.receive_ack(AckKind::PubRec, 2).await? == 0x80);

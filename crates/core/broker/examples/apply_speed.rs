@@ -173,6 +173,7 @@ impl Driver {
                 verdict: PublishVerdict::Admit,
                 dup: false,
                 key: None,
+                marks: Default::default(),
             })
         });
         let mut count = self.entry(publishes, true);

@@ -63,6 +63,7 @@ impl Core {
             verdict: PublishVerdict::Admit,
             dup: false,
             key: None,
+            marks: Default::default(),
         })));
     }
 

@@ -204,7 +204,9 @@ pub use values::message::stored::StoredMessage;
 pub use values::message::{Message, MessageHandle, PublishedBy};
 pub use values::mutants::{Mutant, Mutants};
 pub use values::principal::{Principal, Revocation};
-pub use values::publish::{KeyRefusal, Publish, PublishOutcome, PublishVerdict, Relayed, SavedOutcome};
+pub use values::publish::{
+    KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, SavedOutcome,
+};
 pub use values::receiver::{
     GroupId, MAX_COLLECTORS, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
     dead_letter_queue_name, link_client_id, link_name,

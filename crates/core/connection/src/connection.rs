@@ -351,6 +351,7 @@ impl Connection {
             verdict,
             dup: false,
             key: None,
+            marks: Default::default(),
         })
     }
 

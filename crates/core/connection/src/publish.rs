@@ -12,7 +12,9 @@ use alloc::vec::Vec;
 use core::num::NonZeroU16;
 
 use bytes::Bytes;
-use quartet_broker::{ConnectionCommand, Message, Publish, PublishVerdict, SessionSlot, mutant};
+use quartet_broker::{
+    ConnectionCommand, Message, Publish, PublishMarks, PublishVerdict, SessionSlot, mutant,
+};
 use quartet_packet::{
     self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic, Utf8String,
 };
@@ -93,6 +95,7 @@ impl Objection {
 struct Checked {
     message: Message,
     key: Option<Box<Utf8String>>,
+    marks: PublishMarks,
     objection: Option<Objection>,
     /// The error that closes the connection if no reason code can report the rejection (at QoS 0, or in MQTT 3.x).
     fatal: Option<Error>,
@@ -135,10 +138,14 @@ impl Connection {
         let packet::Publish {
             topic, topic_alias, qos, retain, message_expiry, properties, payload, dup, ..
         } = publish;
+        // The broker reports habits from cluster version 7 on, which also knows the marks.
+        let has_marks = self.habits.is_some();
+        let is_resend = dup && qos > QoS::AtMostOnce && has_marks;
+        let is_resent_by_alias = is_resend && topic.is_none();
         let mut topic = match topic_alias {
             // Paho for Java resends a packet as it was, with the alias of the old connection. If that closed the connection, it would
             // never publish again.
-            Some(alias) if dup && qos > QoS::AtMostOnce && self.habits.is_some() => {
+            Some(alias) if is_resend => {
                 match self.inbound_aliases.resolve(topic.clone(), alias).ok().or(topic) {
                     Some(topic) => topic,
                     None => return self.without_topic(alias, qos),
@@ -148,7 +155,9 @@ impl Connection {
             // The decoder refuses a PUBLISH with neither a topic nor an alias.
             None => topic.ok_or_else(|| self.fault())?,
         };
+        let may_have_key_in_topic = topic.is_dollar();
         let key = self.take_key(&mut topic, &properties);
+        let has_key_in_properties = has_marks && !may_have_key_in_topic && matches!(key, Ok(Some(_)));
         let most = usize::try_from(self.config.maximum_properties_size).unwrap_or(usize::MAX);
         let is_large = properties.as_bytes().len() > most;
         if is_large {
@@ -181,6 +190,7 @@ impl Connection {
                 id: None,
             },
             key: key.ok().flatten(),
+            marks: PublishMarks { is_resent_by_alias, has_key_in_properties },
             objection,
             fatal: bad_character.or(is_too_long.then_some(Error::TopicTooLong)),
         })
@@ -190,7 +200,8 @@ impl Connection {
     fn without_topic(&mut self, alias: NonZeroU16, qos: QoS) -> Result<Checked, Error> {
         let topic = Topic::try_from(format!("(topic alias {alias})").as_str()).map_err(|_| self.fault())?;
         let message = Message { topic, qos, ..Message::lost() };
-        Ok(Checked { message, key: None, objection: Some(Objection::StaleAlias), fatal: None })
+        let (marks, objection) = (PublishMarks::default(), Some(Objection::StaleAlias));
+        Ok(Checked { message, key: None, marks, objection, fatal: None })
     }
 
     /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. Its idempotency key is ignored: the message
@@ -198,7 +209,7 @@ impl Connection {
     fn publish_at_most_once(
         &mut self,
         session: SessionSlot,
-        Checked { mut message, objection, fatal, key: _ }: Checked,
+        Checked { mut message, objection, fatal, key: _, marks: _ }: Checked,
         dup: bool,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
@@ -218,8 +229,16 @@ impl Connection {
         // Use the log if the message changes the state (retained or delayed), or if direct routing would overtake an unanswered command.
         if retains || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();
-            let publish =
-                Publish { connection: self.id, session, packet_id: None, message, verdict, dup, key: None };
+            let publish = Publish {
+                connection: self.id,
+                session,
+                packet_id: None,
+                message,
+                verdict,
+                dup,
+                key: None,
+                marks: PublishMarks::default(),
+            };
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
         } else {
             detach(&mut message);
@@ -231,7 +250,7 @@ impl Connection {
     fn begin_handshake(
         &mut self,
         session: SessionSlot,
-        Checked { mut message, objection, fatal, key }: Checked,
+        Checked { mut message, objection, fatal, key, marks }: Checked,
         packet_id: PacketId,
         dup: bool,
         outputs: &mut Vec<Output>,
@@ -259,8 +278,16 @@ impl Connection {
         }
         let by_disk = self.refuse_while_disk_is_short(&mut message, is_open);
         let verdict = objection.map_or(by_disk, Objection::verdict);
-        let publish =
-            Publish { connection: self.id, session, packet_id: Some(packet_id), message, verdict, dup, key };
+        let publish = Publish {
+            connection: self.id,
+            session,
+            packet_id: Some(packet_id),
+            message,
+            verdict,
+            dup,
+            key,
+            marks,
+        };
         if !self.deferred.absorbs(&publish) {
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
         }

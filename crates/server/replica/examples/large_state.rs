@@ -217,6 +217,7 @@ impl Node {
                 verdict,
                 dup: false,
                 key: None,
+                marks: Default::default(),
             }))
             .await;
         }

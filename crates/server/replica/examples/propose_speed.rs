@@ -89,6 +89,7 @@ impl Driver {
             verdict: PublishVerdict::Admit,
             dup: false,
             key: None,
+            marks: Default::default(),
         })
     }
 

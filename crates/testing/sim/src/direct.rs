@@ -78,6 +78,7 @@ pub(crate) fn publish((serial, session): Sender, packet_id: u16, qos: QoS, dup: 
         verdict: PublishVerdict::Admit,
         dup,
         key: None,
+        marks: Default::default(),
     })
 }
 

@@ -247,7 +247,7 @@ impl Publish {
         session: &Session,
         broker: &Broker,
     ) -> NonZeroU64 {
-        if self.verdict == PublishVerdict::StaleAlias
+        if (self.verdict == PublishVerdict::StaleAlias || self.marks.is_resent_by_alias)
             && let Some(held) = session.inbound.held_content(packet_id)
         {
             return held;

@@ -43,6 +43,18 @@ pub struct Publish {
     pub dup: bool,
     /// The message's idempotency key. It is set only at QoS 1 or 2, and only if the setting `idempotency_keys` is on.
     pub key: Option<Box<Utf8String>>,
+    /// How the client has sent the topic and the key.
+    pub marks: PublishMarks,
+}
+
+/// Facts about the packet behind a [`Publish`]. Nodes set them from cluster version 7 on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct PublishMarks {
+    /// A resend that had only a topic alias. The alias may have meant another topic on the connection of the original, so the message is
+    /// a duplicate whenever its packet identifier is held.
+    pub is_resent_by_alias: bool,
+    /// The idempotency key is a user property of the message, so the log does not store it a second time.
+    pub has_key_in_properties: bool,
 }
 
 /// The result of a publish request with an idempotency key ([`PublishOnce`](crate::commands::publish_once::PublishOnce)), such as one over

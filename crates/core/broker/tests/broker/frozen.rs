@@ -180,6 +180,7 @@ fn new_session_that_reuses_a_table_index_inherits_no_stored_messages() {
                     verdict,
                     dup: false,
                     key: None,
+                    marks: Default::default(),
                 }),
             );
         }

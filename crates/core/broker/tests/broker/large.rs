@@ -129,6 +129,7 @@ impl Cluster {
                 verdict: PublishVerdict::Admit,
                 dup: false,
                 key: None,
+                marks: Default::default(),
             })
             .into(),
         ))

@@ -126,6 +126,7 @@ impl Cluster {
             verdict,
             dup: false,
             key: None,
+            marks: Default::default(),
         }));
         effects.iter().any(|effect| matches!(effect, Effect::Send { packet: ServerPacket::PubAck(..), .. }))
     }

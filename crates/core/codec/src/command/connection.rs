@@ -19,8 +19,9 @@ use alloc::vec::Vec;
 use core::num::{NonZeroU16, NonZeroU32};
 
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, LogIndex, Login, Origin,
-    Principal, Publish, PublishVerdict, SessionSlot, SetGrants, Subscribe, Unsubscribe, Will,
+    Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, IDEMPOTENCY_KEY, LogIndex,
+    Login, Origin, Principal, Publish, PublishMarks, PublishVerdict, SessionSlot, SetGrants, Subscribe,
+    Unsubscribe, Will,
 };
 use quartet_packet::{PacketId, QoS, ReasonCode, Version};
 
@@ -180,8 +181,14 @@ pub(super) fn disconnect(origin: Origin, reader: &mut Reader) -> Result<Disconne
     })
 }
 
+/// The flags behind the message of a PUBLISH. Before cluster version 7 there is only the first.
+const DUP: u8 = 1;
+const RESENT_BY_ALIAS: u8 = 2;
+const KEY_IN_PROPERTIES: u8 = 4;
+
 pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
-    let Publish { connection, session, packet_id, message, verdict, dup, key } = command;
+    let Publish { connection, session, packet_id, message, verdict, dup, key, marks } = command;
+    let PublishMarks { is_resent_by_alias, has_key_in_properties } = *marks;
     put_head(out, kind::PUBLISH, *connection, *session);
     out.optional_packet_id(*packet_id);
     match verdict {
@@ -191,30 +198,45 @@ pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
         PublishVerdict::StaleAlias => out.reason(ReasonCode::TopicAliasInvalid),
     }
     put_message(out, message);
-    if *dup || key.is_some() {
-        out.bool(*dup);
+    let flags = u8::from(*dup) * DUP
+        | u8::from(is_resent_by_alias) * RESENT_BY_ALIAS
+        | u8::from(has_key_in_properties) * KEY_IN_PROPERTIES;
+    if flags != 0 || key.is_some() {
+        out.u8(flags);
     }
-    key.iter().for_each(|key| out.bytes(key.as_bytes()));
+    if let Some(key) = key
+        && !has_key_in_properties
+    {
+        out.bytes(key.as_bytes());
+    }
 }
 
 pub(super) fn publish(origin: Origin, reader: &mut Reader) -> Result<Publish, Malformed> {
-    let publish = Publish {
-        connection: connection(origin, reader)?,
-        session: slot(reader)?,
-        packet_id: reader.optional_packet_id()?,
-        verdict: match reader.reason()? {
-            ReasonCode::Success => PublishVerdict::Admit,
-            ReasonCode::TopicAliasInvalid => PublishVerdict::StaleAlias,
-            refusal => PublishVerdict::Refuse(refusal),
-        },
-        message: message(reader)?,
-        dup: reader.trailing(Reader::bool)?.unwrap_or(false),
-        key: reader.trailing(Reader::string)?.map(Box::new),
+    let (connection, session) = (connection(origin, reader)?, slot(reader)?);
+    let packet_id = reader.optional_packet_id()?;
+    let verdict = match reader.reason()? {
+        ReasonCode::Success => PublishVerdict::Admit,
+        ReasonCode::TopicAliasInvalid => PublishVerdict::StaleAlias,
+        refusal => PublishVerdict::Refuse(refusal),
     };
-    if publish.packet_id.is_none() != (publish.message.qos == QoS::AtMostOnce) {
+    let message = message(reader)?;
+    if packet_id.is_none() != (message.qos == QoS::AtMostOnce) {
         return Err(reader.malformed("a packet identifier at qos 0, or none above it"));
     }
-    Ok(publish)
+    let flags = reader.trailing(Reader::u8)?.unwrap_or(0);
+    if flags & !(DUP | RESENT_BY_ALIAS | KEY_IN_PROPERTIES) != 0 {
+        return Err(reader.malformed("an unknown flag of a PUBLISH"));
+    }
+    let marks = PublishMarks {
+        is_resent_by_alias: flags & RESENT_BY_ALIAS != 0,
+        has_key_in_properties: flags & KEY_IN_PROPERTIES != 0,
+    };
+    let key = match marks.has_key_in_properties {
+        true => message.properties.last_user_property(IDEMPOTENCY_KEY),
+        false => reader.trailing(Reader::string)?,
+    };
+    let (dup, key) = (flags & DUP != 0, key.map(Box::new));
+    Ok(Publish { connection, session, packet_id, message, verdict, dup, key, marks })
 }
 
 pub(super) fn put_acknowledge(out: &mut Writer<'_>, command: &Acknowledge) {

@@ -138,6 +138,7 @@ fn publish() {
         verdict: PublishVerdict::Admit,
         dup: false,
         key: None,
+        marks: Default::default(),
     };
     golden(ConnectionCommand::Publish(publish.clone()), b"\x03\xac\x02\x05\x01\x02\x00\x02\x03a/b\x05hello");
     golden(

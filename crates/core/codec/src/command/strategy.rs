@@ -10,8 +10,8 @@ use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, ClusterCommand, Configure, Connect, ConnectionCommand,
     ConnectionId, Disconnect, EndSession, FilterRequest, LoadAccess, LogIndex, Message,
     NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
-    PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS, SessionSlot, Settings,
-    Subscribe, Unsubscribe, Upgrade, VoteDigest, Will,
+    PublishMarks, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS,
+    SessionSlot, Settings, Subscribe, Unsubscribe, Upgrade, VoteDigest, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -128,6 +128,7 @@ fn publish() -> impl Strategy<Value = ConnectionCommand> {
                 verdict,
                 dup: session.0 % 2 == 0,
                 key: None,
+                marks: PublishMarks { is_resent_by_alias: session.0 % 3 == 0, has_key_in_properties: false },
             })
         },
     )

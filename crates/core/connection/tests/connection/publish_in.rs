@@ -572,6 +572,7 @@ fn resend_with_an_alias_of_the_old_connection_is_left_to_the_broker() {
         pair.send(Packet::Publish(resend));
         let Some(ConnectionCommand::Publish(proposed)) = pair.proposed.pop() else { panic!("{packet_id}") };
         assert_eq!((proposed.verdict, proposed.message.topic.as_str() == "t"), (verdict, verdict == admit));
+        assert_eq!(proposed.marks.is_resent_by_alias, !has_topic && verdict == admit);
     }
     pair.deliver(ServerPacket::PubRec(id(1), PublishVerdict::STALE_ALIAS_CODE));
     assert!(format!("{:?}", pair.received.last()).contains("topic_alias_maximum = 0"));

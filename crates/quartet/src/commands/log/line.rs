@@ -235,6 +235,7 @@ mod tests {
             verdict,
             dup: false,
             key: None,
+            marks: Default::default(),
         });
         LoggedCommand {
             position: 0,

@@ -90,6 +90,7 @@ mod tests {
                 verdict,
                 dup: false,
                 key: None,
+                marks: Default::default(),
             }))
         };
         assert!(published_topic(&proposed(PublishVerdict::Admit)).is_some());

@@ -316,6 +316,7 @@ impl LinkSession for TakenLink {
                             verdict,
                             dup,
                             key: None,
+                            marks: Default::default(),
                         })
                     }
                 };

@@ -74,6 +74,7 @@ fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [
             verdict: PublishVerdict::Admit,
             dup: false,
             key: None,
+            marks: Default::default(),
         }),
         ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None }),
         ConnectionCommand::Disconnect(Disconnect::lost(connection, session)),

@@ -165,6 +165,7 @@ mod tests {
             verdict: PublishVerdict::Admit,
             dup: false,
             key: None,
+            marks: Default::default(),
         })
     }
 

@@ -341,6 +341,7 @@ impl Client {
                 verdict: PublishVerdict::Admit,
                 dup: false,
                 key: None,
+                marks: Default::default(),
             }),
         )
         .await;

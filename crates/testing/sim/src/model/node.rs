@@ -246,6 +246,7 @@ impl ModelState {
                         verdict,
                         dup: false,
                         key: None,
+                        marks: Default::default(),
                     }),
                 );
                 return Some(());

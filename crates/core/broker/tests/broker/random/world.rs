@@ -333,6 +333,7 @@ impl World {
                     },
                     dup: topic % 2 == 0,
                     key: None,
+                    marks: Default::default(),
                 })
                 .into()
             }

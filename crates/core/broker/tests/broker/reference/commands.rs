@@ -87,6 +87,7 @@ pub(crate) fn publish_as(
         verdict: PublishVerdict::Admit,
         dup: false,
         key: Some(Box::new(text(&spec.number.to_string()))),
+        marks: Default::default(),
     })
     .into()
 }

@@ -18,6 +18,7 @@
 //! alice UNSUBSCRIBE a, b/#
 //! alice REPLAYED                              alice's node has written the last batch of retained messages at QoS 0
 //! alice PUBLISH t "" dup stale_alias          a resend with a topic alias of an earlier connection
+//! alice PUBLISH t "" dup by_alias             a resend with only a topic alias, which this connection has defined
 //! alice BATCH 300                             alice's node reports that she acknowledges 300 messages at a time
 //! alice CLOSEWINDOW                           alice's node stops
 //! alice WINDOW 3                              alice's node limits her to 3 open QoS 2 handshakes

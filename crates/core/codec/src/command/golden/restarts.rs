@@ -3,7 +3,7 @@
 
 use core::num::{NonZeroU16, NonZeroU64};
 
-use quartet_broker::{Era, KeyScope, MessageId};
+use quartet_broker::{Era, IDEMPOTENCY_KEY, KeyScope, MessageId, PublishMarks};
 
 use super::*;
 
@@ -41,6 +41,7 @@ fn idempotency_key_of_publish_is_encoded_after_the_dup_flag() {
             verdict,
             dup: false,
             key,
+            marks: Default::default(),
         })
     };
     appends(publish(None), publish(Some(text("k").into())), b"\x00\x01k");
@@ -112,4 +113,23 @@ fn message_id_is_encoded_after_the_message_and_sets_the_highest_flag_bit() {
     expected[0] |= 0x80;
     let era = Era(NonZeroU64::new(0x0605_0403_0201).expect("not 0"));
     assert_eq!(bytes(Some(MessageId { era, number: 300 })), expected);
+}
+
+#[test]
+fn key_among_the_properties_is_only_a_flag() {
+    let property = PublishProperty::UserProperty(text(IDEMPOTENCY_KEY), text("k"));
+    let properties = PublishProperties::new([property]).expect("valid");
+    let publish = |key: Option<&'static str>| {
+        ConnectionCommand::Publish(Publish {
+            connection: CONNECTION,
+            session: SESSION,
+            packet_id: Some(id(1)),
+            message: Message { properties: properties.clone(), ..message() },
+            verdict: PublishVerdict::Admit,
+            dup: false,
+            key: key.map(|key| text(key).into()),
+            marks: PublishMarks { is_resent_by_alias: false, has_key_in_properties: key.is_some() },
+        })
+    };
+    appends(publish(None), publish(Some("k")), b"\x04");
 }

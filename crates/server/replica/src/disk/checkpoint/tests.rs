@@ -139,6 +139,7 @@ impl Living {
             verdict: PublishVerdict::Admit,
             dup: false,
             key: None,
+            marks: Default::default(),
         };
         self.apply(ConnectionCommand::Publish(publish));
     }

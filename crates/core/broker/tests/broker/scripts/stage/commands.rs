@@ -5,11 +5,11 @@ use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, BudgetBasis, ChangeLink, ClusterCommand,
     Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest,
     LinkChange, LoadAccess, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges,
-    NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishOnce, PublishSystem,
-    PublishVerdict, QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource,
-    RelayStep, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot,
-    SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
-    WhenQueueFull, Will,
+    NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishMarks, PublishOnce,
+    PublishSystem, PublishVerdict, QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay,
+    RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder,
+    SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade,
+    VoteDigest, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -206,6 +206,10 @@ impl Stage {
                     },
                     dup: line.has("dup"),
                     key: line.text("key").map(text).transpose()?.map(Box::new),
+                    marks: PublishMarks {
+                        is_resent_by_alias: line.has("by_alias"),
+                        has_key_in_properties: false,
+                    },
                 })
                 .into())
             }
