@@ -217,6 +217,11 @@ impl Replica {
         self.parts.view.wait_until_performed(index).await;
     }
 
+    /// Waits until an entry after `index` may have begun or ended a session.
+    pub async fn wait_for_change_of_owner(&self, index: LogIndex) {
+        self.parts.view.owner_changed.subscribe().wait_for(|changed| *changed > index).await.ok();
+    }
+
     /// The connection that owns the session of this client, as far as this node knows.
     #[must_use]
     pub fn owner_of(&self, client_id: &Utf8String) -> Option<ConnectionId> {

@@ -31,6 +31,8 @@ pub(crate) struct View {
     pub(crate) roster: Arc<RwLock<Roster>>,
     /// Announces the clients whose sessions operators have ended. It buffers as many as one entry can end.
     pub(crate) ended: broadcast::Sender<Utf8String>,
+    /// The last entry that may have begun or ended a session. A late CONNECT is compared only with such entries (invariant 8).
+    pub(crate) owner_changed: watch::Sender<LogIndex>,
     pub(crate) has_links: watch::Sender<bool>,
     /// This node's id and current boot (incarnation). Set when the boot's NodeUp command is applied here.
     pub(crate) origin: watch::Sender<Option<Origin>>,
@@ -73,6 +75,7 @@ impl View {
             access,
             roster,
             ended,
+            owner_changed: watch::Sender::default(),
             has_links,
             origin,
             serving,
@@ -87,8 +90,9 @@ impl View {
     /// Rebuilds the view after the whole state was replaced, as by a snapshot. This takes long if there are many subscriptions.
     pub(crate) fn replace(&self, applier: &Applier) {
         let routes = applier.broker.routes();
-        *self.departures.write() =
-            Departures::after(LogIndex(applier.last_applied.map_or(0, |last| last.index)));
+        let index = LogIndex(applier.last_applied.map_or(0, |last| last.index));
+        *self.departures.write() = Departures::after(index);
+        self.owner_changed.send_replace(index);
         *self.routes.write() = routes;
         self.access.send_replace(applier.broker.access().clone());
         self.follow(applier);

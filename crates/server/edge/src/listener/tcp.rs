@@ -2,7 +2,7 @@
 //!
 //! While a connection waits in the kernel's accept queue, its client may close it and connect to another node. To recognise such stale
 //! connections, each accepted socket comes with a Raft log index that is known to precede the connection: the last index applied here while
-//! the accept queue was empty.
+//! the accept queue was empty. That index is compared only with entries that begin or end a session, so other entries wake no listener.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use quartet_replica::Replica;
 use super::keepalive;
 use crate::system;
 
-/// The delay between applying a log entry and checking again whether the accept queue is empty. If a client moves between nodes within this
+/// The delay between applying such an entry and checking again whether the accept queue is empty. If a client moves between nodes within this
 /// time, sends everything in one write and closes, its new connection may be mistaken for a stale one.
 const LOOK: Duration = Duration::from_millis(5);
 
@@ -99,7 +99,7 @@ impl TcpAcceptor {
                 Err(error) => return Err(error),
             }
             let goes_on = async {
-                replica.wait_until_applied(LogIndex(applied.0 + 1)).await;
+                replica.wait_for_change_of_owner(applied).await;
                 tokio::time::sleep(LOOK).await;
             };
             tokio::select! {

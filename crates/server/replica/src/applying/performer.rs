@@ -74,6 +74,9 @@ impl Performer {
             self.sink.perform(LogIndex(index), outcome.deliveries);
         }
         view.set_performed(index);
+        if outcome.routes.iter().any(changes_owner) {
+            view.owner_changed.send_replace(LogIndex(index));
+        }
         if !drained.is_empty() {
             // The queued messages were delivered: from now on QoS 0 messages for these sessions may be sent outside the log.
             let mut routes = view.routes.write();
@@ -145,6 +148,11 @@ impl Performer {
         }
         drained
     }
+}
+
+/// Whether a change gives a session to a connection or a link, or takes it away.
+fn changes_owner(change: &RouteChange) -> bool {
+    matches!(change, RouteChange::Attached { .. } | RouteChange::Detached { .. } | RouteChange::Link { .. })
 }
 
 fn new_session(effect: &ConnectionEffect) -> Option<SessionSlot> {
