@@ -615,7 +615,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Hello",
             );
@@ -637,7 +637,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Format",
             );
@@ -662,7 +662,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Announce",
             );
@@ -684,7 +684,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Fence",
             );
@@ -710,7 +710,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Append",
             );
@@ -732,7 +732,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Vote",
             );
@@ -756,7 +756,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/TransferLeader",
             );
@@ -781,7 +781,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/LeaderGone",
             );
@@ -803,7 +803,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/IsLed",
             );
@@ -828,7 +828,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Snapshot",
             );
@@ -853,7 +853,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/OfferSnapshot",
             );
@@ -878,7 +878,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/FetchState",
             );
@@ -903,7 +903,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/CopyState",
             );
@@ -928,7 +928,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Pulse",
             );
@@ -953,7 +953,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/FetchBacklog",
             );
@@ -978,7 +978,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Propose",
             );
@@ -1000,7 +1000,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/Finish",
             );
@@ -1025,7 +1025,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::peers::codec::SizedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/quartet.peer.v1.Peer/QoS0",
             );
@@ -1304,7 +1304,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = HelloSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1347,7 +1347,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FormatSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1390,7 +1390,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AnnounceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1433,7 +1433,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FenceSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1479,7 +1479,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AppendSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1522,7 +1522,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = VoteSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1567,7 +1567,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TransferLeaderSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1610,7 +1610,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LeaderGoneSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1653,7 +1653,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = IsLedSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1700,7 +1700,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SnapshotSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1745,7 +1745,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = OfferSnapshotSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1791,7 +1791,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FetchStateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1837,7 +1837,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CopyStateSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1883,7 +1883,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PulseSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1929,7 +1929,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FetchBacklogSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1975,7 +1975,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProposeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2018,7 +2018,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FinishSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -2062,7 +2062,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = QoS0Svc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

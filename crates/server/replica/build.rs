@@ -16,7 +16,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed={}", directory.display());
     println!("cargo::rerun-if-env-changed=QUARTET_BLESS");
     let descriptors = protox::compile(["peer.proto"], [directory])?;
-    tonic_prost_build::configure().bytes(".").emit_rerun_if_changed(false).compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .bytes(".")
+        .codec_path("crate::peers::codec::SizedCodec")
+        .emit_rerun_if_changed(false)
+        .compile_fds(descriptors)?;
     let generated = std::fs::read(Path::new(&std::env::var("OUT_DIR")?).join("quartet.peer.v1.rs"))?;
     let stored = directory.join("peer.rs");
     if std::env::var_os("QUARTET_BLESS").is_some() {

@@ -14,6 +14,7 @@
 
 pub(crate) mod channels;
 pub(crate) mod client;
+mod codec;
 pub(crate) mod joined_appends;
 pub(crate) mod peer_identity;
 mod pre_votes;
