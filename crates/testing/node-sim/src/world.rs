@@ -61,6 +61,10 @@ pub(crate) fn run_until(end: Duration, is_done: impl Fn() -> bool) {
     while now() < end && !is_done() {
         HAS_MOVED.store(true, Ordering::Relaxed);
         let next_packet = network::advance();
+        // A packet may have woken a script, which must not wait for the next timer.
+        if is_done() {
+            return;
+        }
         NOW.set(match threads::step() {
             Ok(()) => now() + STEP,
             Err(idle_until) => idle_until.min(next_packet).min(end),
