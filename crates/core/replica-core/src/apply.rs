@@ -47,7 +47,8 @@ pub trait Host {
     fn is_poisoned(&self, position: u32) -> bool;
 
     /// Calls [`Broker::apply`], or [`Broker::end_entry`] if `command` is `None`. Returns false if the call panicked.
-    fn run(&mut self, broker: &mut Broker, command: Option<Command>, effects: &mut Effects) -> bool;
+    /// The command is lent, since each move would copy some hundred bytes.
+    fn run(&mut self, broker: &mut Broker, command: &mut Option<Command>, effects: &mut Effects) -> bool;
 
     /// Whether to compute the packets for the clients of all nodes, and pass them to [`observe`](Self::observe). Otherwise only this node's
     /// packets are computed.
@@ -117,7 +118,7 @@ impl<H: Host> Applying<'_, H> {
         };
         // Each entry ends with some background work. Treat that as one more command after the last, so that a replay can skip it too if it
         // panics.
-        if !self.host.is_poisoned(end) && !self.host.run(self.broker, None, &mut self.effects) {
+        if !self.host.is_poisoned(end) && !self.host.run(self.broker, &mut None, &mut self.effects) {
             return Err(ApplyFailure::Panicked(end));
         }
         self.outcome.faults.add(&self.broker.take_faults());
@@ -148,7 +149,9 @@ impl<H: Host> Applying<'_, H> {
                 {
                     return Err(ApplyFailure::Outdated(cluster_version));
                 }
-                Segment::Cluster(command) => self.apply_command(command.into(), position).map(|()| 1)?,
+                Segment::Cluster(command) => {
+                    self.apply_command(&mut Some(command.into()), position).map(|()| 1)?
+                }
             };
             position = position.saturating_add(count);
         }
@@ -196,43 +199,49 @@ impl<H: Host> Applying<'_, H> {
         position: u32,
     ) -> Result<(), ApplyFailure> {
         let mut command = match decode_connection_command(origin, bytes) {
-            Ok(command) => command,
+            Ok(command) => Some(Command::Connection(command)),
             Err(malformed) => {
                 self.outcome.malformed.push((position, origin.node, malformed));
                 self.broker.poisoned(None, &mut self.effects);
                 return Ok(());
             }
         };
-        if let ConnectionCommand::Publish(publish) = &command
-            && publish.packet_id.is_none()
-            && self.local.is_some_and(|local| local.node != origin.node)
-        {
-            self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
+        let mut watched = None;
+        if let Some(Command::Connection(command)) = &mut command {
+            self.prepare(command, origin, number);
+            watched = WatchedPublish::new(command, self.local, self.broker);
         }
-        if let ConnectionCommand::Disconnect(disconnect) = &command
-            && !disconnect.will_due
-        {
-            self.outcome.left_in_order.insert(disconnect.connection);
-        }
-        if let ConnectionCommand::Publish(publish) = &mut command {
-            publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
-        }
-        let watched = WatchedPublish::new(&command, self.local, self.broker);
-        self.apply_command(command.into(), position)?;
+        self.apply_command(&mut command, position)?;
         self.outcome.warnings.extend(watched.and_then(|watched| watched.warning(self.broker)));
         Ok(())
     }
 
-    fn apply_command(&mut self, command: Command, position: u32) -> Result<(), ApplyFailure> {
+    /// Gives a message its id, and notes what this node must know about a command besides its effects.
+    fn prepare(&mut self, command: &mut ConnectionCommand, origin: Origin, number: CommandNumber) {
+        if let ConnectionCommand::Publish(publish) = command {
+            if publish.packet_id.is_none() && self.local.is_some_and(|local| local.node != origin.node) {
+                self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
+            }
+            self.outcome.tally.publishes += 1;
+            publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
+        } else if let ConnectionCommand::Disconnect(disconnect) = command
+            && !disconnect.will_due
+        {
+            self.outcome.left_in_order.insert(disconnect.connection);
+        }
+    }
+
+    fn apply_command(&mut self, command: &mut Option<Command>, position: u32) -> Result<(), ApplyFailure> {
         if self.host.is_poisoned(position) {
             self.outcome.tally.poisoned += 1;
             let closes = !mutant!(self.broker.mutants(), PoisonedClientKept);
-            self.broker.poisoned(command.connection().filter(|_| closes), &mut self.effects);
+            let connection = command.as_ref().and_then(Command::connection);
+            self.broker.poisoned(connection.filter(|_| closes), &mut self.effects);
             return Ok(());
         }
         self.outcome.tally.applied += 1;
         self.host
-            .run(self.broker, Some(command), &mut self.effects)
+            .run(self.broker, command, &mut self.effects)
             .then_some(())
             .ok_or(ApplyFailure::Panicked(position))
     }

@@ -139,8 +139,8 @@ impl Host for Process<'_> {
         self.poisoned.contains(&Poisoned { index: self.index, position })
     }
 
-    fn run(&mut self, broker: &mut Broker, command: Option<Command>, effects: &mut Effects) -> bool {
-        let is_on = |asked: &Option<Arc<str>>| match (&command, asked) {
+    fn run(&mut self, broker: &mut Broker, command: &mut Option<Command>, effects: &mut Effects) -> bool {
+        let is_on = |asked: &Option<Arc<str>>| match (&*command, asked) {
             (Some(Command::Connection(ConnectionCommand::Publish(publish))), Some(topic)) => {
                 publish.message.topic.as_bytes() == topic.as_bytes()
             }
@@ -150,7 +150,7 @@ impl Host for Process<'_> {
             self.faults.count(FaultKind::Message);
         }
         let (diverges, panics) = (is_on(&self.hooks.diverge_on_topic), is_on(&self.hooks.panic_on_topic));
-        let run = || match command {
+        let run = || match command.take() {
             // Simulates a fault of this node's memory: all other nodes apply the command.
             Some(_) if diverges => {}
             Some(command) => {

@@ -1,5 +1,6 @@
 //! The inbound gate: checks the user, bans, the ACL and the limits for every message that goes through the log.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
@@ -91,8 +92,9 @@ pub(crate) enum Refusal {
 /// before it is [published](Self::publish).
 #[must_use]
 pub(crate) struct Accepted {
-    /// The message and its receivers. `None` for a delayed message, whose receivers are found when it is due.
-    fan_out: Option<FanOut>,
+    /// The message and its receivers. `None` for a delayed message, whose receivers are found when it is due. Boxed, since each move
+    /// would copy some hundred bytes.
+    fan_out: Option<Box<FanOut>>,
     /// Whether the publisher has to slow down, because its message uses the reserve above a full queue's limit.
     pub(crate) is_throttled: bool,
 }
@@ -119,12 +121,12 @@ impl Refusal {
 impl Accepted {
     /// Whether the message has a receiver. Always true for a delayed message, whose receivers are not known yet.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.fan_out.as_ref().is_none_or(FanOut::is_wanted)
+        self.fan_out.as_deref().is_none_or(FanOut::is_wanted)
     }
 
     /// The number of copies to deliver, which is the cost of publishing in work units.
     pub(crate) fn width(&self) -> u32 {
-        self.fan_out.as_ref().map_or(0, FanOut::width)
+        self.fan_out.as_deref().map_or(0, FanOut::width)
     }
 
     /// Delivers the message to its receivers.
@@ -181,7 +183,7 @@ impl Broker {
         content: Content,
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
-        let mut fan_out = match content {
+        let mut fan_out = Box::new(match content {
             Content::Stored(stored) if self.may_publish(publisher, &stored.topic, None) => {
                 FanOut::of_stored(self, stored, publisher.session())
             }
@@ -205,7 +207,7 @@ impl Broker {
                 self.route(publisher, message)
             }
             Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
-        };
+        });
         let mut is_throttled = false;
         match publisher.at_full_queue(
             self.cluster.has(Capability::FailedJobsKept) && !mutant!(self.cluster.mutants, FailedJobDropped),
@@ -219,7 +221,7 @@ impl Broker {
                 QueueAdmission::Reserve => is_throttled = true,
                 QueueAdmission::Free => {}
             },
-            AtFullQueue::Exceed => fan_out = fan_out.admitted(),
+            AtFullQueue::Exceed => *fan_out = fan_out.admitted(),
             AtFullQueue::UseReserve => {}
         }
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })

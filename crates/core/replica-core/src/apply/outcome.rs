@@ -53,6 +53,8 @@ pub struct EntryOutcome {
 pub struct Tally {
     /// Commands that were applied.
     pub applied: u64,
+    /// Those of them that were a client's PUBLISH.
+    pub publishes: u64,
     /// Resent commands that were skipped, because their sequence number was already applied.
     pub repeated: u64,
     /// Batches of one node's commands that were dropped, because an earlier command of that node never reached the log.
