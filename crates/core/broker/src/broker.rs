@@ -283,6 +283,12 @@ impl Broker {
         self.receivers.sessions.indexes().totals().subscriptions
     }
 
+    /// Whether any connected client or link has a message whose acknowledgement is not applied yet.
+    #[must_use]
+    pub fn has_open_deliveries(&self) -> bool {
+        self.receivers.sessions.indexes().totals().connected_inflight > 0
+    }
+
     /// Compares the state digests that nodes have reported for a log index. Only `voters` count towards the majority.
     #[must_use]
     pub fn digest_verdict(&self, index: LogIndex, voters: &[NodeId]) -> DigestVerdict {

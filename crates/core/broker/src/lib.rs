@@ -135,7 +135,9 @@ pub use receivers::session::inbound::compat::repetitions::{RememberedMessage, Re
 pub use receivers::session::inbound::outcomes::Outcomes;
 pub use receivers::session::inflight::{Inflight, InflightMessage};
 pub use receivers::session::outbound::freeing::FreeingAnswers;
-pub use receivers::session::outbound::window::{ClosedTo, SMALLEST_READER_WINDOW, WindowLimits};
+pub use receivers::session::outbound::window::{
+    ClosedTo, SMALLEST_READER_WINDOW, SMALLEST_WINDOW_BYTES, WindowLimits,
+};
 pub use receivers::session::replays::Replay;
 pub use receivers::session::will::SessionWill;
 pub use receivers::stream::used_positions::UsedPositions;

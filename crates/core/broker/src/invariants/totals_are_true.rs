@@ -21,6 +21,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         sums.on_disk.replace_part(Default::default(), outbound.queue().on_disk());
         sums.waiting += session.waiting();
         sums.inflight += length(outbound.inflight().len());
+        sums.connected_inflight += session.connection.map_or(0, |_| length(outbound.inflight().len()));
         sums.unreleased += u64::from(session.inbound.len());
         sums.subscriptions += length(session.filters.len());
         sums.shared += length(session.filters.shared().count());

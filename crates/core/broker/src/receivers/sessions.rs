@@ -280,6 +280,8 @@ impl Sessions {
         {
             // If `begin` detects an internal inconsistency, it stays recorded in the session until the next call of `change` collects it.
             Arc::make_mut(session).outbound.begin(delivery, None, to, now, effects);
+            let is_connected = session.connection.is_some();
+            self.indexes.totals.connected_inflight += u64::from(is_connected);
             self.indexes.totals.inflight += 1;
             self.indexes.totals.waiting += 1;
         } else {

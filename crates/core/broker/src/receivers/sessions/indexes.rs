@@ -27,6 +27,8 @@ pub(crate) struct Totals {
     pub(crate) on_disk: Amount,
     pub(crate) waiting: u64,
     pub(crate) inflight: u64,
+    /// The part of `inflight` in sessions that have a connection.
+    pub(crate) connected_inflight: u64,
     pub(crate) unreleased: u64,
     pub(crate) subscriptions: u64,
     pub(crate) shared: u64,
@@ -87,6 +89,7 @@ impl IndexedProperties {
                 on_disk: outbound.queue().on_disk(),
                 waiting: session.waiting(),
                 inflight: length(outbound.inflight().len()),
+                connected_inflight: session.connection.map_or(0, |_| length(outbound.inflight().len())),
                 unreleased: u64::from(session.inbound.len()),
                 subscriptions: length(session.filters.len()),
                 shared: u64::from(session.filters.shared_len()),
@@ -337,6 +340,8 @@ impl Indexes {
         totals.on_disk.replace_part(before.totals.on_disk, after.totals.on_disk);
         totals.waiting = totals.waiting + after.totals.waiting - before.totals.waiting;
         totals.inflight = totals.inflight + after.totals.inflight - before.totals.inflight;
+        totals.connected_inflight =
+            totals.connected_inflight + after.totals.connected_inflight - before.totals.connected_inflight;
         totals.unreleased = totals.unreleased + after.totals.unreleased - before.totals.unreleased;
         totals.subscriptions =
             totals.subscriptions + after.totals.subscriptions - before.totals.subscriptions;

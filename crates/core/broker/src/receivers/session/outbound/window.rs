@@ -27,7 +27,7 @@ pub const SMALLEST_READER_WINDOW: NonZeroU16 = NonZeroU16::new(20).expect("not 0
 const MAX_RESUMED: u16 = 8192;
 
 /// The unit and the minimum of a send window's byte limit. A lower limit would slow down even a reader of small messages.
-const BYTE_UNIT: u64 = 64 << 10;
+pub const SMALLEST_WINDOW_BYTES: u64 = 64 << 10;
 
 /// Adjustments to the send window of one connection. All fields have their default value while the session is offline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,11 +88,11 @@ impl WindowTerms {
     }
 }
 
-/// The limit on one session's unacknowledged bytes: an equal share of its tenant's storage quota, in units of `BYTE_UNIT`. `None` if the
+/// The limit on one session's unacknowledged bytes: an equal share of its tenant's storage quota, in units of `SMALLEST_WINDOW_BYTES`. `None` if the
 /// tenant has no such quota.
 fn byte_units(tenant: &Tenant) -> Option<NonZeroU16> {
     let share = tenant.quota(Quota::StoredBytes)? / tenant.quota(Quota::Sessions).unwrap_or(1).max(1);
-    NonZeroU16::new(u16::try_from(share / BYTE_UNIT).unwrap_or(u16::MAX).max(1))
+    NonZeroU16::new(u16::try_from(share / SMALLEST_WINDOW_BYTES).unwrap_or(u16::MAX).max(1))
 }
 
 impl WindowLimits {
@@ -145,7 +145,7 @@ impl Outbound {
     fn free_bytes(&self) -> Option<u64> {
         let units = self.window_limits.byte_units.filter(|_| self.sent.owed.is_empty())?;
         Some(
-            (u64::from(units.get()) * BYTE_UNIT)
+            (u64::from(units.get()) * SMALLEST_WINDOW_BYTES)
                 .saturating_sub(self.sent.held.bytes - self.sent.held.job_bytes),
         )
     }
