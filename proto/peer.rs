@@ -450,6 +450,51 @@ pub struct Segment {
     /// The work of applying them. Always set.
     #[prost(uint64, optional, tag = "5")]
     pub steps: ::core::option::Option<u64>,
+    /// How long they may wait for other commands; see replica-core/urgency.rs. Nodes before 0.7.0 neither set nor read it.
+    #[prost(enumeration = "segment::Urgency", tag = "6")]
+    pub urgency: i32,
+}
+/// Nested message and enum types in `Segment`.
+pub mod segment {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Urgency {
+        Urgent = 0,
+        Ordinary = 1,
+        Unawaited = 2,
+    }
+    impl Urgency {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Urgent => "URGENT",
+                Self::Ordinary => "ORDINARY",
+                Self::Unawaited => "UNAWAITED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "URGENT" => Some(Self::Urgent),
+                "ORDINARY" => Some(Self::Ordinary),
+                "UNAWAITED" => Some(Self::Unawaited),
+                _ => None,
+            }
+        }
+    }
 }
 /// Sent once at the beginning, then every second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

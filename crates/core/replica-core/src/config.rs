@@ -17,8 +17,9 @@ pub struct Config {
     pub batch_commands: u32,
     /// The maximum number of entries that a leader has proposed but not yet applied.
     pub entries_in_flight: usize,
-    /// The minimum time between two small log entries. With zero, only the leader's adaptive batching delays entries.
-    pub commit_interval: Duration,
+    /// The minimum time between two small log entries. With zero, only the leader's adaptive batching delays entries. `None`
+    /// leaves it to the setting `group_commit`.
+    pub commit_interval: Option<Duration>,
     /// The node closes its client connections after this time without a leader.
     pub leaderless: Duration,
     /// The leader declares a node down after the node has not answered for this long.

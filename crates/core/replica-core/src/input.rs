@@ -91,6 +91,8 @@ pub struct AppliedEntry<'a> {
     pub voters: &'a dyn Fn() -> Vec<NodeId>,
     /// The entry's size in the log, in bytes.
     pub bytes: u64,
+    /// The number of messages that MQTT clients have published in the entry.
+    pub publishes: u64,
     /// How long it took to apply the entry.
     pub took: Duration,
     /// Whether the entry has a leader's time stamp.

@@ -37,7 +37,7 @@ use clock::{ReplicatedClock, UnsyncedStart};
 use duties::Duties;
 use entry_budget::EntryBudget;
 use queues::Queues;
-use schedule::Schedule;
+use schedule::{Schedule, Spacing};
 use upgrade::UpgradeWait;
 
 /// The state that a node keeps while it is the leader, for one term.
@@ -166,8 +166,14 @@ impl Leader {
         }
     }
 
-    /// The next entry, with as many waiting commands as fit; `None` if none is due.
-    pub(crate) fn next_entry(&mut self, now: Moment, config: &Config, facts: &StateFacts) -> Option<Output> {
+    /// The next entry, with as many waiting commands as fit; `None` if none is due. `groups` says whether group commit is active.
+    pub(crate) fn next_entry(
+        &mut self,
+        now: Moment,
+        config: &Config,
+        facts: &StateFacts,
+        groups: bool,
+    ) -> Option<Output> {
         self.held_until = None;
         if self.in_flight >= config.entries_in_flight || self.clock.is_none() {
             return None;
@@ -176,10 +182,12 @@ impl Leader {
             return None;
         }
         let waiting = self.queues.waiting()?;
-        self.held_until = self
-            .schedule
-            .spaced_until(now, waiting, config.commit_interval)
-            .or_else(|| self.schedule.wait_until(now, waiting));
+        let spacing = match config.commit_interval {
+            Some(interval) => Spacing::Fixed(interval),
+            None if groups => Spacing::GroupCommit,
+            None => Spacing::None,
+        };
+        self.held_until = self.schedule.held_until(now, waiting, spacing);
         if self.held_until.is_some() {
             return None;
         }

@@ -4,7 +4,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use quartet_broker::{
-    Boot, Broker, Capability, ClusterCommand, CommandNumber, LogIndex, NodeId, Origin, Timestamp, mutant,
+    AdvanceTime, Boot, Broker, Capability, ClusterCommand, CommandNumber, LogIndex, NodeId, Origin,
+    Timestamp, mutant,
 };
 
 use crate::backlog::BacklogReads;
@@ -12,6 +13,7 @@ use crate::boot::LocalBoot;
 use crate::checkpoints::CheckpointRule;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
 use crate::digests::DigestVotes;
+use crate::group_commit::GroupCommit;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
 use crate::leader::voters::LeaderHealth;
@@ -58,6 +60,7 @@ pub struct Member {
     checkpoints: CheckpointRule,
     takeover_drain: TakeoverDrain,
     reads: BacklogReads,
+    group_commit: GroupCommit,
     /// Whether there may be new commands to send or append, so that an [`Input::Turn`] is due at once.
     needs_turn: bool,
     check_due: Moment,
@@ -89,6 +92,7 @@ impl Member {
             checkpoints: CheckpointRule::default(),
             takeover_drain: TakeoverDrain::default(),
             reads: BacklogReads::default(),
+            group_commit: GroupCommit::default(),
             needs_turn: false,
             check_due: Moment::START,
             config,
@@ -143,10 +147,12 @@ impl Member {
                 let skips = mutant!(self.config.mutants, LastCommandsNotAwaited);
                 self.takeover_drain
                     .was_read(ticket, if skips { CommandNumber(0) } else { self.window.last() });
+                self.hurry();
                 self.end_waits(outputs);
             }
             Input::Retire => {
                 self.boot.retire(now + self.config.last_commands, self.window.last(), self.window.cursor());
+                self.hurry();
             }
         }
     }
@@ -176,6 +182,18 @@ impl Member {
     #[must_use]
     pub fn has_unsent(&self) -> bool {
         self.window.has_unsent() || !self.cluster.is_empty()
+    }
+
+    /// Whether this node is the leader.
+    #[must_use]
+    pub fn leads(&self) -> bool {
+        self.leader.is_some()
+    }
+
+    /// Whether group commit is active, so that ordinary commands should be gathered.
+    #[must_use]
+    pub fn groups_commits(&self, now: Moment) -> bool {
+        self.config.commit_interval.is_none() && self.facts.has_group_commit && self.group_commit.pays(now)
     }
 
     /// Whether this leader can accept another message from a peer's stream. `None` if the stream was replaced or this node no longer leads.
@@ -266,6 +284,13 @@ impl Member {
         self.needs_turn = true;
     }
 
+    /// Asks for an entry, since the leader may be holding unawaited commands of this node.
+    fn hurry(&mut self) {
+        if self.window.last() > self.window.cursor() {
+            self.propose(&ClusterCommand::AdvanceTime(AdvanceTime));
+        }
+    }
+
     fn turn(&mut self, now: Moment, free_slots: usize, outputs: &mut Vec<Output>) {
         if let Some(command) = self.boot.turn(now, &self.facts, self.config.mutants, outputs)
             && !(self.serving.is_sick() && matches!(command, ClusterCommand::NodeUp(_)))
@@ -275,6 +300,7 @@ impl Member {
         self.needs_turn = false;
         self.takeover_drain.turn(now, outputs);
         let local = StreamId { node: self.config.node, number: 0 };
+        let groups = self.groups_commits(now);
         let Some(stream) = &mut self.stream else { return };
         let is_new = stream.open(now);
         if is_new && !mutant!(self.config.mutants, SentCommandsForgotten) && self.window.rewind(now) {
@@ -295,7 +321,9 @@ impl Member {
                     {
                         leader.queues.push(local, proposals);
                     }
-                    let Some(entry) = leader.next_entry(now, &self.config, &self.facts) else { break };
+                    let Some(entry) = leader.next_entry(now, &self.config, &self.facts, groups) else {
+                        break;
+                    };
                     outputs.push(entry);
                 }
             }
@@ -438,6 +466,7 @@ impl Member {
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         self.state_changed(now, broker, outputs);
+        self.group_commit.count(now, entry.publishes);
         if entry.has_local_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }

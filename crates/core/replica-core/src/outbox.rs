@@ -1,5 +1,6 @@
 //! The outbox encodes the commands of local connections, and collects them in *parcels* (batches) until the member takes them.
 
+pub(crate) mod pickup;
 #[cfg(test)]
 mod tests;
 pub(crate) mod turns;
@@ -13,8 +14,8 @@ use bytes::BytesMut;
 use quartet_broker::{ConnectionCommand, Mutants, Origin, mutant};
 use quartet_codec::batch::put_numbered_command;
 
-use crate::Moment;
 use crate::outbox::turns::{FairQueue, HeldCommand, WIDE};
+use crate::{Moment, Urgency};
 
 /// A parcel (batch of commands) is full at this many bytes. The leader serves the nodes one parcel at a time, so small parcels keep that
 /// fair.
@@ -75,6 +76,8 @@ pub struct Parcel {
     pub(crate) commands: BytesMut,
     pub(crate) cost: WindowCost,
     pub(crate) steps: u64,
+    /// That of its most urgent command.
+    pub(crate) urgency: Urgency,
     /// When the batch's first command arrived, for the latency metric.
     pub(crate) since: Moment,
 }
@@ -120,6 +123,7 @@ impl Outbox {
         &mut self,
         command: &ConnectionCommand,
         receivers: u64,
+        urgency: Urgency,
         now: impl Fn() -> Moment,
         pay: impl FnOnce(usize) -> WindowCost,
     ) -> Pushed {
@@ -140,7 +144,7 @@ impl Outbox {
         if self.turns.try_bypass(connection.serial, receivers)
             || receivers == 0 && mutant!(self.mutants, TurnOvertaken)
         {
-            pack(&mut self.parcels, connection.origin(), steps, now, encode);
+            pack(&mut self.parcels, connection.origin(), steps, urgency, now, encode);
             return Pushed::Packed;
         }
         let mut bytes = BytesMut::new();
@@ -202,6 +206,8 @@ impl Outbox {
                 &mut self.parcels,
                 origin,
                 steps,
+                // It has waited already.
+                Urgency::Urgent,
                 || now,
                 |out| {
                     out.unsplit(bytes);
@@ -235,6 +241,7 @@ fn pack(
     parcels: &mut Vec<Parcel>,
     origin: Origin,
     steps: u64,
+    urgency: Urgency,
     now: impl Fn() -> Moment,
     write: impl FnOnce(&mut BytesMut) -> WindowCost,
 ) {
@@ -246,12 +253,13 @@ fn pack(
     };
     if !parcels.last().is_some_and(fits) {
         let (commands, cost) = Default::default();
-        parcels.push(Parcel { origin, count: 0, commands, cost, steps: 0, since: now() });
+        parcels.push(Parcel { origin, count: 0, commands, cost, steps: 0, urgency, since: now() });
     }
     if let Some(parcel) = parcels.last_mut() {
         parcel.cost += write(&mut parcel.commands);
         parcel.count += 1;
         parcel.steps += steps;
+        parcel.urgency = parcel.urgency.max(urgency);
     }
 }
 

@@ -22,7 +22,7 @@ use quartet_codec::batch::NumberedCommands;
 
 use crate::cluster_queue::ClusterQueue;
 use crate::window::Window;
-use crate::{Moment, Notice, Output};
+use crate::{Moment, Notice, Output, Urgency};
 
 /// The stream is restarted if no sent command is applied for this long. The timeout is longer than a slow fsync or a failover, because
 /// resending in those cases would only add duplicates to the log.
@@ -57,6 +57,8 @@ pub struct EstimatedCommands {
     pub numbered: NumberedCommands,
     /// The sending node's estimate of the work of applying the commands: about one unit per command, and one per receiver of a message.
     pub steps: u64,
+    /// That of the most urgent command.
+    pub urgency: Urgency,
 }
 
 impl Proposals {

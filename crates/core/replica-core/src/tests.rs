@@ -32,7 +32,7 @@ impl Fixture {
             batch_bytes: 1 << 20,
             batch_commands: 4096,
             entries_in_flight: 100,
-            commit_interval: Duration::ZERO,
+            commit_interval: None,
             leaderless: seconds(5),
             silence: seconds(10),
             last_commands: seconds(2),
@@ -80,6 +80,7 @@ impl Fixture {
             broker,
             voters,
             bytes,
+            publishes: 0,
             is_stamped,
             has_local_gap,
             released_messages,
@@ -104,7 +105,7 @@ impl Fixture {
         for _ in 0..count {
             assert_eq!(
                 Pushed::Packed,
-                self.outbox.push(&command, 0, Moment::default, |_| WindowCost {
+                self.outbox.push(&command, 0, Urgency::Urgent, Moment::default, |_| WindowCost {
                     small: 1,
                     large: 0,
                     receivers: 0
@@ -203,7 +204,8 @@ fn stopping_node_proposes_node_down_after_its_last_commands_or_a_timeout() {
         let mut fixture = Fixture::led_by(OTHER.node);
         fixture.propose(1);
         fixture.handle(Input::Retire);
-        assert_eq!(fixture.sent_cluster(), []);
+        let hurry = ClusterCommand::AdvanceTime(quartet_broker::AdvanceTime);
+        assert_eq!(fixture.sent_cluster(), [hurry], "the leader may be holding its commands");
         if is_applied {
             drop(fixture.apply_up_to(1))
         } else {
@@ -355,7 +357,15 @@ fn fan_out_capacity_is_fully_freed_only_once_the_message_is_queued_for_all_subsc
     let since = Moment::START;
     window.push(
         since,
-        Parcel { origin: LOCAL, count: 1, commands: Default::default(), cost: cost(50_000), steps: 1, since },
+        Parcel {
+            origin: LOCAL,
+            count: 1,
+            commands: Default::default(),
+            cost: cost(50_000),
+            steps: 1,
+            urgency: Urgency::Urgent,
+            since,
+        },
     );
     for (is_broadcasting, freed) in [(true, 49_999), (true, 49_999), (false, 1)] {
         window.advance(since, CommandNumber(1), is_broadcasting, &mut outputs);

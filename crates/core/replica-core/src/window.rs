@@ -18,7 +18,7 @@ use core::time::Duration;
 use quartet_broker::CommandNumber;
 use quartet_codec::batch::NumberedCommands;
 
-use crate::{EstimatedCommands, Moment, Notice, Output, Parcel, WindowCost};
+use crate::{EstimatedCommands, Moment, Notice, Output, Parcel, Urgency, WindowCost};
 
 /// The transfer time allowed per byte before a command counts as stalled, equal to 4 Mbit/s. A large command needs this time to travel to
 /// the leader, and back in its log entry.
@@ -51,18 +51,21 @@ fn last_of(EstimatedCommands { numbered, .. }: &EstimatedCommands) -> u64 {
 impl Window {
     /// Adds a batch of commands to the window, and assigns them the next sequence numbers.
     pub(crate) fn push(&mut self, now: Moment, parcel: Parcel) {
-        let Parcel { origin, count, commands, cost, steps, since } = parcel;
+        let Parcel { origin, count, commands, cost, steps, urgency, since } = parcel;
         if self.last <= self.cursor {
             self.progressed_at = now;
         }
         let first = CommandNumber(self.last + 1);
-        self.timed.get_or_insert((first.0, since));
+        if urgency != Urgency::Unawaited {
+            self.timed.get_or_insert((first.0, since));
+        }
         self.last += u64::from(count);
         self.bytes += commands.len();
         self.segments.push_back((
             EstimatedCommands {
                 numbered: NumberedCommands { origin, first, count, commands: commands.freeze() },
                 steps,
+                urgency,
             },
             cost,
         ));
@@ -75,9 +78,9 @@ impl Window {
     /// Returns the next batch of commands to send to the leader, and marks them as sent. `None` if all commands were sent.
     pub(crate) fn take_unsent(&mut self) -> Option<EstimatedCommands> {
         let at = self.segments.partition_point(|(segment, _)| last_of(segment) <= self.sent);
-        let (EstimatedCommands { numbered, steps }, _) = self.segments.get(at)?;
-        let unsent =
-            EstimatedCommands { numbered: numbered.starting_at(CommandNumber(self.sent + 1)), steps: *steps };
+        let (segment, _) = self.segments.get(at)?;
+        let numbered = segment.numbered.starting_at(CommandNumber(self.sent + 1));
+        let unsent = EstimatedCommands { numbered, ..*segment };
         self.sent = last_of(&unsent);
         Some(unsent)
     }

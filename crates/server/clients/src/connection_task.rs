@@ -24,6 +24,7 @@ mod large_packets;
 mod log_lines;
 mod open_handshakes;
 pub mod operator;
+mod publish_pace;
 mod reading;
 mod remembering;
 mod rights;
@@ -50,7 +51,7 @@ use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_host::net::TcpStream;
 use quartet_packet::{ReasonCode, Topic};
-use quartet_replica::{ProposalPermit, SentQoS0};
+use quartet_replica::{ProposalPermit, SentQoS0, Urgency};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -68,6 +69,7 @@ use handshake_clock::HandshakeClock;
 use large_packets::LargePackets;
 use open_handshakes::OpenHandshakes;
 use operator::OperatorLogin;
+use publish_pace::PublishPace;
 use quartet_edge::limits::connects::AddressSlot;
 use quartet_edge::limits::half_open::HalfOpenSocket;
 use quartet_edge::limits::payloads::Charge;
@@ -209,6 +211,7 @@ struct Task {
     handshake_clock: HandshakeClock,
     open_handshakes: OpenHandshakes,
     send_window: SendWindow,
+    publish_pace: PublishPace,
     topic_sampler: TopicSampler,
     unanswered_topics: UnansweredTopics,
     open_subscribes: OpenSubscribes,
@@ -293,6 +296,7 @@ impl Task {
             handshake_clock: HandshakeClock::default(),
             open_handshakes: OpenHandshakes::default(),
             send_window: SendWindow::default(),
+            publish_pace: PublishPace::default(),
             topic_sampler: TopicSampler::default(),
             unanswered_topics: UnansweredTopics::default(),
             open_subscribes: OpenSubscribes::default(),
@@ -597,12 +601,30 @@ impl Task {
         };
         self.open_handshakes.received(&command, self.topic_sampler.time());
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
+        let urgency = self.urgency(&command);
         let permit = permit.unwrap_or(&mut self.end_permit);
-        match self.send_window.is_awaited(&command) {
-            true => self.context.replica.propose_with_will(permit, &command, self.will_topic.as_ref()),
-            false => self.context.replica.propose_unawaited(permit, &command),
-        }
+        self.context.replica.propose_as(urgency, permit, &command, self.will_topic.as_ref());
         None
+    }
+
+    /// Counts a command in the client's windows, and returns how long it may wait for others.
+    fn urgency(&mut self, command: &ConnectionCommand) -> Urgency {
+        let now = self.topic_sampler.time();
+        let urgency = match command {
+            ConnectionCommand::Publish(publish) => {
+                if publish.packet_id.is_some() {
+                    self.publish_pace.published(now);
+                }
+                Urgency::Ordinary
+            }
+            ConnectionCommand::Acknowledge(acknowledge) => self.send_window.acknowledged(acknowledge, now),
+            _ => Urgency::Urgent,
+        };
+        if urgency == Urgency::Ordinary && self.publish_pace.is_waiting(now) {
+            Urgency::Urgent
+        } else {
+            urgency
+        }
     }
 }
 

@@ -33,7 +33,7 @@ pub struct Config {
     pub(crate) join: bool,
     pub seeds: Vec<Seed>,
     pub(crate) heartbeat_interval: Span,
-    pub(crate) commit_interval: Span,
+    pub(crate) commit_interval: Option<Span>,
     pub(crate) election_timeout_minimum: Span,
     pub(crate) election_timeout_maximum: Span,
     pub(crate) no_leader_after: Span,
@@ -102,8 +102,8 @@ impl Config {
                 .or(Span::seconds(600)),
             commit_interval: section.key("commit_interval", Restart,
                 "Minimum time between two small log entries, up to 50ms; set it on all nodes. Under light load it saves CPU time and disk \
-                 syncs, and delays each acknowledgement by about this long.")
-                .or_if(Span::milliseconds(0), |span| match *span <= Span::milliseconds(50) {
+                 syncs, and delays each acknowledgement by about this long. If it is set, even to 0, `settings.group_commit` has no effect.")
+                .optional_if(|span: &Span| match *span <= Span::milliseconds(50) {
                     true => Ok(()),
                     false => Err("more than 50 ms: every client would wait for it, and little more is saved; 8ms is usual".to_owned()),
                 }),

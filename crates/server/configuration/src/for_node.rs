@@ -200,7 +200,7 @@ impl Config {
         replica.checkpoint_bytes = self.storage.checkpoint_after.0;
         replica.log_kept = self.storage.log_kept.0;
         replica.timing.heartbeat = cluster.heartbeat_interval.0;
-        replica.timing.commit_interval = cluster.commit_interval.0;
+        replica.timing.commit_interval = cluster.commit_interval.map(|span| span.0);
         replica.timing.election_min = cluster.election_timeout_minimum.0;
         replica.timing.election_max = cluster.election_timeout_maximum.0;
         replica.timing.leaderless = cluster.no_leader_after.0;

@@ -104,7 +104,8 @@ pub struct Timing {
     /// Interval between heartbeats.
     pub heartbeat: Duration,
     /// The minimum time between two small log entries. Commands are held back for half of this time before they are sent to the leader.
-    pub commit_interval: Duration,
+    /// `None` leaves it to the setting `group_commit`.
+    pub commit_interval: Option<Duration>,
     /// Shortest time from the end of the leader's lease until a follower starts an election.
     pub election_min: Duration,
     /// The longest election time-out. It is also the leader's lease: after a heartbeat no node votes for another leader for this long. So a
@@ -234,7 +235,7 @@ impl Default for Timing {
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(250),
-            commit_interval: Duration::ZERO,
+            commit_interval: None,
             election_min: Duration::from_millis(500),
             election_max: Duration::from_millis(750),
             leaderless: Duration::from_secs(5),

@@ -69,7 +69,9 @@ pub use quartet_raft_log::{
 pub use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent};
 pub use quartet_replica_core::seeds::MAXIMUM_SEEDS;
 pub use quartet_replica_core::sites;
-pub use quartet_replica_core::{CloseAllReason, IDLE_TICK, MAX_CLOCK_SKEW, Serving};
+pub use quartet_replica_core::{
+    CloseAllReason, IDLE_TICK, MAX_CLOCK_SKEW, Serving, UNAWAITED_AT_NODE, Urgency,
+};
 pub use replica::Replica;
 pub use replica::access::AccessLoad;
 pub use replica::backup::{Backup, BackupChunk};

@@ -25,7 +25,7 @@ use quartet_host::thread::spawn_blocking;
 use quartet_packet::{Topic, Utf8String};
 use quartet_replica_core::apply::MessageLocation;
 use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult};
-use quartet_replica_core::{Input, Serving};
+use quartet_replica_core::{Input, Serving, Urgency};
 use tokio::sync::watch;
 
 use crate::config::Config;
@@ -113,31 +113,26 @@ impl Replica {
     /// node's boot ends first. The commands of one connection are applied in their order. A command of a connection from an earlier
     /// boot is dropped and counted: it could change nothing.
     pub fn propose(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
-        self.propose_with_will(permit, command, None);
+        self.propose_as(Urgency::Urgent, permit, command, None);
     }
 
-    /// Like [`propose`](Self::propose), for a connection with a will on the topic `will`. For fair queueing, ending the connection counts
-    /// like a PUBLISH to that topic.
-    pub fn propose_with_will(
+    /// Like [`propose`](Self::propose), for a command that may be less urgent. `will` is the topic of the connection's will: for fair
+    /// queueing, ending the connection counts like a PUBLISH to that topic.
+    pub fn propose_as(
         &self,
+        urgency: Urgency,
         permit: &mut ProposalPermit,
         command: &ConnectionCommand,
         will: Option<&Topic>,
     ) {
         let receivers = self.parts.view.receivers(command, will);
-        self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), receivers, true);
+        self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), receivers, urgency);
     }
 
     /// Waits until fair queueing holds back at most `bytes` of this connection's commands. Only held-back commands can be overtaken by
     /// later commands of other connections.
     pub async fn wait_for_turns(&self, serial: u64, bytes: usize) {
         self.parts.inlet.wait_for_turns(serial, bytes).await;
-    }
-
-    /// Like [`propose`](Self::propose), for a command that nobody waits for. It is sent with the next other command, or after a few
-    /// milliseconds.
-    pub fn propose_unawaited(&self, permit: &mut ProposalPermit, command: &ConnectionCommand) {
-        self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), 0, false);
     }
 
     /// The replicated setting [`maximum_inflight`](quartet_broker::Settings::maximum_inflight). It does not wait for `apply`.

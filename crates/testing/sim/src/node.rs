@@ -172,6 +172,7 @@ impl SimulatedNode {
             broker: &process.broker,
             voters,
             bytes: entry.batch().map_or(0, |batch| batch.len() as u64),
+            publishes: outcome.tally.publishes,
             is_stamped: entry.proposal.is_some(),
             has_local_gap: outcome.has_local_gap,
             backlog_bytes: process.messages.backlog.bytes(&process.broker),
@@ -227,7 +228,13 @@ impl NodeProcess {
 
     pub(crate) fn propose(&mut self, command: &ConnectionCommand) {
         let receivers = if self.has_broadcasts { crate::broadcasts::crowd_of(command) } else { 0 };
-        self.outbox.push(command, receivers, || Moment::START, |_| WindowCost::default());
+        self.outbox.push(
+            command,
+            receivers,
+            quartet_replica_core::Urgency::Urgent,
+            || Moment::START,
+            |_| WindowCost::default(),
+        );
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]

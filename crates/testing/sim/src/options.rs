@@ -418,7 +418,7 @@ fn draw_member(random: &mut Random) -> quartet_replica_core::Config {
         batch_bytes: *random.pick(&[200, 1 << 20]).unwrap_or(&200),
         batch_commands: random.between(2, 16) as u32,
         entries_in_flight: random.between(1, 4),
-        commit_interval: Duration::ZERO,
+        commit_interval: None,
         leaderless: Duration::from_secs(random.between(2, 20) as u64),
         last_commands: Duration::from_secs(2),
         silence: Duration::from_secs(random.between(2, 20) as u64),

@@ -12,7 +12,7 @@ use quartet_broker::{AdvanceTime, ClusterCommand, NodeDown, Origin, PublishSyste
 use super::queues::Queues;
 use crate::state_facts::StateFacts;
 use crate::vitals::PeerVitals;
-use crate::{Config, IDLE_TICK, Moment, Notice, Output, Report};
+use crate::{Config, IDLE_TICK, Moment, Notice, Output, Report, Urgency};
 
 /// Large tasks of the state machine are spread over many log entries. While such work remains, the leader proposes an entry at this
 /// interval, or at once when all its entries are applied.
@@ -131,10 +131,10 @@ impl Duties {
         }
     }
 
-    /// Proposes `AdvanceTime` to force an entry, unless waiting commands will cause one anyway. Every entry advances time and does
+    /// Proposes `AdvanceTime` to force an entry, unless urgent commands will cause one anyway. Every entry advances time and does
     /// background work.
     fn advance(&mut self, now: Moment, queues: &mut Queues) {
-        if queues.is_all_periodic() {
+        if queues.urgency() != Urgency::Urgent {
             self.advanced_at = now;
             queues.propose(&ClusterCommand::AdvanceTime(AdvanceTime));
         }

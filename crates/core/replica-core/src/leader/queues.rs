@@ -1,20 +1,22 @@
 //! The commands that wait at the leader for a log entry: one queue per node, served round-robin.
 
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::vec::Vec;
 
 use bytes::Bytes;
-use quartet_broker::{ClusterCommand, NodeId};
+use quartet_broker::{AckKind, Acknowledge, ClusterCommand, ConnectionCommand, NodeId};
 use quartet_codec::batch::NumberedCommands;
-use quartet_codec::command::is_acknowledge;
+use quartet_codec::command::{decode_connection_command, is_acknowledge};
 
 use super::entry_budget::EntryBudget;
 use super::schedule::WaitingCommands;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
-use crate::{EstimatedCommands, Proposals};
+use crate::{EstimatedCommands, Proposals, Urgency};
 
 /// The leader stops reading a node's stream while this many bytes from it are queued. A few batches are enough to keep the leader busy.
 const MAX_QUEUE_BYTES: usize = 8 << 20;
+
+/// A PUBREL or PUBREC takes fewer bytes than this, also together with the last acknowledgements of earlier messages.
+const FEW_ACKS_BYTES: usize = 64;
 
 /// Identifies one proposal stream from a node to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +32,39 @@ struct NodeQueue {
     stream: u64,
     segments: VecDeque<EstimatedCommands>,
     bytes: usize,
+    commands: u64,
+    /// The numbers of segments that are ordinary or urgent, and of those that are urgent.
+    awaited: usize,
+    urgent: usize,
+}
+
+impl NodeQueue {
+    fn push(&mut self, segment: EstimatedCommands) {
+        self.bytes += segment.numbered.commands.len();
+        self.commands += u64::from(segment.numbered.count);
+        self.awaited += usize::from(segment.urgency != Urgency::Unawaited);
+        self.urgent += usize::from(segment.urgency == Urgency::Urgent);
+        self.segments.push_back(segment);
+    }
+
+    /// Takes as many commands of the oldest segment as fit into the entry.
+    fn pop(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
+        let EstimatedCommands { numbered, steps, urgency } = self.segments.front_mut()?;
+        let taken = numbered.take_first(|command| entry.try_add(command, true))?;
+        entry.add_segment(taken.encoded_len() - taken.commands.len(), *steps);
+        self.bytes -= taken.commands.len();
+        self.commands -= u64::from(taken.count);
+        if numbered.count == 0 {
+            self.awaited -= usize::from(*urgency != Urgency::Unawaited);
+            self.urgent -= usize::from(*urgency == Urgency::Urgent);
+            self.segments.pop_front();
+        }
+        Some(taken)
+    }
+
+    fn begins_unawaited(&self) -> bool {
+        self.segments.front().is_some_and(|first| first.urgency == Urgency::Unawaited)
+    }
 }
 
 /// The leader's queues of commands: one for each node that has opened a stream in this term, and one for cluster commands.
@@ -42,6 +77,8 @@ pub(crate) struct Queues {
     /// Whether a client command other than an acknowledgement has arrived since the last call of [`waiting`](Self::waiting). The leader may
     /// be delaying acknowledgements to share an entry with such a command.
     has_new_request: bool,
+    /// The number of PUBRELs and PUBRECs that have arrived since the last call of [`waiting`](Self::waiting); see [`qos2_acks`].
+    new_qos2_acks: usize,
     /// Whether a command that an idle cluster would not produce has arrived since the last call of [`take_activity`](Self::take_activity).
     /// Without such commands, the leader writes fewer entries.
     has_activity: bool,
@@ -75,9 +112,9 @@ impl Queues {
         for segment in segments {
             self.has_new_request |=
                 segment.numbered.iter().flatten().any(|(_, command)| !is_acknowledge(&command));
-            queue.bytes += segment.numbered.commands.len();
+            self.new_qos2_acks += qos2_acks(&segment.numbered);
             self.bytes += segment.numbered.commands.len();
-            queue.segments.push_back(segment);
+            queue.push(segment);
         }
     }
 
@@ -93,35 +130,24 @@ impl Queues {
 
     /// Takes as many commands as fit into the log entry from the oldest batch of the next node in the round-robin. A node whose next
     /// command does not fit is skipped until a later entry.
+    ///
+    /// Unawaited acknowledgements go first. They came first, and a full queue must not refuse a message for the room that they free.
     pub(super) fn pop(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
-        let after: Vec<NodeId> = match self.last_served {
-            None => self.by_node.keys().copied().collect(),
-            Some(last_served) => {
-                let later = self
-                    .by_node
-                    .range((core::ops::Bound::Excluded(last_served), core::ops::Bound::Unbounded));
-                later.chain(self.by_node.range(..=last_served)).map(|(node, _)| *node).collect()
-            }
-        };
-        for node in after {
-            let Some(queue) = self.by_node.get_mut(&node) else { continue };
-            let Some(EstimatedCommands { numbered: segment, steps }) = queue.segments.front_mut() else {
-                continue;
-            };
-            let Some(taken) = segment.take_first(|command| entry.try_add(command, true)) else {
-                continue;
-            };
-            entry.add_segment(taken.encoded_len() - taken.commands.len(), *steps);
-            if segment.count == 0 {
-                queue.segments.pop_front();
-            }
-            queue.bytes -= taken.commands.len();
-            self.bytes -= taken.commands.len();
+        let mut unawaited = self.by_node.values_mut().filter(|queue| queue.begins_unawaited());
+        let taken = unawaited.find_map(|queue| queue.pop(entry)).or_else(|| self.pop_in_turn(entry))?;
+        self.bytes -= taken.commands.len();
+        Some(taken)
+    }
 
-            self.last_served = Some(node);
-            return Some(taken);
-        }
-        None
+    fn pop_in_turn(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
+        let last_served = self.last_served;
+        let (node, taken) = [true, false].into_iter().find_map(|is_later| {
+            let mut queues =
+                self.by_node.iter_mut().filter(|(node, _)| (Some(**node) > last_served) == is_later);
+            queues.find_map(|(node, queue)| Some((*node, queue.pop(entry)?)))
+        })?;
+        self.last_served = Some(node);
+        Some(taken)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -134,11 +160,25 @@ impl Queues {
 
     pub(super) fn waiting(&mut self) -> Option<WaitingCommands> {
         let has_new_request = core::mem::take(&mut self.has_new_request);
+        let new_qos2_acks = core::mem::take(&mut self.new_qos2_acks);
         (!self.is_empty()).then(|| WaitingCommands {
             bytes: self.bytes(),
-            segments: self.segments(),
+            commands: self.by_node.values().map(|queue| queue.commands).sum(),
+            new_qos2_acks,
+            urgency: self.urgency(),
             has_new_request,
         })
+    }
+
+    /// That of the most urgent command. Nobody waits for the periodic commands of the cluster.
+    pub(super) fn urgency(&self) -> Urgency {
+        if !self.cluster.is_all_periodic() || self.by_node.values().any(|queue| queue.urgent > 0) {
+            Urgency::Urgent
+        } else if self.by_node.values().any(|queue| queue.awaited > 0) {
+            Urgency::Ordinary
+        } else {
+            Urgency::Unawaited
+        }
     }
 
     pub(super) fn take_activity(&mut self) -> bool {
@@ -153,6 +193,20 @@ impl Queues {
     pub(crate) fn is_empty(&self) -> bool {
         self.cluster.is_empty() && self.by_node.values().all(|queue| queue.segments.is_empty())
     }
+}
+
+/// Counts the PUBRELs and PUBRECs of a segment. Only a lone one matters, so a longer segment is not decoded, and counts as many.
+fn qos2_acks(segment: &NumberedCommands) -> usize {
+    if segment.commands.len() > FEW_ACKS_BYTES {
+        return segment.commands.len();
+    }
+    let count = |(_, command)| match decode_connection_command(segment.origin, command) {
+        Ok(ConnectionCommand::Acknowledge(Acknowledge { acks, .. })) => {
+            acks.iter().filter(|ack| matches!(ack.kind, AckKind::PubRel | AckKind::PubRec)).count()
+        }
+        _ => 0,
+    };
+    segment.iter().flatten().filter(|(_, command)| is_acknowledge(command)).map(count).sum()
 }
 
 #[cfg(test)]
@@ -178,7 +232,10 @@ mod tests {
             commands: bytes.freeze(),
         };
         segment.check().expect("a segment");
-        Proposals { cluster: Vec::new(), segments: vec![EstimatedCommands { numbered: segment, steps: 1 }] }
+        Proposals {
+            cluster: Vec::new(),
+            segments: vec![EstimatedCommands { numbered: segment, steps: 1, urgency: Urgency::Urgent }],
+        }
     }
 
     fn open(queues: &mut Queues, node: u64, number: u64) -> StreamId {
@@ -206,6 +263,22 @@ mod tests {
         assert_eq!(entry(&mut queues, 1000), [(1, 1, 1), (2, 1, 1), (1, 2, 1), (1, 3, 1)]);
         assert!(queues.is_empty());
         assert_eq!(queues.bytes(), 0);
+    }
+
+    #[test]
+    fn unawaited_acknowledgements_stand_first_in_their_entry_and_make_the_queues_no_more_urgent() {
+        let mut queues = Queues::default();
+        let (one, two) = (open(&mut queues, 1, 1), open(&mut queues, 2, 1));
+        for (stream, first, urgency) in
+            [(two, 1, Urgency::Unawaited), (two, 2, Urgency::Unawaited), (one, 1, Urgency::Ordinary)]
+        {
+            let mut proposals = segment(stream.node.0, first, &[10]);
+            proposals.segments[0].urgency = urgency;
+            queues.push(stream, proposals);
+            assert_eq!(queues.urgency(), urgency);
+        }
+        assert_eq!(entry(&mut queues, 1000), [(2, 1, 1), (2, 2, 1), (1, 1, 1)]);
+        assert_eq!(queues.urgency(), Urgency::Unawaited);
     }
 
     #[test]

@@ -1,5 +1,11 @@
 //! Adaptive batching: decides when the leader proposes its next entry. An entry costs an fsync on every node, however few commands it has.
 //!
+//! The first rule that delays the queued commands decides:
+//!
+//! 1. Commands that nobody awaits ride with the next entry, or go after [`UNAWAITED_AT_LEADER`].
+//! 2. Small entries keep their [`Spacing`].
+//! 3. Small entries go one at a time, with a pause between them:
+//!
 //! ```text
 //!   ──┬─ entry in flight ─┬─ equally long pause ───┬─ HOLD ─┬─►
 //!  proposed            applied                     └─ the first new request starts the next entry, with all queued commands
@@ -17,18 +23,18 @@
 
 use core::time::Duration;
 
-use crate::Moment;
+use crate::urgency::UNAWAITED_AT_LEADER;
+use crate::{GROUP_INTERVAL, Moment, Urgency};
 
 /// When this many bytes of commands are queued, they are proposed without waiting for the entry in flight. At this size the commands cost
 /// more than the fsyncs and network messages of an extra entry.
 const LARGE_BYTES: usize = 64 << 10;
 
+/// Group commit does not delay this many commands. They cost about as much as an entry, so waiting for more saves little.
+const MANY_COMMANDS: u64 = 128;
+
 /// Commands are held back for batching only while fewer than this many bytes are queued.
 const MAX_HELD_BYTES: usize = 4 << 10;
-
-/// Queued commands below this many bytes are taken to be a lone PUBREL or PUBREC, which may wait for its counterpart to share a log entry.
-/// The size also allows for the final acknowledgement of the previous message.
-const SINGLE_ACK_BYTES: usize = 64;
 
 /// The next entry waits at most this long for the entry in flight. A slower entry is bound by the network or the disk rather than the CPU,
 /// so overlapping the two pays off.
@@ -56,15 +62,29 @@ const RETRY_ENTRIES: u32 = 256;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingCommands {
     pub(super) bytes: usize,
-    /// The number of queued batches, each with commands from one node.
-    pub(super) segments: usize,
+    pub(super) commands: u64,
+    /// The number of PUBRELs and PUBRECs that have arrived since the previous summary.
+    pub(super) new_qos2_acks: usize,
+    pub(super) urgency: Urgency,
     /// Whether a client command other than an acknowledgement has arrived since the previous summary.
     pub(super) has_new_request: bool,
 }
 
+/// The least time between two small entries.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Spacing {
+    None,
+    /// [`GROUP_INTERVAL`], unless a command is urgent.
+    GroupCommit,
+    /// What `cluster.commit_interval` says, for all commands.
+    Fixed(Duration),
+}
+
 /// Decides how long the leader delays commands to batch them. Each term has a new schedule.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Schedule {
+    /// Since when only unawaited commands are queued.
+    unawaited_since: Option<Moment>,
     last_entry: Option<Moment>,
     /// After an entry is applied, the leader may pause briefly to collect commands for the next. This is when that pause ends, or `None`
     /// while the entry is not yet applied.
@@ -75,8 +95,27 @@ pub(super) struct Schedule {
     /// Whether the previous entry had a client command other than an acknowledgement. If that was a QoS 2 PUBLISH, a PUBREL and a PUBREC
     /// will follow, and can share an entry.
     had_request: bool,
+    /// The number of PUBRELs and PUBRECs among the queued commands.
+    qos2_acks: usize,
     for_request: Hold,
     for_ack: Hold,
+}
+
+impl Default for Schedule {
+    /// A quiet cluster would need long to earn its first credit, so it begins by pairing the acknowledgements of QoS 2.
+    fn default() -> Self {
+        Self {
+            unawaited_since: None,
+            last_entry: None,
+            pause_ends: None,
+            last_request: None,
+            has_request: false,
+            had_request: false,
+            qos2_acks: 0,
+            for_request: Hold::default(),
+            for_ack: Hold { credit: MAX_CREDIT, ..Hold::default() },
+        }
+    }
 }
 
 /// Tracks whether one kind of batching delay pays off. Commands are held back only while `credit` is above zero.
@@ -110,30 +149,54 @@ impl Schedule {
         self.pause_ends = self.last_entry.map(|last| now + (now - last).min(MAX_PAUSE));
     }
 
-    /// Returns the time until which the commands must wait to keep the configured `interval` between small entries. `None` if they need not
-    /// wait.
-    pub(super) fn spaced_until(
-        &self,
-        now: Moment,
-        waiting: WaitingCommands,
-        interval: Duration,
-    ) -> Option<Moment> {
-        self.last_entry
-            .map(|last| last + interval)
-            .filter(|until| now < *until && waiting.bytes < LARGE_BYTES)
-    }
-
     /// Returns the time until which to delay the queued commands, or `None` if the caller must propose them now. Call it again when more
     /// commands arrive or an entry is applied.
-    pub(super) fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
+    pub(super) fn held_until(
+        &mut self,
+        now: Moment,
+        waiting: WaitingCommands,
+        spacing: Spacing,
+    ) -> Option<Moment> {
+        self.qos2_acks += waiting.new_qos2_acks;
+        let until = self
+            .unawaited_until(now, waiting)
+            .or_else(|| self.spaced_until(now, waiting, spacing))
+            .or_else(|| self.wait_until(now, waiting));
+        if until.is_none() {
+            (self.unawaited_since, self.qos2_acks) = (None, 0);
+        }
+        until
+    }
+
+    fn unawaited_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
+        if waiting.urgency != Urgency::Unawaited || waiting.bytes >= LARGE_BYTES {
+            return None;
+        }
+        let until = *self.unawaited_since.get_or_insert(now) + UNAWAITED_AT_LEADER;
+        (now < until).then_some(until)
+    }
+
+    fn spaced_until(&self, now: Moment, waiting: WaitingCommands, spacing: Spacing) -> Option<Moment> {
+        let interval = match spacing {
+            Spacing::Fixed(interval) => interval,
+            Spacing::GroupCommit
+                if waiting.urgency != Urgency::Urgent && waiting.commands < MANY_COMMANDS =>
+            {
+                GROUP_INTERVAL
+            }
+            Spacing::GroupCommit | Spacing::None => return None,
+        };
+        let until = self.last_entry? + interval;
+        (now < until && waiting.bytes < LARGE_BYTES).then_some(until)
+    }
+
+    /// Applies the third rule. If that does not delay the commands, notes that their entry is made.
+    fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
         let next_request =
             waiting.has_new_request.then(|| now + (now - self.last_request.replace(now).unwrap_or(now)));
         self.has_request |= waiting.has_new_request;
-        let is_first_ack = self.had_request
-            && !self.has_request
-            && waiting.segments == 1
-            && waiting.bytes < SINGLE_ACK_BYTES;
+        let is_first_ack = self.had_request && !self.has_request && self.qos2_acks == 1;
         let (until, hold) = match self.pause_ends {
             None if waiting.bytes < LARGE_BYTES => (self.last_entry.map(|last| last + OVERLAP_AFTER), None),
             Some(ends) if next_request.is_some_and(|next| now >= ends || next > ends + HOLD) => (None, None),
@@ -161,8 +224,17 @@ impl Schedule {
 mod tests {
     use super::*;
 
-    const PUBLISH: WaitingCommands = WaitingCommands { bytes: 100, segments: 1, has_new_request: true };
-    const PUBREL: WaitingCommands = WaitingCommands { bytes: 10, segments: 2, has_new_request: false };
+    const PUBLISH: WaitingCommands = WaitingCommands {
+        bytes: 100,
+        commands: 1,
+        new_qos2_acks: 0,
+        urgency: Urgency::Ordinary,
+        has_new_request: true,
+    };
+    const PUBREL: WaitingCommands =
+        WaitingCommands { bytes: 10, new_qos2_acks: 2, has_new_request: false, ..PUBLISH };
+    const PUBACK: WaitingCommands =
+        WaitingCommands { new_qos2_acks: 0, urgency: Urgency::Unawaited, ..PUBREL };
     const ENTRY: Duration = Duration::from_micros(400);
 
     /// Simulates QoS 2 handshakes, and returns how many PUBRELs the leader delayed for batching. If `waits` is set, the client publishes
@@ -219,18 +291,46 @@ mod tests {
         );
     }
 
+    /// A schedule whose last entry was made at the start, and is applied.
+    fn after_an_entry() -> Schedule {
+        let mut schedule = Schedule::default();
+        assert_eq!(schedule.held_until(Moment::START, PUBLISH, Spacing::GroupCommit), None);
+        schedule.all_applied(Moment::START + ENTRY);
+        schedule
+    }
+
     #[test]
-    fn commit_interval_delays_neither_the_first_entry_nor_a_large_one() {
-        let (mut schedule, now, interval) = (Schedule::default(), Moment::START, Duration::from_millis(8));
-        assert_eq!(schedule.spaced_until(now, PUBLISH, interval), None);
-        schedule.wait_until(now, PUBLISH);
-        assert_eq!(schedule.spaced_until(now + ENTRY, PUBLISH, interval), Some(now + interval));
+    fn commit_interval_delays_urgent_commands_too_but_no_large_entry() {
+        let (start, interval) = (Moment::START, Duration::from_millis(8));
+        let held =
+            |after, waiting| after_an_entry().held_until(start + after, waiting, Spacing::Fixed(interval));
         assert_eq!(
-            schedule.spaced_until(now + ENTRY, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }, interval),
-            None
+            held(ENTRY, WaitingCommands { urgency: Urgency::Urgent, ..PUBLISH }),
+            Some(start + interval)
         );
-        assert_eq!(schedule.spaced_until(now + interval, PUBLISH, interval), None);
-        assert_eq!(schedule.spaced_until(now, PUBLISH, Duration::ZERO), None);
+        assert_eq!(held(ENTRY, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }), None);
+        assert_eq!(held(interval, PUBLISH), None);
+    }
+
+    #[test]
+    fn group_commit_delays_only_a_few_ordinary_commands() {
+        let held =
+            |waiting| after_an_entry().held_until(Moment::START + ENTRY, waiting, Spacing::GroupCommit);
+        assert_eq!(held(PUBLISH), Some(Moment::START + GROUP_INTERVAL));
+        assert_eq!(held(WaitingCommands { urgency: Urgency::Urgent, ..PUBLISH }), None);
+        assert_eq!(held(WaitingCommands { commands: MANY_COMMANDS, ..PUBLISH }), None);
+    }
+
+    #[test]
+    fn unawaited_commands_wait_for_the_next_entry_and_later_ones_do_not_prolong_that() {
+        let (mut schedule, first) = (after_an_entry(), Moment::START + ENTRY);
+        let due = first + UNAWAITED_AT_LEADER;
+        assert_eq!(schedule.held_until(first, PUBACK, Spacing::None), Some(due));
+        assert_eq!(schedule.held_until(first + ENTRY, PUBACK, Spacing::None), Some(due));
+        assert_eq!(schedule.held_until(due, PUBACK, Spacing::None), None);
+        schedule.all_applied(due);
+        assert_eq!(schedule.held_until(due, PUBACK, Spacing::None), Some(due + UNAWAITED_AT_LEADER));
+        assert_eq!(schedule.held_until(due + ENTRY, PUBLISH, Spacing::None), None);
     }
 
     #[test]
@@ -245,15 +345,20 @@ mod tests {
     /// Simulates 1000 QoS 2 messages, one at a time, and returns how often the leader delayed the first of PUBREL and PUBREC. With
     /// `has_second` the other one arrives too, and only delays that put both into one entry count.
     fn held_acks(schedule: &mut Schedule, now: &mut Moment, has_second: bool) -> usize {
+        let one = WaitingCommands { new_qos2_acks: 1, ..PUBREL };
         let handshake = |_: &u32| {
             *now = *now + ENTRY;
             assert_eq!(schedule.wait_until(*now, PUBLISH), None);
             schedule.all_applied(*now);
-            let held = schedule.wait_until(*now, WaitingCommands { segments: 1, ..PUBREL });
-            let is_paired = held.is_some() && has_second && schedule.wait_until(*now, PUBREL).is_none();
+            let held = schedule.held_until(*now, one, Spacing::None);
+            let is_paired =
+                held.is_some() && has_second && schedule.held_until(*now, one, Spacing::None).is_none();
             if let Some(until) = held.filter(|_| !is_paired) {
                 *now = until;
-                assert_eq!(schedule.wait_until(*now, WaitingCommands { segments: 1, ..PUBREL }), None);
+                assert_eq!(
+                    schedule.held_until(*now, WaitingCommands { new_qos2_acks: 0, ..one }, Spacing::None),
+                    None
+                );
             }
             schedule.all_applied(*now);
             if has_second { is_paired } else { held.is_some() }
@@ -264,7 +369,6 @@ mod tests {
     #[test]
     fn first_qos2_ack_is_delayed_only_while_a_second_usually_follows() {
         let (mut schedule, mut now) = (Schedule::default(), Moment::START);
-        held_acks(&mut schedule, &mut now, true);
         assert!(held_acks(&mut schedule, &mut now, true) > 980);
         assert!(held_acks(&mut schedule, &mut now, false) < 30);
     }

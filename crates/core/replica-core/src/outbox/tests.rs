@@ -21,7 +21,7 @@ fn filled_after_pauses(paused: &[u64], commands: &[(u64, u64)]) -> Outbox {
     for (index, (serial, receivers)) in (0..).zip(commands) {
         let connection = ConnectionId { node: LOCAL.node, boot: LOCAL.boot, serial: *serial };
         let command = ConnectionCommand::Disconnect(Disconnect::lost(connection, SessionSlot(index)));
-        outbox.push(&command, *receivers, Moment::default, |_| WindowCost::default());
+        outbox.push(&command, *receivers, Urgency::Urgent, Moment::default, |_| WindowCost::default());
     }
     outbox
 }

@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use quartet_broker::{Capability, CloseReason, Connect, ConnectionCommand, ConnectionId};
 use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, DisconnectReason, Input};
 use quartet_packet::Utf8String;
-use quartet_replica::{ProposalPermit, Serving};
+use quartet_replica::{ProposalPermit, Serving, Urgency};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -210,8 +210,8 @@ impl Task {
         self.rights.know(&connect);
         self.check_will(&connect);
         self.will_topic = connect.will.as_ref().map(|will| will.message.topic.detach());
-        self.send_window =
-            SendWindow::new(connect.receive_maximum.min(self.context.replica.maximum_inflight()));
+        let window = connect.receive_maximum.min(self.context.replica.maximum_inflight());
+        self.send_window = SendWindow::new(window, connect.login.tenant.is_some());
         let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
         let before = self.context.recent.see(connect.client_id.as_bytes(), seen);
         let admitted = self.context.admit(&connect.client_id, connect.clean_start, self.peer.address.ip());
@@ -352,7 +352,7 @@ impl Task {
             self.will_topic.as_ref().filter(|_| self.context.replica.owner_of(&connect.client_id).is_some());
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
         self.trace(|| packet_text::of_command(&command));
-        self.context.replica.propose_with_will(permit, &command, will);
+        self.context.replica.propose_as(Urgency::Urgent, permit, &command, will);
     }
 
     /// Schedules a retry of a CONNECT that another CONNECT superseded, if a retry is allowed. Returns whether it did.

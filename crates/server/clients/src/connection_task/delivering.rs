@@ -87,7 +87,8 @@ impl Task {
                     // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
                     self.follow_cluster_version();
                 }
-                self.send_window.sent(&packet);
+                self.send_window.sent(&packet, message.as_ref().map_or(0, |message| message.size()), now);
+                self.publish_pace.sent(&packet, now);
                 let message = match message.map(|message| self.let_out(&packet, message)).transpose() {
                     Ok(message) => message,
                     Err(by) => {

@@ -1,134 +1,177 @@
-//! Decides which of a subscriber's acknowledgements are not urgent, so that their Raft proposal can wait to be batched with other commands.
+//! Decides how urgent a subscriber's acknowledgements are, so that their Raft proposal can share an entry with other commands.
 //!
 //! A subscriber's PUBACK or PUBCOMP gets no response. It only frees a slot in that client's window of in-flight messages, and while more
-//! than half of the window is free, no message waits for the slot. The count is an estimate: an error delays a message by milliseconds, but
-//! never loses one.
+//! than half of the window is free, no message waits for the slot. The count is an estimate: an error delays a message by 0.1 s at most,
+//! and never loses one.
 
-use quartet_broker::{AckKind, ConnectionCommand, Label, SMALLEST_READER_WINDOW, ServerPacket};
+use quartet_broker::{
+    AckKind, Acknowledge, Label, SMALLEST_READER_WINDOW, SMALLEST_WINDOW_BYTES, ServerPacket,
+};
+use quartet_connection::MonotonicTime;
 use quartet_packet::QoS;
+use quartet_replica::{UNAWAITED_AT_NODE, Urgency};
 
 #[derive(Debug, Default)]
 pub(super) struct SendWindow {
-    size: usize,
+    size: u32,
     /// The adaptive limit on in-flight QoS 2 messages, if `window_follows_reader` is on. It applies once the client has been sent a QoS 2
     /// message.
-    at_qos2: Option<usize>,
+    at_qos2: Option<u32>,
     has_qos2: bool,
     /// Number of messages sent to the client whose handshake it has not completed.
-    open: usize,
+    open: u32,
     /// Number of completed handshakes whose final acknowledgement may not have been proposed yet.
-    delayed: usize,
-    /// Set once the client is sent a work queue's job, or a PUBREL that frees an old packet id. From then on, every acknowledgement is
-    /// urgent because a message may wait for it.
-    is_always_awaited: bool,
+    delayed: u32,
+    /// When the last of them has certainly left this node.
+    forwarded_by: MonotonicTime,
+    /// At least the bytes of the open and the delayed messages. `None` unless the client has a tenant, whose quota may limit them.
+    bytes: Option<u32>,
+    /// Set once the client is sent a work queue's job, or a PUBREL that frees an old packet id, and once its node stops. From then on,
+    /// something may wait for each acknowledgement.
+    is_always_urgent: bool,
 }
 
 impl SendWindow {
-    pub(super) fn new(size: u16) -> Self {
-        Self { size: size.into(), ..Self::default() }
+    pub(super) fn new(size: u16, has_tenant: bool) -> Self {
+        Self { size: size.into(), bytes: has_tenant.then_some(0), ..Self::default() }
     }
 
-    /// Updates the in-flight count for a packet that is sent to the client.
-    pub(super) fn sent(&mut self, packet: &ServerPacket) {
+    /// Updates the in-flight count for a packet that is sent to the client. `bytes` is the size of its message.
+    pub(super) fn sent(&mut self, packet: &ServerPacket, bytes: u32, now: MonotonicTime) {
         match packet {
             ServerPacket::Publish { packet_id: Some(_), label, qos, .. } => {
+                // The entry of this message has probably carried the delayed acknowledgements.
+                if now >= self.forwarded_by {
+                    self.forget_delayed();
+                }
                 self.has_qos2 |= *qos == QoS::ExactlyOnce;
                 self.open += 1;
-                self.is_always_awaited |= matches!(label, Label::Attempt(_));
+                self.bytes = self.bytes.map(|before| before.saturating_add(bytes));
+                self.is_always_urgent |= matches!(label, Label::Attempt(_));
             }
-            ServerPacket::FreeId(_) => self.is_always_awaited = true,
+            ServerPacket::FreeId(_) => self.is_always_urgent = true,
             ServerPacket::ConnAck { releases, follows_reader, .. } => {
-                self.open = *releases as usize;
+                self.open = *releases;
                 self.at_qos2 = follows_reader.then_some(SMALLEST_READER_WINDOW.get().into());
             }
             _ => {}
         }
     }
 
-    /// Updates the in-flight count for a command from the client. Returns `true` if the command is urgent and must be proposed without
-    /// delay.
-    pub(super) fn is_awaited(&mut self, command: &ConnectionCommand) -> bool {
-        let ConnectionCommand::Acknowledge(acknowledge) = command else { return true };
-        let finishing = acknowledge.acks.iter().filter(|ack| match ack.kind {
-            AckKind::PubAck | AckKind::PubComp | AckKind::Discard | AckKind::Withheld => true,
-            AckKind::PubRec => ack.reason.is_error(),
-            AckKind::PubRel
-            | AckKind::LeftOut
-            | AckKind::Overdue
-            | AckKind::Batch
-            | AckKind::CloseWindow
-            | AckKind::Replayed => false,
-        });
-        let finished = finishing.count();
+    /// Updates the in-flight count for acknowledgements from the client, and returns their urgency.
+    pub(super) fn acknowledged(&mut self, acknowledge: &Acknowledge, now: MonotonicTime) -> Urgency {
+        let (mut urgency, mut finished, mut frees_window) = (Urgency::Unawaited, 0, false);
+        for ack in &acknowledge.acks {
+            match ack.kind {
+                AckKind::PubRel => urgency = urgency.max(Urgency::Ordinary),
+                AckKind::PubRec if !ack.reason.is_error() => {
+                    (urgency, frees_window) = (urgency.max(Urgency::Ordinary), true);
+                }
+                AckKind::PubAck
+                | AckKind::PubComp
+                | AckKind::PubRec
+                | AckKind::Discard
+                | AckKind::Withheld => {
+                    (finished, frees_window) = (finished + 1, true);
+                }
+                AckKind::LeftOut | AckKind::Overdue | AckKind::Batch | AckKind::Replayed => {
+                    urgency = Urgency::Urgent;
+                }
+                AckKind::CloseWindow => self.is_always_urgent = true,
+            }
+        }
         // An acknowledgement without a matching message must not be delayed: it could then complete a new message with the same packet id.
         let is_stray = finished > self.open;
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
         // Use the previous QoS 2 limit, which the state machine keeps until this command is applied.
-        let size = self.at_qos2.filter(|_| self.has_qos2).map_or(self.size, |most| most.min(self.size));
+        let is_needed = (frees_window || acknowledge.reader_window.is_some()) && self.is_half_full();
         self.at_qos2 = acknowledge.reader_window.map(|most| most.get().into()).or(self.at_qos2);
-        let is_awaited = self.is_always_awaited
-            || acknowledge.acks.is_empty()
-            || is_stray
-            || finished < acknowledge.acks.len()
-            || self.open + self.delayed >= size / 2;
-        if is_awaited {
-            self.delayed = 0;
+        if self.is_always_urgent || is_stray || is_needed {
+            urgency = Urgency::Urgent;
         }
-        is_awaited
+        match urgency {
+            Urgency::Unawaited => self.forwarded_by = now.plus(UNAWAITED_AT_NODE),
+            Urgency::Ordinary | Urgency::Urgent => self.forget_delayed(),
+        }
+        urgency
+    }
+
+    fn is_half_full(&self) -> bool {
+        let size = self.at_qos2.filter(|_| self.has_qos2).map_or(self.size, |most| most.min(self.size));
+        self.open + self.delayed >= size / 2
+            || self.bytes.is_some_and(|bytes| u64::from(bytes) >= SMALLEST_WINDOW_BYTES / 2)
+    }
+
+    fn forget_delayed(&mut self) {
+        self.delayed = 0;
+        if self.open == 0 {
+            self.bytes = self.bytes.and(Some(0));
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quartet_broker::{Ack, Acknowledge, Boot, ConnectionId, NodeId, SessionSlot};
+    use quartet_broker::{Ack, Boot, ConnectionId, NodeId, SessionSlot};
     use quartet_packet::{PacketId, ReasonCode};
 
     use super::*;
 
-    fn command(kind: AckKind) -> ConnectionCommand {
-        ConnectionCommand::Acknowledge(Acknowledge {
+    fn acknowledge(window: &mut SendWindow, kind: AckKind) -> Urgency {
+        let command = Acknowledge {
             connection: ConnectionId { node: NodeId(1), boot: Boot(1), serial: 1 },
             session: SessionSlot(0),
             acks: vec![Ack { kind, packet_id: PacketId::MIN, reason: ReasonCode::Success }],
             reader_window: None,
-        })
+        };
+        window.acknowledged(&command, MonotonicTime(0))
+    }
+
+    fn urgency(size: u32, open: u32, kind: AckKind) -> Urgency {
+        acknowledge(&mut SendWindow { size, open, ..SendWindow::default() }, kind)
     }
 
     #[test]
-    fn only_final_acknowledgements_are_delayed_and_only_below_half_of_the_window() {
-        let is_awaited = |size, open, kind| {
-            SendWindow {
-                at_qos2: None,
-                has_qos2: false,
-                is_always_awaited: Default::default(),
-                size,
-                open,
-                delayed: 0,
-            }
-            .is_awaited(&command(kind))
-        };
-        for kind in [AckKind::PubAck, AckKind::PubComp] {
-            assert!(!is_awaited(20, 9, kind));
-            assert!(is_awaited(20, 10, kind) && is_awaited(1, 1, kind));
+    fn acknowledgements_are_urgent_from_half_of_the_window_on() {
+        for (kind, below) in [
+            (AckKind::PubAck, Urgency::Unawaited),
+            (AckKind::PubComp, Urgency::Unawaited),
+            (AckKind::PubRec, Urgency::Ordinary),
+        ] {
+            assert_eq!(urgency(20, 9, kind), below);
+            assert_eq!([urgency(20, 10, kind), urgency(1, 1, kind)], [Urgency::Urgent; 2]);
         }
-        for kind in [AckKind::PubRec, AckKind::PubRel, AckKind::Replayed] {
-            assert!(is_awaited(20, 1, kind));
-        }
+        assert_eq!(urgency(1, 1, AckKind::PubRel), Urgency::Ordinary);
+        assert_eq!(urgency(20, 1, AckKind::Replayed), Urgency::Urgent);
     }
 
     #[test]
     fn delayed_acknowledgements_never_fill_the_window() {
-        let mut window = SendWindow::new(20);
-        let awaited = (1..=30).filter(|_| {
+        let mut window = SendWindow::new(20, false);
+        let urgent = (1..=30).filter(|_| {
             window.open += 1;
-            window.is_awaited(&command(AckKind::PubAck))
+            acknowledge(&mut window, AckKind::PubAck) == Urgency::Urgent
         });
-        assert_eq!(awaited.collect::<Vec<_>>(), [10, 20, 30]);
+        assert_eq!(urgent.collect::<Vec<_>>(), [10, 20, 30]);
+    }
+
+    #[test]
+    fn large_message_of_a_tenant_may_have_filled_its_window() {
+        let mut window = SendWindow { open: 1, bytes: Some(40_000), ..SendWindow::new(20, true) };
+        assert_eq!(acknowledge(&mut window, AckKind::PubAck), Urgency::Urgent);
+        assert_eq!(window.bytes, Some(0));
+    }
+
+    #[test]
+    fn stopping_node_delays_no_acknowledgement() {
+        let mut window = SendWindow { open: 1, ..SendWindow::new(20, false) };
+        assert_eq!(acknowledge(&mut window, AckKind::CloseWindow), Urgency::Urgent);
+        assert_eq!(acknowledge(&mut window, AckKind::PubAck), Urgency::Urgent);
     }
 
     #[test]
     fn acknowledgement_without_a_message_in_flight_is_not_delayed() {
-        assert!(SendWindow::new(20).is_awaited(&command(AckKind::PubAck)));
+        assert_eq!(urgency(20, 0, AckKind::PubAck), Urgency::Urgent);
     }
 }

@@ -21,6 +21,7 @@ use quartet_link::sparkplug::Scope;
 use quartet_link::{Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
+use quartet_replica::Urgency;
 
 use crate::connection_task::disconnect;
 use crate::context::ClientContext;
@@ -28,8 +29,8 @@ use crate::internal_connection::{InternalConnection, check_message};
 use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
-/// A batch of at least this many acknowledgements is proposed immediately, to free the link's window. A smaller one waits for this node's
-/// next command, which saves a log entry.
+/// This many acknowledgements, or those of half of the link's window, are proposed immediately, to free the window. Fewer ride with the
+/// next entry.
 const URGENT_ACKS: usize = 64;
 
 /// Maximum messages per disk read. It matches a link's largest batch, because each batch costs the target a commit. The replica also limits
@@ -47,6 +48,9 @@ pub struct TakenLink {
     reading: Option<Reading>,
     /// Whether to look up each message's tenant. Links that do not need it avoid locking the replicated state.
     pub(super) finds_tenants: bool,
+    window: u16,
+    /// The acknowledgements since the last urgent ones.
+    unawaited: usize,
 }
 
 impl TakenLink {
@@ -59,11 +63,14 @@ impl TakenLink {
             link,
             reading: None,
             finds_tenants: false,
+            window: 0,
+            unawaited: 0,
         };
         taken.attach(read_at, 0).await.map(|_| taken)
     }
 
     async fn attach(&mut self, read_at: LogIndex, window: u16) -> Result<Vec<PacketId>, LinkLost> {
+        self.window = window;
         let take = TakeLink { name: self.link.name.clone(), runner: self.connection.id, read_at, window };
         match self.connection.ask(&ClusterCommand::TakeLink(take)).await {
             Some(ServerPacket::ConnAck { unreleased, .. }) => Ok(unreleased),
@@ -281,15 +288,17 @@ impl LinkSession for TakenLink {
     }
 
     fn acknowledge(&mut self, acks: Vec<Ack>) {
+        if acks.is_empty() {
+            return;
+        }
+        self.unawaited += acks.len();
+        let mut urgency = Urgency::Unawaited;
+        if self.unawaited >= URGENT_ACKS.min(usize::from(self.window / 2)) {
+            (urgency, self.unawaited) = (Urgency::Urgent, 0);
+        }
         // Acknowledgements are small, and bounded by the link's window, so they use a permit that never waits.
         let replica = &self.context.replica;
-        match acks.len() {
-            0 => {}
-            1..URGENT_ACKS => {
-                replica.propose_unawaited(&mut replica.permit_for_end(), &self.acknowledgement(acks))
-            }
-            _ => replica.propose(&mut replica.permit_for_end(), &self.acknowledgement(acks)),
-        }
+        replica.propose_as(urgency, &mut replica.permit_for_end(), &self.acknowledgement(acks), None);
     }
 
     fn propose(&mut self, commands: Vec<BridgeCommand>) -> BoxFuture<'_, ()> {

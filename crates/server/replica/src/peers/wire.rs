@@ -18,7 +18,7 @@ use quartet_raft_log::{
 };
 use quartet_replica_core::sites::Lineage;
 use quartet_replica_core::sites::fence::Greeting;
-use quartet_replica_core::{EstimatedCommands, Proposals};
+use quartet_replica_core::{EstimatedCommands, Proposals, Urgency};
 use tonic::Status;
 
 use super::proto;
@@ -179,20 +179,40 @@ pub(crate) fn snapshot_meta(head: &proto::SnapshotHead) -> Result<Meta, Status> 
 }
 
 pub(crate) fn put_proposals(Proposals { cluster, segments }: Proposals) -> proto::ProposeRequest {
-    let segment =
-        |EstimatedCommands { numbered: NumberedCommands { origin, first, count, commands }, steps }| {
-            proto::Segment { steps: Some(steps), boot: origin.boot.0, first: first.0, count, commands }
+    let segment = |EstimatedCommands {
+                       numbered: NumberedCommands { origin, first, count, commands },
+                       steps,
+                       urgency,
+                   }| {
+        let urgency = match urgency {
+            Urgency::Urgent => proto::segment::Urgency::Urgent,
+            Urgency::Ordinary => proto::segment::Urgency::Ordinary,
+            Urgency::Unawaited => proto::segment::Urgency::Unawaited,
         };
+        proto::Segment {
+            steps: Some(steps),
+            urgency: urgency.into(),
+            boot: origin.boot.0,
+            first: first.0,
+            count,
+            commands,
+        }
+    };
     proto::ProposeRequest { cluster, segments: segments.into_iter().map(segment).collect() }
 }
 
 /// Converts a message of `node`, and checks the lengths in its segments.
 pub(crate) fn proposals(node: NodeId, request: proto::ProposeRequest) -> Result<Proposals, Status> {
-    let segment = |proto::Segment { boot, first, count, commands, steps }| {
+    let segment = |proto::Segment { boot, first, count, commands, steps, urgency }| {
+        let urgency = match proto::segment::Urgency::try_from(urgency).unwrap_or_default() {
+            proto::segment::Urgency::Urgent => Urgency::Urgent,
+            proto::segment::Urgency::Ordinary => Urgency::Ordinary,
+            proto::segment::Urgency::Unawaited => Urgency::Unawaited,
+        };
         let origin = Origin { node, boot: Boot(boot) };
         let segment = NumberedCommands { origin, first: CommandNumber(first), count, commands };
         let steps = steps.ok_or_else(|| malformed("a segment without an estimate of its work"))?;
-        segment.check().map(|()| EstimatedCommands { numbered: segment, steps }).map_err(malformed)
+        segment.check().map(|()| EstimatedCommands { numbered: segment, steps, urgency }).map_err(malformed)
     };
     Ok(Proposals {
         cluster: request.cluster,

@@ -39,8 +39,6 @@ struct Locked {
     outputs: Vec<Output>,
     /// When the driver loop's timer next wakes it.
     sleeps_until: Moment,
-    /// When the driver loop next collects client commands from the inlet without being woken; `None` if not scheduled.
-    looks_at: Option<Moment>,
     /// The last id given to a `Ticket` or to a peer's stream.
     number: u64,
     /// The callers blocked in `wait`, by ticket. The member ends every wait within a time limit, so entries do not accumulate.
@@ -62,8 +60,8 @@ impl MemberHandle {
         sink: Arc<dyn Sink>,
         counters: Arc<Counters>,
     ) -> Self {
-        let (outputs, sleeps_until, looks_at, number, waits) = Default::default();
-        let locked = Mutex::new(Locked { member, outputs, sleeps_until, looks_at, number, waits });
+        let (outputs, sleeps_until, number, waits) = Default::default();
+        let locked = Mutex::new(Locked { member, outputs, sleeps_until, number, waits });
         Self {
             locked,
             inlet,
@@ -112,21 +110,15 @@ impl MemberHandle {
     pub(crate) fn turn(&self, room: usize, outputs: &mut Vec<Output>) -> Rest {
         let (mut locked, now) = (self.locked.lock(), tick::now());
         let is_blocked = locked.member.has_unsent() && room == 0;
-        if !is_blocked {
-            let looks = locked.looks_at.take_if(|at| *at <= now).is_some();
-            for parcel in self.inlet.take(looks) {
-                locked.looks_at = Some(now + self.inlet.look_interval());
-                self.handle(&mut locked, Input::Commands(parcel));
-            }
+        let (parcels, next_pickup) =
+            if is_blocked { (Vec::new(), None) } else { self.inlet.take(now, &locked.member) };
+        for parcel in parcels {
+            self.handle(&mut locked, Input::Commands(parcel));
         }
         self.handle(&mut locked, Input::Turn { free_slots: room });
         outputs.append(&mut locked.outputs);
         let has_unsent = locked.member.has_unsent();
-        let looks_at = match (is_blocked, has_unsent) {
-            (true, true) => None,
-            (true, false) => Some(now),
-            (false, _) => locked.looks_at,
-        };
+        let looks_at = if is_blocked && !has_unsent { Some(now) } else { next_pickup };
         locked.sleeps_until = due(&locked.member).min(looks_at.unwrap_or(locked.member.check_due()));
         Rest { until: locked.sleeps_until, has_unsent }
     }

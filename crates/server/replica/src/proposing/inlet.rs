@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{ConnectionCommand, Origin};
-use quartet_replica_core::{Outbox, Parcel, Pushed, WindowCost};
+use quartet_replica_core::{Member, Moment, Outbox, Parcel, Pickup, Pushed, Urgency, WindowCost};
 use tokio::sync::Notify;
 
 use super::budget::Budget;
@@ -22,22 +22,11 @@ const COMMAND_COST: usize = 32;
 /// acknowledgements of all clients.
 const LARGE: usize = 64 << 10;
 
-/// The maximum delay for a command whose result nobody awaits. Such a command does not wake a recently active driver loop, but is sent with
-/// the next command or after this time. So most final acknowledgements need no message and no entry of their own. If the node dies
-/// meanwhile, the client gets a QoS 1 message or a PUBREL again.
-const UNAWAITED_DELAY: Duration = Duration::from_millis(10);
-
-/// This many bytes of waiting commands wake the loop, even with a commit interval.
-const GATHERED: usize = 16 << 10;
-
 /// Buffers client commands for the driver loop, and issues permits from the proposal window (the byte limit on unapplied commands).
 pub(crate) struct Inlet {
     waiting: Mutex<Waiting>,
     small: Budget,
     large: Budget,
-    /// The minimum time between small log entries. Any command may be held for half of it, because a message to the leader costs far more
-    /// than one command.
-    commit_interval: Duration,
     /// Wakes the driver loop, which collects the buffered commands.
     pub(crate) wake: Notify,
     /// Notified when commands that fair queueing held back are released.
@@ -45,43 +34,33 @@ pub(crate) struct Inlet {
     counters: Arc<Counters>,
 }
 
-#[derive(Default)]
 struct Waiting {
     outbox: Outbox,
-    /// Whether the driver loop found commands at its last poll, and so will poll again within [`Inlet::look_interval`].
-    is_watched: bool,
-    /// Whether the driver loop has already been woken for the buffered commands.
-    is_urgent: bool,
-    /// The size of the waiting commands, in bytes.
-    bytes: usize,
+    pickup: Pickup,
 }
 
 impl Waiting {
     fn free(&mut self, cost: WindowCost) -> bool {
         let has_released = self.outbox.free(cost, tick::now());
-        self.is_urgent |= has_released;
+        if has_released {
+            self.pickup.hurry();
+        }
         has_released
     }
 }
 
 impl Inlet {
     /// Creates an inlet with a proposal window of `bytes`. A quarter of the window is set aside for large permits.
-    pub(crate) fn new(bytes: usize, commit_interval: Duration, counters: Arc<Counters>) -> Self {
+    pub(crate) fn new(bytes: usize, commit_interval: Option<Duration>, counters: Arc<Counters>) -> Self {
         let (small, large) = (Budget::new(bytes - bytes / 4), Budget::new(bytes / 4));
         Self {
-            waiting: Mutex::default(),
+            waiting: Mutex::new(Waiting { outbox: Outbox::default(), pickup: Pickup::new(commit_interval) }),
             small,
             large,
-            commit_interval,
             wake: Notify::new(),
             turned: Notify::new(),
             counters,
         }
-    }
-
-    /// How long commands may wait without waking the loop.
-    pub(super) fn look_interval(&self) -> Duration {
-        if self.commit_interval.is_zero() { UNAWAITED_DELAY } else { self.commit_interval / 2 }
     }
 
     /// Waits for a permit for `bytes` of commands. A request that is larger than its part of the window gets all of that part.
@@ -155,7 +134,9 @@ impl Inlet {
         tokio::spawn(async move {
             wait.await;
             let mut waiting = inlet.waiting.lock();
-            waiting.is_urgent |= waiting.outbox.resume(serial, tick::now());
+            if waiting.outbox.resume(serial, tick::now()) {
+                waiting.pickup.hurry();
+            }
             drop(waiting);
             inlet.wake.notify_one();
             inlet.turned.notify_waiters();
@@ -175,7 +156,7 @@ impl Inlet {
         permit: &mut ProposalPermit,
         command: &ConnectionCommand,
         receivers: u64,
-        is_awaited: bool,
+        urgency: Urgency,
     ) {
         let mut bytes = 0;
         let pay = |length| {
@@ -187,15 +168,12 @@ impl Inlet {
             cost
         };
         let mut waiting = self.waiting.lock();
-        match waiting.outbox.push(command, receivers, tick::now, pay) {
+        match waiting.outbox.push(command, receivers, urgency, tick::now, pay) {
             Pushed::Packed | Pushed::Paused => {}
             Pushed::Held => self.counters.turn_waits.one(),
             Pushed::Dropped => return self.counters.proposed_for_dead_boot.one(),
         }
-        waiting.bytes += bytes;
-        let is_due = is_awaited && (self.commit_interval.is_zero() || waiting.bytes >= GATHERED);
-        let wakes = (is_due || !waiting.is_watched) && !waiting.is_urgent;
-        waiting.is_urgent |= wakes;
+        let wakes = waiting.pickup.add(urgency, bytes);
         drop(waiting);
         self.counters.proposed.one();
         if wakes {
@@ -203,16 +181,16 @@ impl Inlet {
         }
     }
 
-    /// Takes the buffered commands if the driver loop was woken for them, or if this is a scheduled poll (`looks`). If any are returned,
-    /// the loop must schedule another poll.
-    pub(super) fn take(&self, looks: bool) -> Vec<Parcel> {
-        let mut waiting = self.waiting.lock();
-        if !std::mem::take(&mut waiting.is_urgent) && !looks {
-            return Vec::new();
+    /// Takes the buffered commands if they are due. Also returns when the driver loop must call again, even if it is not woken.
+    pub(super) fn take(&self, now: Moment, member: &Member) -> (Vec<Parcel>, Option<Moment>) {
+        let Waiting { outbox, pickup } = &mut *self.waiting.lock();
+        // The leader has no message to save, and holds its commands in its queues. So its next entry has them all.
+        if !pickup.is_due(now) && !member.leads() {
+            return (Vec::new(), pickup.next());
         }
-        let parcels = waiting.outbox.take();
-        (waiting.is_watched, waiting.bytes) = (!parcels.is_empty(), 0);
-        parcels
+        let parcels = outbox.take();
+        pickup.done(now, !parcels.is_empty(), member.groups_commits(now));
+        (parcels, pickup.next())
     }
 
     /// Takes all commands that are ready, without affecting the driver loop's polling.
@@ -241,14 +219,14 @@ mod tests {
     const CONNECTION: ConnectionId = ConnectionId { node: NodeId(1), boot: Boot(4), serial: 1 };
 
     fn inlet(bytes: usize) -> Arc<Inlet> {
-        let inlet = Arc::new(Inlet::new(bytes, Duration::ZERO, Arc::default()));
+        let inlet = Arc::new(Inlet::new(bytes, None, Arc::default()));
         inlet.set_live(Some(CONNECTION.origin()));
         inlet
     }
 
-    fn propose(inlet: &Arc<Inlet>, is_awaited: bool) {
+    fn propose(inlet: &Arc<Inlet>) {
         let command = ConnectionCommand::Disconnect(Disconnect::lost(CONNECTION, SessionSlot(1)));
-        inlet.propose(&mut inlet.permit_for_end(), &command, 0, is_awaited);
+        inlet.propose(&mut inlet.permit_for_end(), &command, 0, Urgency::Urgent);
     }
 
     #[tokio::test]
@@ -264,7 +242,7 @@ mod tests {
         assert!((&mut waiting).now_or_never().is_none());
         assert_eq!(inlet.counters.room_waits.get(), 1);
 
-        propose(&inlet, true);
+        propose(&inlet);
         let cost = WindowCost { small: inlet.held().1 as usize + COMMAND_COST, ..WindowCost::default() };
         small.pop();
         drop((waiting.await, large, small));
@@ -275,38 +253,5 @@ mod tests {
             (384 << 10, 128 << 10),
             "debts are paid"
         );
-    }
-
-    #[test]
-    fn with_a_commit_interval_only_the_first_command_or_16_kib_wake_the_driver() {
-        let inlet = Arc::new(Inlet::new(1 << 20, Duration::from_millis(8), Arc::default()));
-        inlet.set_live(Some(CONNECTION.origin()));
-        let wakes = |_: &usize| {
-            propose(&inlet, true);
-            inlet.wake.notified().now_or_never().is_some()
-        };
-        assert_eq!((0..GATHERED).find(wakes), Some(0));
-        assert_eq!(inlet.take(false).len(), 1);
-        assert!((0..GATHERED).find(wakes) > Some(500) && inlet.held().1 >= GATHERED as u64);
-    }
-
-    #[test]
-    fn unawaited_command_wakes_an_idle_driver_but_otherwise_waits_to_be_batched() {
-        let inlet = inlet(1 << 20);
-        let is_woken = || inlet.wake.notified().now_or_never().is_some();
-        let taken = |looks| Some(inlet.held().0).filter(|_| !inlet.take(looks).is_empty());
-        propose(&inlet, false);
-        assert!(is_woken(), "a quiet loop has no timer");
-        assert_eq!(taken(false), Some(1));
-
-        propose(&inlet, false);
-        assert!(!is_woken() && taken(false).is_none());
-        propose(&inlet, true);
-        assert!(is_woken() && taken(false) == Some(2));
-
-        propose(&inlet, false);
-        assert_eq!((taken(true), taken(true)), (Some(1), None));
-        propose(&inlet, false);
-        assert!(is_woken(), "the loop is quiet again");
     }
 }

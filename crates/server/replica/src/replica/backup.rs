@@ -126,7 +126,7 @@ async fn pass_barrier(formed: &Formed) {
         // No real connection has this serial number: they count up from 1.
         let nobody = ConnectionId { node: origin.node, boot: origin.boot, serial: u64::MAX };
         let nothing = ConnectionCommand::Disconnect(Disconnect::lost(nobody, SessionSlot(u32::MAX)));
-        member.inlet.propose(&mut member.inlet.permit_for_end(), &nothing, 0, true);
+        member.inlet.propose(&mut member.inlet.permit_for_end(), &nothing, 0, crate::Urgency::Urgent);
         member.empty_inlet();
         if let Some(number) = member.read(|member| member.last_number(origin)) {
             let passed = |broker: &Broker| match broker.cursor(origin) {

@@ -26,11 +26,17 @@ impl Replica {
         self.by_now(Broker::date)
     }
 
-    /// Makes an idle leader append an entry that advances the time, so that an operator sees current ages, rates and `$SYS` values.
+    /// Asks for an entry if the state may be out of date, so that an operator sees current values. An idle leader has not advanced the time
+    /// for ages, rates and `$SYS`. And the last acknowledgement of an open delivery may be waiting for the next entry.
     pub async fn freshen(&self) {
         let serves = self.parts.view.serving.borrow().is_yes();
-        if (serves || self.stands_by()) && self.since_last_entry().1 > IDLE_ADVANCE + IDLE_TICK {
+        let is_stale = || {
+            self.since_last_entry().1 > IDLE_ADVANCE + IDLE_TICK
+                || serves && self.read(|broker| broker.has_open_deliveries())
+        };
+        if (serves || self.stands_by()) && is_stale() {
             let next = LogIndex(self.applied().0 + 1);
+            self.formation.formed().inspect(|formed| formed.member.empty_inlet());
             self.propose_cluster(&ClusterCommand::AdvanceTime(AdvanceTime));
             tokio::time::timeout(FRESHENING, self.wait_until_applied(next)).await.ok();
         }
