@@ -6,6 +6,7 @@ mod batches;
 mod broadcasts;
 mod disconnects;
 mod disks;
+mod entries;
 mod holds;
 mod lagging_nodes;
 mod leaders;
