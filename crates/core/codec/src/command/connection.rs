@@ -198,9 +198,9 @@ pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
         PublishVerdict::StaleAlias => out.reason(ReasonCode::TopicAliasInvalid),
     }
     put_message(out, message);
-    let flags = u8::from(*dup) * DUP
-        | u8::from(is_resent_by_alias) * RESENT_BY_ALIAS
-        | u8::from(has_key_in_properties) * KEY_IN_PROPERTIES;
+    let flags = (u8::from(*dup) * DUP)
+        | (u8::from(is_resent_by_alias) * RESENT_BY_ALIAS)
+        | (u8::from(has_key_in_properties) * KEY_IN_PROPERTIES);
     if flags != 0 || key.is_some() {
         out.u8(flags);
     }
