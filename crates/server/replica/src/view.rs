@@ -60,6 +60,7 @@ pub(crate) struct StateNumbers {
     /// The current era (the first part of every message id); 0 if there is none.
     pub(crate) era: AtomicU64,
     pub(crate) is_short_of_disk: AtomicBool,
+    pub(crate) has_open_deliveries: AtomicBool,
 }
 
 impl View {
@@ -113,6 +114,7 @@ impl View {
         numbers.uses_keys.store(has_keys && broker.settings().idempotency_keys, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
+        numbers.has_open_deliveries.store(broker.has_open_deliveries(), Ordering::Relaxed);
         let has_links = broker.receivers().link_count() > 0;
         self.has_links.send_if_modified(|known| std::mem::replace(known, has_links) != has_links);
         if !self.roster.read().is_of(applier) {

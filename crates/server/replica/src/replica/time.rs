@@ -1,6 +1,7 @@
 //! Estimates the replicated time between log entries. The state only has the last entry's time, which is up to half a minute old in an idle
 //! cluster.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quartet_broker::{AdvanceTime, Broker, ClusterCommand, LogIndex, Timestamp};
@@ -32,7 +33,7 @@ impl Replica {
         let serves = self.parts.view.serving.borrow().is_yes();
         let is_stale = || {
             self.since_last_entry().1 > IDLE_ADVANCE + IDLE_TICK
-                || serves && self.read(|broker| broker.has_open_deliveries())
+                || serves && self.parts.view.numbers.has_open_deliveries.load(Ordering::Relaxed)
         };
         if (serves || self.stands_by()) && is_stale() {
             let next = LogIndex(self.applied().0 + 1);
