@@ -5,8 +5,8 @@ use core::time::Duration;
 /// How long a node holds an [unawaited](Urgency::Unawaited) command at most, before it sends it to the leader.
 pub const UNAWAITED_AT_NODE: Duration = Duration::from_millis(10);
 
-/// How long the leader holds an unawaited command at most. With the node's time and a commit, that is below 0.1 s. If both nodes die
-/// meanwhile, the client gets a QoS 1 message or a PUBREL again.
+/// How long the leader holds an unawaited command at most. With the node's time and a commit, that is below 0.1 s. If the client's node leads
+/// and dies meanwhile, the client gets a QoS 1 message or a PUBREL again.
 pub(crate) const UNAWAITED_AT_LEADER: Duration = Duration::from_millis(80);
 
 /// Who waits for a command. It only decides when the command is proposed: no answer leaves before its commit.

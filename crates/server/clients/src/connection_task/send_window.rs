@@ -22,7 +22,10 @@ pub(super) struct SendWindow {
     open: u32,
     /// Number of completed handshakes whose final acknowledgement may not have been proposed yet.
     delayed: u32,
-    /// When the last of them has certainly left this node.
+    /// The number of handshakes that were open when the window was last half full. More messages may be queued for their slots, and a
+    /// client that reads in batches sends nothing else until it has those.
+    crowded: u32,
+    /// When the last delayed acknowledgement has certainly left this node.
     forwarded_by: MonotonicTime,
     /// At least the bytes of the open and the delayed messages. `None` unless the client has a tenant, whose quota may limit them.
     bytes: Option<u32>,
@@ -47,6 +50,9 @@ impl SendWindow {
                 self.has_qos2 |= *qos == QoS::ExactlyOnce;
                 self.open += 1;
                 self.bytes = self.bytes.map(|before| before.saturating_add(bytes));
+                if self.is_half_full() {
+                    self.crowded = self.open;
+                }
                 self.is_always_urgent |= matches!(label, Label::Attempt(_));
             }
             ServerPacket::FreeId(_) => self.is_always_urgent = true,
@@ -85,7 +91,9 @@ impl SendWindow {
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
         // Use the previous QoS 2 limit, which the state machine keeps until this command is applied.
-        let is_needed = (frees_window || acknowledge.reader_window.is_some()) && self.is_half_full();
+        let is_needed = (frees_window || acknowledge.reader_window.is_some())
+            && (self.crowded > 0 || self.is_half_full());
+        self.crowded = self.crowded.saturating_sub(finished);
         self.at_qos2 = acknowledge.reader_window.map(|most| most.get().into()).or(self.at_qos2);
         if self.is_always_urgent || is_stray || is_needed {
             urgency = Urgency::Urgent;
