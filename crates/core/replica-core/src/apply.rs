@@ -222,7 +222,7 @@ impl<H: Host> Applying<'_, H> {
             if publish.packet_id.is_none() && self.local.is_some_and(|local| local.node != origin.node) {
                 self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
             }
-            self.outcome.tally.publishes += 1;
+            self.outcome.publishers.add(publish.connection);
             publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
         } else if let ConnectionCommand::Disconnect(disconnect) = command
             && !disconnect.will_due

@@ -1,8 +1,11 @@
-//! Decides whether the cluster gets enough messages for group commit: to space small entries, so that many messages share each.
+//! Decides whether the cluster has enough independent publishers for group commit: to space small entries, so that many messages share
+//! each.
 //!
-//! Every node counts the messages in the entries that it applies. So the followers know when to gather their commands too.
+//! Every node looks at the entries that it applies. So the followers know when to gather their commands too.
 
 use core::time::Duration;
+
+use quartet_broker::ConnectionId;
 
 use crate::Moment;
 
@@ -12,25 +15,60 @@ pub(crate) const GROUP_INTERVAL: Duration = Duration::from_millis(5);
 /// Messages are counted over periods of this length.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// Group commit needs this many messages in a period, which is 500 a second. A lone publisher that waits for each answer gets there only
-/// if it publishes within 2 ms of each, and then its commands are [urgent](crate::Urgency::Urgent).
-const MESSAGES: u64 = 50;
+/// Group commit needs so many messages in a period that each follow one of another connection. That is 500 a second. One connection never
+/// gets there, however it publishes.
+const CHANGES: u64 = 50;
+
+/// If so many entries in a row have a single message in spite of group commit, the connections wait for each other, as those of a pool do.
+const LONE_ENTRIES: u32 = 8;
+
+/// Group commit is then off for this long, so that trying it again costs such a program a fiftieth of its time.
+const BACKOFF: Duration = Duration::from_secs(2);
+
+/// Who has published in one entry.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Publishers {
+    messages: u64,
+    /// How many of them follow a message of another connection in this entry.
+    changes: u64,
+    first: Option<ConnectionId>,
+    last: Option<ConnectionId>,
+}
+
+impl Publishers {
+    pub(crate) fn add(&mut self, connection: ConnectionId) {
+        self.messages += 1;
+        self.changes += u64::from(self.last.replace(connection).is_some_and(|last| last != connection));
+        self.first.get_or_insert(connection);
+    }
+}
 
 /// Counts the cluster's recent messages.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommit {
+    last_publisher: Option<ConnectionId>,
     period_ends: Moment,
-    messages: u64,
+    changes: u64,
+    lone_entries: u32,
     pays_until: Moment,
+    backs_off_until: Moment,
 }
 
 impl GroupCommit {
-    pub(crate) fn count(&mut self, now: Moment, messages: u64) {
-        if now >= self.period_ends {
-            (self.period_ends, self.messages) = (now + PERIOD, 0);
+    pub(crate) fn count(&mut self, now: Moment, Publishers { messages, changes, first, last }: Publishers) {
+        if messages == 0 || now < self.backs_off_until {
+            return;
         }
-        self.messages += messages;
-        if self.messages >= MESSAGES {
+        self.lone_entries = if messages == 1 && self.pays(now) { self.lone_entries + 1 } else { 0 };
+        if self.lone_entries >= LONE_ENTRIES {
+            *self = Self { backs_off_until: now + BACKOFF, ..Self::default() };
+            return;
+        }
+        if now >= self.period_ends {
+            (self.period_ends, self.changes) = (now + PERIOD, 0);
+        }
+        self.changes += changes + u64::from(core::mem::replace(&mut self.last_publisher, last) != first);
+        if self.changes >= CHANGES {
             self.pays_until = self.period_ends + PERIOD;
         }
     }
@@ -42,22 +80,47 @@ impl GroupCommit {
 
 #[cfg(test)]
 mod tests {
+    use quartet_broker::{Boot, NodeId};
+
     use super::*;
 
+    /// Applies entries for ten seconds, and returns the percentage of that time with group commit. Without it, an entry takes 1 ms. The
+    /// `connections` publish in turn, and `messages` says how many come during an entry of so many milliseconds.
+    fn grouped(connections: u64, messages: impl Fn(u64) -> u64) -> u64 {
+        let (mut rule, mut now, mut grouped) = (GroupCommit::default(), 0, 0);
+        let mut serials = (0..connections).cycle();
+        while now < 10_000 {
+            let pays = rule.pays(Moment(Duration::from_millis(now)));
+            let (milliseconds, mut publishers) = (if pays { 5 } else { 1 }, Publishers::default());
+            for serial in serials.by_ref().take(messages(milliseconds) as usize) {
+                publishers.add(ConnectionId { node: NodeId(1), boot: Boot(1), serial });
+            }
+            now += milliseconds;
+            grouped += u64::from(pays) * milliseconds;
+            rule.count(Moment(Duration::from_millis(now)), publishers);
+        }
+        grouped / 100
+    }
+
     #[test]
-    fn group_commit_pays_without_a_gap_above_500_messages_a_second_and_ends_with_the_load() {
-        let (mut rule, mut now) = (GroupCommit::default(), Moment::START);
-        let mut run = |gap, messages| {
-            let pays = |_: &u32| {
-                now = now + Duration::from_micros(gap);
-                rule.count(now, 1);
-                rule.pays(now)
-            };
-            (0..messages).filter(pays).count()
-        };
-        assert_eq!(run(2200, 1000), 0);
-        run(1800, 120);
-        assert_eq!(run(1800, 1000), 1000);
-        assert!(run(10_000, 1000) <= 20);
+    fn publishers_with_their_own_clocks_get_group_commit() {
+        assert_eq!(grouped(10, |milliseconds| milliseconds), 99);
+    }
+
+    #[test]
+    fn one_connection_never_gets_group_commit() {
+        assert_eq!(grouped(1, |_| 10), 0);
+    }
+
+    #[test]
+    fn program_that_waits_for_each_answer_on_a_pool_of_connections_seldom_gets_group_commit() {
+        assert_eq!(grouped(32, |_| 1), 2);
+    }
+
+    #[test]
+    fn group_commit_ends_with_the_load() {
+        let (mut rule, now) = (GroupCommit::default(), Moment::START);
+        rule.count(now, Publishers { messages: 60, changes: 59, ..Publishers::default() });
+        assert!(rule.pays(now + PERIOD) && !rule.pays(now + 2 * PERIOD));
     }
 }

@@ -6,7 +6,9 @@ use core::time::Duration;
 use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Timestamp};
 
 use crate::backlog::BacklogReadResult;
-use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, Sickness, StreamId, Ticket, Vitals, Waiting};
+use crate::{
+    Moment, Parcel, PeerAnswer, Proposals, Publishers, Serving, Sickness, StreamId, Ticket, Vitals, Waiting,
+};
 
 /// An event for [`Member::handle`](crate::Member::handle).
 pub enum Input<'a> {
@@ -91,8 +93,8 @@ pub struct AppliedEntry<'a> {
     pub voters: &'a dyn Fn() -> Vec<NodeId>,
     /// The entry's size in the log, in bytes.
     pub bytes: u64,
-    /// The number of messages that MQTT clients have published in the entry.
-    pub publishes: u64,
+    /// Who has published in the entry.
+    pub publishers: Publishers,
     /// How long it took to apply the entry.
     pub took: Duration,
     /// Whether the entry has a leader's time stamp.

@@ -53,6 +53,7 @@ pub use checkpoints::freed::Waiting;
 pub use cluster_queue::CLUSTER_COMMANDS;
 pub use config::Config;
 use group_commit::GROUP_INTERVAL;
+pub use group_commit::Publishers;
 pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};
 pub use leader::date::MAX_CLOCK_SKEW;
 pub use leader::duties::IDLE_ADVANCE;

@@ -466,7 +466,7 @@ impl Member {
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         self.state_changed(now, broker, outputs);
-        self.group_commit.count(now, entry.publishes);
+        self.group_commit.count(now, entry.publishers);
         if entry.has_local_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }

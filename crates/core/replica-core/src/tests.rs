@@ -80,7 +80,7 @@ impl Fixture {
             broker,
             voters,
             bytes,
-            publishes: 0,
+            publishers: Publishers::default(),
             is_stamped,
             has_local_gap,
             released_messages,

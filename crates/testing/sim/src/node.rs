@@ -172,7 +172,7 @@ impl SimulatedNode {
             broker: &process.broker,
             voters,
             bytes: entry.batch().map_or(0, |batch| batch.len() as u64),
-            publishes: outcome.tally.publishes,
+            publishers: outcome.publishers,
             is_stamped: entry.proposal.is_some(),
             has_local_gap: outcome.has_local_gap,
             backlog_bytes: process.messages.backlog.bytes(&process.broker),

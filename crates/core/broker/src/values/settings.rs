@@ -142,9 +142,8 @@ settings! {
     /// The memory for idempotency keys on each node, at 46 bytes per key. 0 means an eighth of the lowest memory mark of the nodes, but at
     /// least 100 MB.
     44 idempotency_key_memory: u64 = 0, Bytes, since 6;
-    /// Whether messages share log entries while the cluster gets more than 500 a second. That saves processor time and disk syncs, and
-    /// delays a message by a few milliseconds. A publisher that waits for each answer is not delayed. `cluster.commit_interval` overrides
-    /// it.
+    /// Whether messages share log entries while many publishers together send more than 500 a second. That saves processor time and
+    /// disk syncs, and delays an answer by a few milliseconds. `cluster.commit_interval` overrides it.
     45 group_commit: bool = false => true, Flag, since 7;
 }
 

@@ -12,6 +12,7 @@ use quartet_codec::Malformed;
 use quartet_packet::{Topic, Utf8String};
 
 use super::ClientWarning;
+use crate::Publishers;
 
 /// The effects of one entry on this node.
 #[derive(Debug, Default)]
@@ -43,7 +44,8 @@ pub struct EntryOutcome {
     pub malformed: Vec<(u32, NodeId, Malformed)>,
     /// Inconsistencies that the broker found in its own bookkeeping. Each is a bug.
     pub faults: Faults,
-
+    /// Who has published in the entry.
+    pub publishers: Publishers,
     /// How many of the entry's commands were applied or skipped.
     pub tally: Tally,
 }
@@ -53,8 +55,6 @@ pub struct EntryOutcome {
 pub struct Tally {
     /// Commands that were applied.
     pub applied: u64,
-    /// Those of them that were a client's PUBLISH.
-    pub publishes: u64,
     /// Resent commands that were skipped, because their sequence number was already applied.
     pub repeated: u64,
     /// Batches of one node's commands that were dropped, because an earlier command of that node never reached the log.

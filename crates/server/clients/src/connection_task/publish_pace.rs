@@ -8,8 +8,8 @@ use std::time::Duration;
 use quartet_broker::ServerPacket;
 use quartet_connection::MonotonicTime;
 
-/// A PUBLISH within this time of an answer or a delivery is taken for the client's reaction. A client that reacts later cannot start group
-/// commit alone, and beside others it loses only a part of its rate.
+/// A PUBLISH within this time of an answer or a delivery is taken for the client's reaction. A client that reacts later loses only a
+/// part of its rate.
 const PROMPT: Duration = Duration::from_millis(2);
 
 /// A client must fill its window promptly so many times in a row, since that also happens by chance.

@@ -96,16 +96,8 @@ impl Performer {
     /// Adds an entry's outcome to the counters. Called only once the entry is complete, so that a replay after a panic does not count
     /// commands twice.
     fn count(&self, index: u64, outcome: &EntryOutcome) {
-        let Tally {
-            applied,
-            publishes: _,
-            repeated,
-            gaps,
-            not_alive,
-            poisoned,
-            messages_missing,
-            messages_on_disk,
-        } = outcome.tally;
+        let Tally { applied, repeated, gaps, not_alive, poisoned, messages_missing, messages_on_disk } =
+            outcome.tally;
         let counters = &self.counters;
         counters.entries_applied.one();
         counters.commands_applied.add(applied);

@@ -123,7 +123,7 @@ impl StateMachine {
         let (took, counters) = (begun.elapsed(), &self.performer.counters);
         counters.apply_times.add(took);
         counters.apply_longest_microseconds.raise(took.as_micros().try_into().unwrap_or(u64::MAX));
-        let (has_own_gap, publishes) = (outcome.has_local_gap, outcome.tally.publishes);
+        let (has_own_gap, publishers) = (outcome.has_local_gap, outcome.publishers);
         self.performer.perform(entry.log_id.index, outcome);
         let applier = &mut *self.applier.lock();
         let lasting = applier.messages.long_lived_bytes(applier.broker.time(), applier.broker.next_message());
@@ -131,7 +131,7 @@ impl StateMachine {
             broker: &applier.broker,
             voters: &|| applier.voters(),
             bytes: size(entry),
-            publishes,
+            publishers,
             took,
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
             has_local_gap: has_own_gap,

@@ -10,7 +10,7 @@ use quartet_node_sim::stage::{Stage, machine, on_stage};
 use quartet_node_sim::world::now;
 use quartet_node_sim::{history, process};
 use quartet_packet::QoS;
-use quartet_tests::{Client, Connect, Version, unique};
+use quartet_tests::{AckKind, Client, Connect, Version, frame, unique};
 use tokio::time::{sleep, sleep_until};
 
 use crate::SECOND;
@@ -162,6 +162,51 @@ fn last_acknowledgement_goes_at_once_for_a_full_window() {
                 ensure!(now() - begun < AT_ONCE, "{:?} with a window of {window}", now() - begun);
             }
         }
+        Ok(())
+    });
+}
+
+/// The reader takes a whole window before it acknowledges, and its last acknowledgements come after the entry of the first ones.
+#[test]
+fn reader_of_whole_windows_does_not_wait_for_its_last_acknowledgements() {
+    on_stage(1, "", async |stage| -> Result<()> {
+        let [_, one, other] = stage.roles();
+        let mut pair = Pair::at(stage, one, other, Some(20)).await?;
+        for _ in 0..200 {
+            pair.publisher.publish(&pair.topic, "m", 1, 1).await?;
+        }
+        for _ in 0..10 {
+            let (begun, mut batch) = (now(), Vec::new());
+            for _ in 0..20 {
+                batch.push(pair.subscriber.receive_publish().await?);
+            }
+            ensure!(now() - begun < AT_ONCE, "{:?}", now() - begun);
+            for (number, message) in batch.iter().enumerate() {
+                pair.subscriber.finish(message).await?;
+                if number == 12 {
+                    sleep(MILLISECOND / 2).await;
+                }
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn lone_publisher_of_varying_batches_is_not_delayed() {
+    on_stage(1, "", async |stage| -> Result<()> {
+        let [_, one, other] = stage.roles();
+        let mut publisher = Pair::at(stage, one, other, None).await?.publisher;
+        let begun = now();
+        for batch in (1..=10).cycle().take(300) {
+            let packets =
+                (1..=batch).map(|id| frame::publish(Version::V5, "nobody", "m", 1, Some(id), false));
+            publisher.send(&packets.collect::<Vec<_>>().concat()).await?;
+            for id in 1..=batch {
+                publisher.receive_ack(AckKind::PubAck, id).await?;
+            }
+        }
+        ensure!(now() - begun < 300 * 3 * MILLISECOND, "{:?}", now() - begun);
         Ok(())
     });
 }
