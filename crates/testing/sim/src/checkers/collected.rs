@@ -125,7 +125,12 @@ impl Run<'_> {
             for (earlier, other) in jobs[..at].iter().filter(|(earlier, other)| {
                 earlier.step < sent && other.message.topic == disposition.message.topic
             }) {
-                let is_taken = earlier.qos == QoS::ExactlyOnce && !earlier.told.is_refused(earlier.message);
+                // A job fails if the ACL denies its resend, although the worker may have it already (docs/queues.md).
+                let may_be_denied =
+                    other.message.topic == DENIED_TOPIC && self.cluster.options.weights.access_changes > 0;
+                let is_taken = earlier.qos == QoS::ExactlyOnce
+                    && !earlier.told.is_refused(earlier.message)
+                    && !may_be_denied;
                 let is_ordered = self.cluster.options.weights.refusal_changes == 0
                     && !is_will(job.message)
                     && !history.taken_jobs.contains(&(job.message, JobAction::Retry));
