@@ -199,6 +199,19 @@ fn node_declared_down_drops_its_commands_and_persists_a_new_incarnation_before_r
 }
 
 #[test]
+fn lost_proposal_is_sent_again_although_no_later_one_shows_the_gap() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    fixture.propose(1);
+    assert_eq!(fixture.sent(), [(1, 1)]);
+    for (milliseconds, expected) in [(1900, vec![]), (200, vec![(1, 1)])] {
+        fixture.advance_millis(milliseconds);
+        fixture.handle(Input::Check(&led()));
+        fixture.advance_millis(20);
+        assert_eq!(fixture.sent(), expected);
+    }
+}
+
+#[test]
 fn stopping_node_proposes_node_down_after_its_last_commands_or_a_timeout() {
     for is_applied in [true, false] {
         let mut fixture = Fixture::led_by(OTHER.node);
