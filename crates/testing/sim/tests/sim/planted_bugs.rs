@@ -3,12 +3,9 @@
 
 use quartet_sim::{PlantedBug, SimulationRun};
 
-/// The maximum number of seeds to try for one bug: several times as many as the hardest bug took. That bug needs rare events close
+/// The maximum number of seeds to try for one bug: twice as many as the hardest bug took. That bug needs rare events close
 /// together, such as a crash between two syncs.
 const SEEDS: u64 = 30_000;
-
-/// Fewer than one seed in 10,000 loses a node's last proposal, and nothing else. So `replica-core` has a test for that case.
-const TOO_RARE: &str = "StallIgnored";
 
 /// The seed that `MODEL.md` lists as finding this bug. Trying it first saves minutes, until a code change makes that seed produce a
 /// different run.
@@ -30,9 +27,7 @@ fn is_found(planted: PlantedBug) -> bool {
 fn simulation_detects_every_planted_bug() {
     let missed = std::thread::scope(|scope| {
         let searches = Vec::from_iter(
-            PlantedBug::all()
-                .filter(|planted| planted.to_string() != TOO_RARE)
-                .map(|planted| (planted, scope.spawn(move || is_found(planted)))),
+            PlantedBug::all().map(|planted| (planted, scope.spawn(move || is_found(planted)))),
         );
         let missed = searches
             .into_iter()
