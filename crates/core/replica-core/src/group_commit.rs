@@ -1,7 +1,13 @@
 //! Decides whether the cluster has enough independent publishers for group commit: to space small entries, so that many messages share
 //! each.
 //!
-//! Every node looks at the entries that it applies. So the followers know when to gather their commands too.
+//! Every node looks at the entries that it applies. So all nodes gather their commands in the same rounds, and each follower sends the
+//! leader one message for an entry:
+//!
+//! ```text
+//!   ──┬─ entry in flight ─┬─ GATHERING ─┬─ the nodes' commands reach the leader ─┬─►
+//!  proposed            applied       picked up                               proposed
+//! ```
 
 use core::time::Duration;
 
@@ -9,8 +15,9 @@ use quartet_broker::ConnectionId;
 
 use crate::Moment;
 
-/// The time between two small entries under group commit. A message waits for half of it on average.
-pub(crate) const GROUP_INTERVAL: Duration = Duration::from_millis(5);
+/// How long a node gathers commands after it has applied an entry. With the commit and a late timer, a round takes about twice as long,
+/// and a message waits for half a round on average.
+pub(crate) const GATHERING: Duration = Duration::from_millis(3);
 
 /// Messages are counted over periods of this length.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -46,6 +53,7 @@ impl Publishers {
 /// Counts the cluster's recent messages.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommit {
+    applied_at: Moment,
     last_publisher: Option<ConnectionId>,
     period_ends: Moment,
     changes: u64,
@@ -56,6 +64,7 @@ pub(crate) struct GroupCommit {
 
 impl GroupCommit {
     pub(crate) fn count(&mut self, now: Moment, Publishers { messages, changes, first, last }: Publishers) {
+        self.applied_at = now;
         if messages == 0 || now < self.backs_off_until {
             return;
         }
@@ -73,7 +82,12 @@ impl GroupCommit {
         }
     }
 
-    pub(crate) fn pays(&self, now: Moment) -> bool {
+    /// When the gathering after the last entry ends, or has ended. `None` unless group commit pays.
+    pub(crate) fn gathers_until(&self, now: Moment) -> Option<Moment> {
+        self.pays(now).then(|| self.applied_at + GATHERING)
+    }
+
+    fn pays(&self, now: Moment) -> bool {
         now < self.pays_until
     }
 }

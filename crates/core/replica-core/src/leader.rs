@@ -19,7 +19,7 @@ pub(crate) mod duties;
 mod entry_budget;
 
 pub(crate) mod queues;
-mod schedule;
+pub(crate) mod schedule;
 pub(crate) mod upgrade;
 pub(crate) mod voters;
 
@@ -162,17 +162,18 @@ impl Leader {
         self.in_flight = self.in_flight.saturating_sub(1);
         if self.in_flight == 0 {
             self.schedule.all_applied(now);
+            self.queues.begin_round();
             self.duties.all_applied(now);
         }
     }
 
-    /// The next entry, with as many waiting commands as fit; `None` if none is due. `groups` says whether group commit is active.
+    /// The next entry, with as many waiting commands as fit; `None` if none is due.
     pub(crate) fn next_entry(
         &mut self,
         now: Moment,
         config: &Config,
         facts: &StateFacts,
-        groups: bool,
+        spacing: Spacing,
     ) -> Option<Output> {
         self.held_until = None;
         if self.in_flight >= config.entries_in_flight || self.clock.is_none() {
@@ -182,11 +183,6 @@ impl Leader {
             return None;
         }
         let waiting = self.queues.waiting()?;
-        let spacing = match config.commit_interval {
-            Some(interval) => Spacing::Fixed(interval),
-            None if groups => Spacing::GroupCommit,
-            None => Spacing::None,
-        };
         self.held_until = self.schedule.held_until(now, waiting, spacing);
         if self.held_until.is_some() {
             return None;

@@ -52,7 +52,6 @@ mod window;
 pub use checkpoints::freed::Waiting;
 pub use cluster_queue::CLUSTER_COMMANDS;
 pub use config::Config;
-use group_commit::GROUP_INTERVAL;
 pub use group_commit::Publishers;
 pub use input::{AppliedEntry, FollowerReport, Input, MemberReport, Report};
 pub use leader::date::MAX_CLOCK_SKEW;

@@ -16,6 +16,7 @@ use crate::digests::DigestVotes;
 use crate::group_commit::GroupCommit;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
+use crate::leader::schedule::Spacing;
 use crate::leader::voters::LeaderHealth;
 use crate::serving::sickness::Sickness;
 use crate::serving::{LocalState, ServingRule};
@@ -190,10 +191,19 @@ impl Member {
         self.leader.is_some()
     }
 
-    /// Whether group commit is active, so that ordinary commands should be gathered.
+    /// When this round of group commit stops gathering commands, which may be in the past. `None` unless group commit is active.
     #[must_use]
-    pub fn groups_commits(&self, now: Moment) -> bool {
-        self.config.commit_interval.is_none() && self.facts.has_group_commit && self.group_commit.pays(now)
+    pub fn gathers_until(&self, now: Moment) -> Option<Moment> {
+        let is_enabled = self.config.commit_interval.is_none() && self.facts.has_group_commit;
+        if is_enabled { self.group_commit.gathers_until(now) } else { None }
+    }
+
+    fn spacing(&self, now: Moment) -> Spacing {
+        match (self.config.commit_interval, self.gathers_until(now)) {
+            (Some(interval), _) => Spacing::Fixed(interval),
+            (None, Some(gathers_until)) => Spacing::GroupCommit { gathers_until },
+            (None, None) => Spacing::None,
+        }
     }
 
     /// Whether this leader can accept another message from a peer's stream. `None` if the stream was replaced or this node no longer leads.
@@ -300,7 +310,7 @@ impl Member {
         self.needs_turn = false;
         self.takeover_drain.turn(now, outputs);
         let local = StreamId { node: self.config.node, number: 0 };
-        let groups = self.groups_commits(now);
+        let spacing = self.spacing(now);
         let Some(stream) = &mut self.stream else { return };
         let is_new = stream.open(now);
         if is_new && !mutant!(self.config.mutants, SentCommandsForgotten) && self.window.rewind(now) {
@@ -321,7 +331,7 @@ impl Member {
                     {
                         leader.queues.push(local, proposals);
                     }
-                    let Some(entry) = leader.next_entry(now, &self.config, &self.facts, groups) else {
+                    let Some(entry) = leader.next_entry(now, &self.config, &self.facts, spacing) else {
                         break;
                     };
                     outputs.push(entry);

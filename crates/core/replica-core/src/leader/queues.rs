@@ -36,6 +36,9 @@ struct NodeQueue {
     /// The numbers of segments that are ordinary or urgent, and of those that are urgent.
     awaited: usize,
     urgent: usize,
+    /// Whether the node has sent commands in this round, and in the one before. A round begins when all entries are applied.
+    has_sent: bool,
+    had_sent: bool,
 }
 
 impl NodeQueue {
@@ -44,6 +47,7 @@ impl NodeQueue {
         self.commands += u64::from(segment.numbered.count);
         self.awaited += usize::from(segment.urgency != Urgency::Unawaited);
         self.urgent += usize::from(segment.urgency == Urgency::Urgent);
+        self.has_sent = true;
         self.segments.push_back(segment);
     }
 
@@ -167,7 +171,15 @@ impl Queues {
             new_qos2_acks,
             urgency: self.urgency(),
             has_new_request,
+            expects_a_node: self.by_node.values().any(|queue| queue.had_sent && !queue.has_sent),
         })
+    }
+
+    /// Called when all proposed entries are applied.
+    pub(super) fn begin_round(&mut self) {
+        for queue in self.by_node.values_mut() {
+            queue.had_sent = core::mem::take(&mut queue.has_sent);
+        }
     }
 
     /// That of the most urgent command. Nobody waits for the periodic commands of the cluster.
@@ -279,6 +291,20 @@ mod tests {
         }
         assert_eq!(entry(&mut queues, 1000), [(2, 1, 1), (2, 2, 1), (1, 1, 1)]);
         assert_eq!(queues.urgency(), Urgency::Unawaited);
+    }
+
+    #[test]
+    fn node_is_expected_only_in_the_round_after_its_commands() {
+        let mut queues = Queues::default();
+        let streams = [1, 2].map(|node| open(&mut queues, node, 1));
+        let mut round = |senders: usize| {
+            queues.begin_round();
+            for stream in &streams[..senders] {
+                queues.push(*stream, segment(stream.node.0, 1, &[10]));
+            }
+            queues.waiting().unwrap().expects_a_node
+        };
+        assert_eq!([1, 2, 2, 1, 1].map(&mut round), [false, false, false, true, false]);
     }
 
     #[test]

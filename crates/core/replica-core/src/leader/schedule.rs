@@ -24,7 +24,7 @@
 use core::time::Duration;
 
 use crate::urgency::UNAWAITED_AT_LEADER;
-use crate::{GROUP_INTERVAL, Moment, Urgency};
+use crate::{Moment, Urgency};
 
 /// When this many bytes of commands are queued, they are proposed without waiting for the entry in flight. At this size the commands cost
 /// more than the fsyncs and network messages of an extra entry.
@@ -32,6 +32,10 @@ const LARGE_BYTES: usize = 64 << 10;
 
 /// Group commit does not delay this many commands. They cost about as much as an entry, so waiting for more saves little.
 const MANY_COMMANDS: u64 = 128;
+
+/// Group commit waits this much longer for a node that had commands in the last round. Its timer is late by a round trip, and its
+/// commands would otherwise miss the entry, and wait for a whole round.
+const LATE_NODE: Duration = Duration::from_millis(2);
 
 /// Commands are held back for batching only while fewer than this many bytes are queued.
 const MAX_HELD_BYTES: usize = 4 << 10;
@@ -68,14 +72,18 @@ pub(super) struct WaitingCommands {
     pub(super) urgency: Urgency,
     /// Whether a client command other than an acknowledgement has arrived since the previous summary.
     pub(super) has_new_request: bool,
+    /// Whether a node had commands for the last entry, and has sent none since that was applied.
+    pub(super) expects_a_node: bool,
 }
 
 /// The least time between two small entries.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Spacing {
+pub(crate) enum Spacing {
     None,
-    /// [`GROUP_INTERVAL`], unless a command is urgent.
-    GroupCommit,
+    /// The rest of this round, unless a command is urgent.
+    GroupCommit {
+        gathers_until: Moment,
+    },
     /// What `cluster.commit_interval` says, for all commands.
     Fixed(Duration),
 }
@@ -177,16 +185,15 @@ impl Schedule {
     }
 
     fn spaced_until(&self, now: Moment, waiting: WaitingCommands, spacing: Spacing) -> Option<Moment> {
-        let interval = match spacing {
-            Spacing::Fixed(interval) => interval,
-            Spacing::GroupCommit
+        let until = match spacing {
+            Spacing::Fixed(interval) => self.last_entry? + interval,
+            Spacing::GroupCommit { gathers_until }
                 if waiting.urgency != Urgency::Urgent && waiting.commands < MANY_COMMANDS =>
             {
-                GROUP_INTERVAL
+                if waiting.expects_a_node { gathers_until + LATE_NODE } else { gathers_until }
             }
-            Spacing::GroupCommit | Spacing::None => return None,
+            Spacing::GroupCommit { .. } | Spacing::None => return None,
         };
-        let until = self.last_entry? + interval;
         (now < until && waiting.bytes < LARGE_BYTES).then_some(until)
     }
 
@@ -230,6 +237,7 @@ mod tests {
         new_qos2_acks: 0,
         urgency: Urgency::Ordinary,
         has_new_request: true,
+        expects_a_node: false,
     };
     const PUBREL: WaitingCommands =
         WaitingCommands { bytes: 10, new_qos2_acks: 2, has_new_request: false, ..PUBLISH };
@@ -294,7 +302,7 @@ mod tests {
     /// A schedule whose last entry was made at the start, and is applied.
     fn after_an_entry() -> Schedule {
         let mut schedule = Schedule::default();
-        assert_eq!(schedule.held_until(Moment::START, PUBLISH, Spacing::GroupCommit), None);
+        assert_eq!(schedule.held_until(Moment::START, PUBLISH, Spacing::None), None);
         schedule.all_applied(Moment::START + ENTRY);
         schedule
     }
@@ -314,9 +322,14 @@ mod tests {
 
     #[test]
     fn group_commit_delays_only_a_few_ordinary_commands() {
+        let (now, gathers_until) = (Moment::START + ENTRY, Moment::START + 5 * ENTRY);
         let held =
-            |waiting| after_an_entry().held_until(Moment::START + ENTRY, waiting, Spacing::GroupCommit);
-        assert_eq!(held(PUBLISH), Some(Moment::START + GROUP_INTERVAL));
+            |waiting| after_an_entry().held_until(now, waiting, Spacing::GroupCommit { gathers_until });
+        assert_eq!(held(PUBLISH), Some(gathers_until));
+        assert_eq!(
+            held(WaitingCommands { expects_a_node: true, ..PUBLISH }),
+            Some(gathers_until + LATE_NODE)
+        );
         assert_eq!(held(WaitingCommands { urgency: Urgency::Urgent, ..PUBLISH }), None);
         assert_eq!(held(WaitingCommands { commands: MANY_COMMANDS, ..PUBLISH }), None);
     }

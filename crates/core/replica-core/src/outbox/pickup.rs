@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use crate::{GROUP_INTERVAL, Moment, UNAWAITED_AT_NODE, Urgency};
+use crate::{Moment, UNAWAITED_AT_NODE, Urgency};
 
 /// This many bytes of awaited commands are not gathered any longer.
 const GATHERED: usize = 16 << 10;
@@ -15,8 +15,9 @@ const GATHERED: usize = 16 << 10;
 pub struct Pickup {
     /// `cluster.commit_interval`; zero if it is not set.
     commit_interval: Duration,
-    /// Whether group commit was active at the last pickup.
+    /// Whether ordinary commands wait for a round of group commit: one that has begun, or that the last commands will begin.
     groups: bool,
+    has_awaited: bool,
     next: Option<Moment>,
     /// When a pickup last found commands.
     found_at: Option<Moment>,
@@ -30,12 +31,21 @@ impl Pickup {
     #[must_use]
     pub fn new(commit_interval: Option<Duration>) -> Self {
         let commit_interval = commit_interval.unwrap_or_default();
-        Self { commit_interval, groups: false, next: None, found_at: None, is_hurried: false, bytes: 0 }
+        Self {
+            commit_interval,
+            groups: false,
+            has_awaited: false,
+            next: None,
+            found_at: None,
+            is_hurried: false,
+            bytes: 0,
+        }
     }
 
     /// Notes a new command of so many bytes. Returns whether to wake Raft's thread.
     pub fn add(&mut self, urgency: Urgency, bytes: usize) -> bool {
         self.bytes += bytes;
+        self.has_awaited |= urgency != Urgency::Unawaited;
         let is_gathered = !self.commit_interval.is_zero() || self.groups && urgency == Urgency::Ordinary;
         let may_wait = urgency == Urgency::Unawaited || is_gathered && self.bytes < GATHERED;
         let wakes = !self.is_hurried && (!may_wait || self.next.is_none());
@@ -67,17 +77,24 @@ impl Pickup {
             self.next.take_if(|next| *next <= now);
             return;
         }
-        self.groups = groups;
+        self.groups = core::mem::take(&mut self.has_awaited) && groups;
         let comes_often =
             self.found_at.replace(now).is_some_and(|before| now - before <= 2 * UNAWAITED_AT_NODE);
         self.next = if !self.commit_interval.is_zero() {
             Some(now + self.commit_interval / 2)
-        } else if groups {
-            Some(now + GROUP_INTERVAL / 2)
         } else {
             // Otherwise the timer would mostly wake the thread for nothing.
             comes_often.then(|| now + UNAWAITED_AT_NODE)
         };
+    }
+
+    /// Brings the next pickup forward to `gathers_until`, if a round of group commit is still gathering.
+    pub fn follow_round(&mut self, now: Moment, gathers_until: Moment) {
+        if now < gathers_until
+            && let Some(next) = &mut self.next
+        {
+            (*next, self.groups) = (gathers_until.min(*next), true);
+        }
     }
 }
 
@@ -91,6 +108,7 @@ mod tests {
     fn busy(commit_interval: Option<Duration>, groups: bool) -> Pickup {
         let mut pickup = Pickup::new(commit_interval);
         for _ in 0..2 {
+            pickup.add(Urgency::Ordinary, 10);
             pickup.done(NOW, true, groups);
         }
         pickup
@@ -105,6 +123,25 @@ mod tests {
         assert_eq!(wakes(None, true), [false, false, true]);
         assert_eq!(wakes(Some(Duration::from_millis(8)), false), [false; 3]);
         assert!(busy(None, true).add(Urgency::Ordinary, GATHERED));
+    }
+
+    #[test]
+    fn round_of_group_commit_has_one_pickup_which_later_entries_do_not_postpone() {
+        let (mut pickup, ends) = (busy(None, true), NOW + UNAWAITED_AT_NODE / 2);
+        pickup.follow_round(NOW, ends);
+        pickup.follow_round(NOW, ends + UNAWAITED_AT_NODE);
+        assert!(!pickup.add(Urgency::Ordinary, 10) && pickup.next() == Some(ends));
+        pickup.done(ends, true, true);
+        pickup.follow_round(ends, ends);
+        assert_eq!(pickup.next(), Some(ends + UNAWAITED_AT_NODE));
+    }
+
+    #[test]
+    fn ordinary_command_does_not_wait_for_a_round_that_nothing_will_begin() {
+        let mut pickup = busy(None, true);
+        pickup.add(Urgency::Unawaited, 10);
+        pickup.done(NOW, true, true);
+        assert!(pickup.add(Urgency::Ordinary, 10));
     }
 
     #[test]

@@ -170,7 +170,11 @@ impl MemberHandle {
     }
 
     fn wake_if_needed(&self, locked: &Locked) {
-        if !locked.outputs.is_empty() || due(&locked.member) < locked.sleeps_until {
+        // A new round of group commit may bring the next pickup forward.
+        let now = tick::now();
+        let gathers =
+            locked.member.gathers_until(now).is_some_and(|end| now < end && end < locked.sleeps_until);
+        if gathers || !locked.outputs.is_empty() || due(&locked.member) < locked.sleeps_until {
             self.inlet.wake.notify_one();
         }
     }

@@ -184,12 +184,15 @@ impl Inlet {
     /// Takes the buffered commands if they are due. Also returns when the driver loop must call again, even if it is not woken.
     pub(super) fn take(&self, now: Moment, member: &Member) -> (Vec<Parcel>, Option<Moment>) {
         let Waiting { outbox, pickup } = &mut *self.waiting.lock();
+        let (mut parcels, gathers_until) = (Vec::new(), member.gathers_until(now));
         // The leader has no message to save, and holds its commands in its queues. So its next entry has them all.
-        if !pickup.is_due(now) && !member.leads() {
-            return (Vec::new(), pickup.next());
+        if pickup.is_due(now) || member.leads() {
+            parcels = outbox.take();
+            pickup.done(now, !parcels.is_empty(), gathers_until.is_some());
         }
-        let parcels = outbox.take();
-        pickup.done(now, !parcels.is_empty(), member.groups_commits(now));
+        if let Some(until) = gathers_until {
+            pickup.follow_round(now, until);
+        }
         (parcels, pickup.next())
     }
 

@@ -276,6 +276,27 @@ fn publisher_that_waits_is_not_delayed_by_group_commit() {
     });
 }
 
+/// A command that missed the entry of its round would take a whole round longer.
+#[test]
+fn group_commit_delays_a_message_by_half_a_round_at_each_node() {
+    on_stage(1, "", async |stage| -> Result<()> {
+        add_fleet(&mut stage.cluster(), QoS::AtLeastOnce);
+        sleep(SECOND).await;
+        for node in 0..3 {
+            let mut publisher = Pair::at(stage, node, node, None).await?.publisher;
+            let mut sum = Duration::ZERO;
+            for pause in (10..20).cycle().take(100) {
+                sleep(pause * MILLISECOND).await;
+                let begun = now();
+                publisher.publish("nobody", "m", 1, 1).await?;
+                sum += now() - begun;
+            }
+            ensure!(sum / 100 < 6 * MILLISECOND, "{:?} at node {node}", sum / 100);
+        }
+        Ok(())
+    });
+}
+
 #[test]
 fn group_commit_loses_nothing_to_a_kill_a_stop_or_a_power_cut() {
     process::test(2, || {
