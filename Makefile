@@ -18,11 +18,6 @@ export QUARTET_CXX := $(CXX)
 unexport CXX
 endif
 
-# The build of OpenSSL overwrites CC, so scripts/cc.sh needs a copy.
-ifneq ($(origin CC),default)
-export QUARTET_CC := $(CC)
-endif
-
 # With huge pages for its heap, rustc needs about a twentieth less time. Its allocator has that option only on Linux.
 ifeq ($(shell uname -s),Linux)
 export MALLOC_CONF ?= thp:always,metadata_thp:always

@@ -1,4 +1,4 @@
-//! Tests which arguments `make run` passes to `quartet dev`, and the C compiler that the builds call.
+//! Tests which arguments `make run` passes to `quartet dev`.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{LIMIT, story};
@@ -28,19 +28,6 @@ fn make_run_forwards_its_flags_to_quartet_dev() -> Result<()> {
         }
         let said = run("-- --dir help").await;
         ensure!(said.as_ref().is_err_and(|error| error.to_string().contains("is also a target")), "{said:?}");
-        Ok(())
-    })
-}
-
-#[test]
-fn c_compiler_wrapper_works_when_a_build_script_sets_cc_to_it() -> Result<()> {
-    story(LIMIT, async {
-        let command = "export CC=$PWD/scripts/cc.sh; timeout 60 \"$CC\" -dM -E -x c /dev/null";
-        ensure!(content("sh", &["-c", command], &deploy("..")).await?.contains("__STDC__"));
-        let rule = "--eval=probe: ; @CC=scripts/cc.sh scripts/cc.sh compiler";
-        ensure!(
-            content("make", &[rule, "probe", "CC=echo my"], &deploy("..")).await?.contains("my compiler")
-        );
         Ok(())
     })
 }
