@@ -9,6 +9,9 @@ $(quartet_with_header): private CFLAGS += -include rdkafka_int.h
 $(quartet_with_header): rdkafka_int.h.gch
 rdkafka_int.h.gch: ; $(CC) $(CPPFLAGS) $(CFLAGS) -O0 -g0 -w -x c-header rdkafka_int.h -o $@
 endif
+else ifeq ($(CARGO_PKG_NAME) $(DEBUG),rdkafka-sys false)
+# A release drops the debug information anyway.
+%.o: CFLAGS += -g0
 endif
 
 # librdkafka 2.16 skips to a wrong place behind a batch with a wrong checksum, and aborts the process. Each node would take the link in turn,
