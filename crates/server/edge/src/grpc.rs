@@ -9,6 +9,7 @@
 mod acceptor;
 pub mod caller;
 pub mod connector;
+mod frames;
 pub(crate) mod operator_dial;
 mod refusal;
 mod socket;
@@ -27,6 +28,7 @@ use tokio::task::JoinHandle;
 use tonic::codegen::InterceptedService;
 use tonic::service::Routes;
 use tonic::transport::Server;
+use tower::util::MapRequestLayer;
 
 use crate::listener::tcp::ListenError;
 use crate::tls::TlsIdentity;
@@ -109,6 +111,7 @@ impl GrpcPort {
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
                 .http2_keepalive_interval(Some(PROBE))
+                .layer(MapRequestLayer::new(frames::split_large))
                 .add_routes(routes);
             if let Err(error) = server.serve_with_incoming_shutdown(incoming, until).await {
                 tracing::error!("the server of the cluster port has failed: {error}");

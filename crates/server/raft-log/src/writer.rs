@@ -47,6 +47,9 @@ use crate::type_config::{Entry, EntryPayload, LogId};
 /// writes.
 const LARGE: usize = 256 << 10;
 
+/// Bytes that a write batch needs beside the entries of a request. A batch that has to grow copies its entries again.
+const KEYS_AND_MARKS: usize = 512;
+
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     requests: Requests,
@@ -172,8 +175,8 @@ impl Writer {
     }
 
     fn try_write(&mut self, group: &[Request]) -> Result<(), Error> {
-        let mut batch =
-            WriteBatch::with_capacity_bytes(group.iter().map(Request::size).sum::<usize>().min(LARGE));
+        let bytes: usize = group.iter().map(|request| request.size().min(LARGE) + KEYS_AND_MARKS).sum();
+        let mut batch = WriteBatch::with_capacity_bytes(bytes);
         let (mut tally, purged) = (Tally::default(), self.purged);
         for request in group {
             self.add(&mut batch, &request.work, &mut tally).map_err(|error| self.payload_failed(&error))?;

@@ -264,6 +264,12 @@ impl MessageStore {
         self.bytes
     }
 
+    /// The size of the messages that the next checkpoint writes.
+    #[must_use]
+    pub fn unwritten_bytes(&self) -> u64 {
+        self.unwritten.total()
+    }
+
     /// The number of messages that the next checkpoint deletes from disk.
     #[must_use]
     pub fn to_delete(&self) -> usize {

@@ -26,6 +26,10 @@ impl UnwrittenBytes {
         }
     }
 
+    pub(super) fn total(&self) -> u64 {
+        self.ages.iter().map(|(_, bytes)| bytes).sum()
+    }
+
     /// Resets the counts when a checkpoint starts to write all messages below the handle `next`.
     pub(super) fn clear(&mut self, next: u64) {
         self.ages = [(next, 0); 3];

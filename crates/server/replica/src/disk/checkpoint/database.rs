@@ -205,7 +205,13 @@ impl Database {
     }
 
     pub(crate) fn batch(&self) -> CheckpointBatch<'_> {
-        let (batch, key, value, rows, deleted) = Default::default();
+        self.batch_for(0)
+    }
+
+    /// A batch with room for messages of so many bytes, and an eighth more for other rows. Growing would copy the messages again.
+    pub(crate) fn batch_for(&self, bytes: u64) -> CheckpointBatch<'_> {
+        let batch = WriteBatch::with_capacity_bytes(usize::try_from(bytes + bytes / 8).unwrap_or(0));
+        let (key, value, rows, deleted) = Default::default();
         CheckpointBatch { database: self, batch, key, value, rows, deleted }
     }
 

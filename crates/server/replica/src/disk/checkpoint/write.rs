@@ -78,8 +78,9 @@ impl Checkpoints {
         database: &Database,
     ) -> Result<Option<CheckpointHead>, Error> {
         let begun = Instant::now();
-        let mut batch = database.batch();
+        let mut message_bytes = 0;
         let Some(mut taken) = self.paused(source, |applier| {
+            message_bytes = applier.messages.unwritten_bytes();
             let changes = applier.broker.begin_changes();
             let deleted = applier.messages.begin(applier.broker.next_message());
             let head = CheckpointHead::of(applier, self.cluster_id);
@@ -93,6 +94,7 @@ impl Checkpoints {
         }) else {
             return Ok(None);
         };
+        let mut batch = database.batch_for(message_bytes);
         loop {
             let more = self.paused(source, |applier| {
                 let sessions = applier.broker.more_changes(SESSIONS, &mut taken.changes);
