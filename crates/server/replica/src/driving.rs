@@ -14,7 +14,6 @@ use std::sync::atomic::Ordering;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use openraft::async_runtime::WatchReceiver;
 use openraft::raft::responder::ProgressResponder;
 use parking_lot::Mutex;
 use quartet_broker::Boot;
@@ -32,6 +31,7 @@ use crate::formed::{Formed, Leadership};
 use crate::members::upgrade;
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
+use crate::role_watch::RoleWatch;
 use crate::sink::Sink;
 use crate::{Error, tick};
 
@@ -79,9 +79,11 @@ impl Driver {
 
     async fn drive(&self) -> Result<(), Error> {
         let Formed { member, raft, contact, .. } = &*self.formed;
-        let (mut work, mut outputs, mut metrics) = (Work::default(), Vec::new(), raft.server_metrics());
+        let (mut work, mut outputs, mut role) =
+            (Work::default(), Vec::new(), RoleWatch::new(raft.server_metrics()));
         let (mut leader_log, mut return_log) = (LeaderLog::default(), ReturnLog::default());
         let mut alarm = pin!(tokio::time::sleep_until(tick::instant(tick::now())));
+        self.follow_leadership();
         loop {
             if member.read(Member::check_due) <= tick::now() {
                 // Poll the leadership as a safeguard. Normally a change in Raft's metrics triggers this.
@@ -115,7 +117,7 @@ impl Driver {
                     contact.suspected.notify_one();
                     member.feed(Input::StreamBroke);
                 }
-                Ok(()) = metrics.changed() => self.follow_leadership(),
+                Some(()) = role.changed() => self.follow_leadership(),
                 Some(Ok(_)) = has_room => {}
                 () = member.inlet.wake.notified() => {}
                 // If work is already due, just yield: the timer would wait for the next millisecond.

@@ -186,7 +186,10 @@ impl Formed {
     }
 
     pub(crate) fn is_only_voter(&self) -> bool {
-        self.raft.server_metrics().borrow_watched().membership_config.voter_ids().eq([self.node().0])
+        // Every request of a leader comes here, and `voter_ids` builds three sets.
+        let membership = Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config);
+        let mut voters = membership.get_joint_config().iter().flatten().peekable();
+        voters.peek().is_some() && voters.all(|voter| *voter == self.node().0)
     }
 
     /// Checks the state now and after each entry, until `look` returns a value.

@@ -32,6 +32,7 @@ mod peers;
 mod proposing;
 mod raft_rules;
 mod replica;
+mod role_watch;
 mod service;
 mod shutdown;
 mod sink;

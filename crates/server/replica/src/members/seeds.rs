@@ -6,6 +6,7 @@ use openraft::async_runtime::WatchReceiver;
 use quartet_replica_core::seeds::safer_seeds;
 
 use crate::formed::Formed;
+use crate::role_watch::RoleWatch;
 
 /// Why too few seeds are a danger.
 pub const SEEDS_TOO_FEW: &str = "its cluster.seeds are too few: with their disks lost and the other members out of reach, they would form a second cluster";
@@ -30,7 +31,7 @@ pub(crate) fn remedy(formed: &Formed) -> Option<String> {
 
 /// Logs the warning at the start, and whenever a change of the members changes it.
 pub(crate) async fn run(formed: Arc<Formed>) {
-    let (mut changes, mut said) = (formed.raft.server_metrics(), None);
+    let (mut changes, mut said) = (RoleWatch::new(formed.raft.server_metrics()), None);
     loop {
         let now = remedy(&formed);
         if now != said
@@ -39,7 +40,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
             tracing::warn!("{}: {SEEDS_TOO_FEW}; {remedy}", formed.config.name);
         }
         said = now;
-        let Some(Ok(())) = formed.shutdown.stopping.run_until_cancelled(changes.changed()).await else {
+        let Some(Some(())) = formed.shutdown.stopping.run_until_cancelled(changes.changed()).await else {
             return;
         };
     }
