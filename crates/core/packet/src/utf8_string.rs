@@ -113,6 +113,12 @@ fn is_disallowed(character: char) -> bool {
 
 /// Checks that the bytes are a valid MQTT string: at most 65 535 bytes of UTF-8, without U+0000.
 pub(crate) fn check(bytes: &[u8]) -> Result<(), StringProblem> {
+    // Most strings are short and ASCII. One pass without branches is faster for them than the two below.
+    if bytes.len() <= Utf8String::MAX_LENGTH
+        && bytes.iter().fold(true, |all, byte| all & (1..0x80).contains(byte))
+    {
+        return Ok(());
+    }
     check_length_and_encoding(bytes)?;
     if bytes.contains(&0) {
         return Err(nul(bytes));

@@ -36,6 +36,10 @@ impl Delay {
     /// Parses a `$delayed/` topic. Returns `None` if the topic lacks that prefix or is malformed.
     #[must_use]
     pub fn of(topic: &Topic) -> Option<Self> {
+        // Every message comes here, and `as_str` would check its UTF-8 again.
+        if !topic.is_dollar() {
+            return None;
+        }
         let (head, real) = topic.as_str().strip_prefix(PREFIX)?.split_once('/')?;
         let (when, key) = head.split_once(':').map_or((head, None), |(when, key)| (when, Some(key.into())));
         let when = match when {
