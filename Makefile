@@ -59,7 +59,7 @@ build-quick: ## Make the quick build, target/debug/quartet
 	@scripts/prebuilt-rocksdb.sh start
 	$(CARGO) build --locked --bin quartet
 
-build: ## Make the release build: fully optimised, with RocksDB and OpenSSL compiled in
+build: ## Make the release build: optimised, with RocksDB and OpenSSL compiled in
 	@scripts/setup.sh build
 	OPENSSL_NO_VENDOR=0 $(CARGO) build --locked --release --bin quartet
 	@[ $(BUILT)/release/quartet -ef $(QUARTET) ] || { mkdir -p $(dir $(QUARTET)) && install -C $(BUILT)/release/quartet $(QUARTET); }
