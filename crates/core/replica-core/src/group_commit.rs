@@ -29,7 +29,8 @@ const CHANGES: u64 = 50;
 /// If so many entries in a row have a single message in spite of group commit, the connections wait for each other, as those of a pool do.
 const LONE_ENTRIES: u32 = 8;
 
-/// Group commit is then off for this long, so that trying it again costs such a program a fiftieth of its time.
+/// Group commit is then off for this long, and also if its first period has lowered the rate by a third. Trying it again costs such a
+/// program a twentieth of its time at most.
 const BACKOFF: Duration = Duration::from_secs(2);
 
 /// Who has published in one entry.
@@ -57,6 +58,9 @@ pub(crate) struct GroupCommit {
     last_publisher: Option<ConnectionId>,
     period_ends: Moment,
     changes: u64,
+    messages: u64,
+    /// In the first period with group commit, the messages of the period before. Otherwise 0.
+    messages_before: u64,
     lone_entries: u32,
     pays_until: Moment,
     backs_off_until: Moment,
@@ -69,17 +73,20 @@ impl GroupCommit {
             return;
         }
         self.lone_entries = if messages == 1 && self.pays(now) { self.lone_entries + 1 } else { 0 };
-        if self.lone_entries >= LONE_ENTRIES {
+        let has_slowed =
+            now >= self.period_ends && self.pays(now) && 3 * self.messages < 2 * self.messages_before;
+        if self.lone_entries >= LONE_ENTRIES || has_slowed {
             *self = Self { backs_off_until: now + BACKOFF, ..Self::default() };
             return;
         }
         if now >= self.period_ends {
-            (self.period_ends, self.changes) = (now + PERIOD, 0);
+            let is_busy = self.changes >= CHANGES && now < self.period_ends + PERIOD;
+            self.messages_before = if is_busy && !self.pays(now) { self.messages } else { 0 };
+            (self.period_ends, self.changes, self.messages) = (now + PERIOD, 0, 0);
+            self.pays_until = if is_busy { self.period_ends + PERIOD } else { now };
         }
+        self.messages += messages;
         self.changes += changes + u64::from(core::mem::replace(&mut self.last_publisher, last) != first);
-        if self.changes >= CHANGES {
-            self.pays_until = self.period_ends + PERIOD;
-        }
     }
 
     /// When the gathering after the last entry ends, or has ended. `None` unless group commit pays.
@@ -128,13 +135,15 @@ mod tests {
 
     #[test]
     fn program_that_waits_for_each_answer_on_a_pool_of_connections_seldom_gets_group_commit() {
-        assert_eq!(grouped(32, |_| 1), 2);
+        assert_eq!([1, 2, 4, 16].map(|open| grouped(32, |_| open)), [2, 5, 5, 5]);
     }
 
     #[test]
     fn group_commit_ends_with_the_load() {
         let (mut rule, now) = (GroupCommit::default(), Moment::START);
-        rule.count(now, Publishers { messages: 60, changes: 59, ..Publishers::default() });
-        assert!(rule.pays(now + PERIOD) && !rule.pays(now + 2 * PERIOD));
+        for at in [now, now + PERIOD] {
+            rule.count(at, Publishers { messages: 60, changes: 59, ..Publishers::default() });
+        }
+        assert!(rule.pays(now + 2 * PERIOD) && !rule.pays(now + 3 * PERIOD));
     }
 }
