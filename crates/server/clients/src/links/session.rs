@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use quartet_broker::LINK_WINDOW_BYTES;
 use quartet_broker::{
     Ack, Acknowledge, Broker, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
     MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
@@ -51,6 +52,8 @@ pub struct TakenLink {
     window: u16,
     /// The acknowledgements since the last urgent ones.
     unawaited: usize,
+    /// The size of the largest message so far. Large ones fill the window by their bytes.
+    largest: u32,
 }
 
 impl TakenLink {
@@ -65,6 +68,7 @@ impl TakenLink {
             finds_tenants: false,
             window: 0,
             unawaited: 0,
+            largest: 0,
         };
         taken.attach(read_at, 0).await.map(|_| taken)
     }
@@ -199,6 +203,7 @@ impl LinkSession for TakenLink {
                     // A message can be missing only if a newer owner of the link has acknowledged it, so this node has lost the link.
                     MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
                         let mut message = message.ok_or(LinkLost)?;
+                        self.largest = self.largest.max(message.size());
                         if let (None, Some(era)) = (message.id, replica.era()) {
                             let id = message.id_at(delivery.handle, era);
                             Arc::make_mut(&mut message).id = Some(id);
@@ -293,7 +298,7 @@ impl LinkSession for TakenLink {
         }
         self.unawaited += acks.len();
         let mut urgency = Urgency::Unawaited;
-        if self.unawaited >= URGENT_ACKS.min(usize::from(self.window / 2)) {
+        if is_urgent(self.unawaited, self.window, self.largest) {
             (urgency, self.unawaited) = (Urgency::Urgent, 0);
         }
         // Acknowledgements are small, and bounded by the link's window, so they use a permit that never waits.
@@ -339,5 +344,18 @@ impl LinkSession for TakenLink {
 impl Drop for TakenLink {
     fn drop(&mut self) {
         disconnect(&self.context, self.connection.id, self.link.slot);
+    }
+}
+
+fn is_urgent(acks: usize, window: u16, largest: u32) -> bool {
+    acks >= URGENT_ACKS.min(usize::from(window / 2))
+        || acks as u64 * u64::from(largest) >= LINK_WINDOW_BYTES / 2
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn acknowledgements_of_half_a_window_of_bytes_do_not_wait() {
+        assert_eq!([100, 1 << 20].map(|size| super::is_urgent(8, 8192, size)), [false, true]);
     }
 }
