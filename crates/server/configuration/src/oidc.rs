@@ -42,6 +42,9 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
         "The claim with a person's name. If it is missing, `email` counts, and then `sub`.").or("preferred_username".to_owned());
     let role_claim = section.key("role_claim", Restart,
         "The claim with a person's roles or groups. Dots select nested claims.").or("groups".to_owned());
+    let accepts_unverified_email = section.key("accept_unverified_email", Restart,
+        "With `role_claim = \"email\"`: whether an address gives a role although the provider marks it as unverified, as Authentik does \
+         with all. Set it only if nobody can choose their own address.").or(false);
     let roles = Vec::from([
         (TokenRole::Write, "The values of that claim that give the role `write`."),
         (TokenRole::Users, "Those that give the role `users`, unless a person has `write`."),
@@ -65,7 +68,7 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
         reader.problem("http.oidc.issuer", format!("http.oidc.issuer needs {key} beside it"));
     }
     let (client_id, client_secret, public_url) = (client_id?, client_secret?, public_url?);
-    let people = PersonRules { name_claim, role_claim, roles };
+    let people = PersonRules { name_claim, role_claim, accepts_unverified_email, roles };
     Some(Config { issuer, authority, client_id, client_secret, client_authentication, public_url, scopes, people, lifetime })
 }
 

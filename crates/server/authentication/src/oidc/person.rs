@@ -8,6 +8,9 @@ use crate::jwt::claims::find;
 /// Maximum length in bytes of a person's name and subject, which are both stored in a cookie. It is OpenID Connect's limit for `sub`.
 const LONGEST: usize = 255;
 
+const UNVERIFIED: &str = "the provider marks the e-mail address as unverified; verify it there. If the provider marks all addresses so, \
+    as Authentik does, and nobody can choose their own, set http.oidc.accept_unverified_email";
+
 /// The rules that map the claims of an ID token to a person's name and role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PersonRules {
@@ -15,6 +18,8 @@ pub struct PersonRules {
     pub name_claim: String,
     /// The claim with roles or groups.
     pub role_claim: String,
+    /// Whether an e-mail address gives a role although the provider marks it as unverified.
+    pub accepts_unverified_email: bool,
     /// For each role, the values of `role_claim` that grant it. The first matching role wins.
     pub roles: Vec<(TokenRole, Vec<String>)>,
 }
@@ -33,6 +38,12 @@ pub struct Person {
 impl PersonRules {
     pub(super) fn misses_a_claim(&self, claims: &Value) -> bool {
         [&self.name_claim, &self.role_claim].iter().any(|name| find(claims, name).is_none())
+            || self.rests_on_email(claims) && claims.get("email_verified").is_none()
+    }
+
+    /// Whether the role comes from an e-mail address that must not be unverified.
+    fn rests_on_email(&self, claims: &Value) -> bool {
+        !self.accepts_unverified_email && self.role_claim == "email" && claims.get("email").is_some()
     }
 
     pub(super) fn person(&self, claims: &Value) -> Result<Person, String> {
@@ -44,7 +55,11 @@ impl PersonRules {
         let subject = text("sub").ok_or("the ID token has no claim sub")?;
         let (name, claim) =
             (text(&self.name_claim).or_else(|| text("email")).unwrap_or(subject), &self.role_claim);
+        // Cognito writes the flag as text.
+        let is_unverified = claims["email_verified"] == false
+            || claims["email_verified"].as_str().is_some_and(|text| text.eq_ignore_ascii_case("false"));
         let why = match find(claims, claim) {
+            Some(_) if is_unverified && self.rests_on_email(claims) => UNVERIFIED.to_owned(),
             Some(values)
                 if let Some((role, _)) =
                     self.roles.iter().find(|(_, all)| all.iter().any(|one| has(values, one))) =>
@@ -96,9 +111,36 @@ mod tests {
     fn role(claims: &Value) -> Result<TokenRole, String> {
         let roles =
             vec![(TokenRole::Write, vec!["admins".to_owned()]), (TokenRole::Read, vec!["staff".to_owned()])];
-        PersonRules { name_claim: "name".to_owned(), role_claim: "groups".to_owned(), roles }
-            .person(claims)
-            .map(|person| person.role)
+        PersonRules {
+            accepts_unverified_email: false,
+            name_claim: "name".to_owned(),
+            role_claim: "groups".to_owned(),
+            roles,
+        }
+        .person(claims)
+        .map(|person| person.role)
+    }
+
+    #[test]
+    fn unverified_email_address_gives_no_role_unless_that_is_accepted() {
+        let gets_in = |claim: &str, accepts_unverified_email, flag: Value| {
+            let roles = vec![(TokenRole::Write, vec!["a@b".to_owned(), "admins".to_owned()])];
+            let rules = PersonRules {
+                name_claim: "sub".into(),
+                role_claim: claim.into(),
+                accepts_unverified_email,
+                roles,
+            };
+            rules
+                .person(&json!({ "sub": "x", "email": "a@b", "groups": ["admins"], "email_verified": flag }))
+                .is_ok()
+        };
+        assert_eq!(
+            [json!(true), json!(null), json!(false), json!("false")]
+                .map(|flag| gets_in("email", false, flag)),
+            [true, true, false, false]
+        );
+        assert!(gets_in("email", true, json!(false)) && gets_in("groups", false, json!(false)));
     }
 
     #[test]
