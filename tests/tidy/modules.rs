@@ -8,7 +8,7 @@ use crate::{none, sources};
 
 /// Directories, each with its modules from the lowest to the highest.
 const ORDERS: &[(&str, &str)] = &[
-    (BROKER, "values stores receivers broker inspect gate commands stored invariants"),
+    (BROKER, "values stores receivers broker inspect gate commands forecast stored invariants"),
     (
         "crates/core/broker/src/values/",
         "timestamp collections digest habits faults mutants connection_id cluster_version capability limit settings calendar \

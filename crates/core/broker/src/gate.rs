@@ -24,7 +24,7 @@
 //! units of background work in one log entry.
 
 mod access;
-mod certificate;
+pub(crate) mod certificate;
 mod delayed;
 pub(crate) mod events;
 pub(crate) mod fan_out;

@@ -36,6 +36,7 @@ mod removal;
 mod saved;
 #[cfg(test)]
 pub(crate) mod strategy;
+mod switch;
 mod system;
 
 use bytes::{Bytes, BytesMut};

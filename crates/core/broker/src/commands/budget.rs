@@ -74,7 +74,7 @@ impl SetQueueRule {
             if self.rule == QueueRule::default() {
                 broker.registry.delete_annotation((&self.holder).into());
             }
-            broker.receivers.set_queue_rule(&broker.cluster, self.holder, self.rule);
+            broker.receivers.set_queue_rules(&broker.cluster, [(self.holder, self.rule)]);
         }
     }
 }

@@ -7,6 +7,7 @@
 
 mod collectors;
 pub(crate) mod history;
+mod rename;
 mod tenants;
 
 use alloc::boxed::Box;
@@ -79,6 +80,9 @@ pub enum LinkChange {
     /// Stores a key and a value in the link's replicated state, where the next task that runs the link can read them. Needs cluster
     /// version 5.
     Note(LinkNote),
+    /// Gives a link to another system this name. It keeps its messages, its position, its limits and its dead letters. Needs cluster
+    /// version 7.
+    Rename(Utf8String),
 }
 
 impl LinkChange {
@@ -93,6 +97,7 @@ impl LinkChange {
             Self::Skip(_) => "skip",
             Self::Jobs(..) => "jobs",
             Self::Note(_) => "note",
+            Self::Rename(_) => "rename",
         }
     }
 }
@@ -120,7 +125,11 @@ impl ChangeLink {
                 LinkChange::Pause => link.paused = true,
                 LinkChange::Resume => link.paused = false,
                 LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
-                LinkChange::Remove | LinkChange::Collect(_) | LinkChange::Jobs(..) | LinkChange::Note(_) => {}
+                LinkChange::Remove
+                | LinkChange::Collect(_)
+                | LinkChange::Jobs(..)
+                | LinkChange::Note(_)
+                | LinkChange::Rename(_) => {}
             }
         });
         match self.change {
@@ -149,6 +158,7 @@ impl ChangeLink {
             }
             LinkChange::Note(note) => broker.receivers.notes.set(slot, note),
             LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) | LinkChange::Jobs(..) => {}
+            LinkChange::Rename(new) => _ = broker.rename_link(&self.name, &new, effects),
             LinkChange::Remove => broker.remove_link_with_annotations(&self.name, effects),
         }
     }
@@ -170,6 +180,7 @@ impl ChangeLink {
             | LinkChange::Remove
             | LinkChange::Skip(_)
             | LinkChange::Note(_)
+            | LinkChange::Rename(_)
             | LinkChange::Jobs(..) => return None,
         };
         let client_id = link_client_id(self.name.as_str())?;
@@ -246,7 +257,7 @@ impl Broker {
         self.receivers.sessions.change(slot, |session| session.last_connect = index);
         let holder = link_client_id(name).map(RuleHolder::Session);
         if let Some(holder) = holder.filter(|holder| self.receivers.queue_rules.get(holder).is_some()) {
-            self.receivers.set_queue_rule(&self.cluster, holder, QueueRule::default());
+            self.receivers.set_queue_rules(&self.cluster, [(holder, QueueRule::default())]);
         }
         self.remove_collector(slot, effects);
         self.receivers.notes.remove_link(slot);

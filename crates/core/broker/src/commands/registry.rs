@@ -5,6 +5,8 @@
 
 mod audit;
 mod revocation;
+mod staging;
+pub(crate) mod switch;
 mod tenant_removal;
 pub(crate) mod tenants;
 
@@ -14,6 +16,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
+use crate::commands::registry::switch::Switch;
 use crate::commands::registry::tenants::TenantEdit;
 use crate::mutant;
 use crate::stores::registry::RegistryHead;
@@ -22,6 +25,7 @@ use crate::stores::registry::answer::{Answer, Changed, RejectReason, Unchanged};
 use crate::stores::registry::audit::AuditAction;
 use crate::stores::registry::ban::{Ban, BanTarget, MAX_BANS};
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
+use crate::stores::registry::stage::StagedUser;
 use crate::stores::registry::token::{ApiToken, CookieId, MAX_SIGN_OUTS, MAX_TOKENS};
 use crate::stores::registry::user::User;
 use crate::stores::registry::user_edit::{Expects, UserEdit};
@@ -90,6 +94,12 @@ pub enum RegistryChange {
         /// Whether to delete the tenant's users, sessions and messages too. If false, the tenant must be empty.
         deletes: bool,
     },
+    /// Stages the next rights of at most [`MAX_EDITS`] users for the named run of `quartet apply`. Fails while another run has the stage.
+    Stage(Box<str>, Vec<(Box<str>, StagedUser)>),
+    /// Makes several changes at once.
+    Switch(Box<Switch>),
+    /// Takes [`MAX_EDITS`] users off the stage of the named run, and frees the stage if it is then empty. Groups that are in force stay.
+    Unstage(Box<str>),
 }
 
 impl ChangeRegistry {
@@ -153,12 +163,16 @@ impl Broker {
                 registry.put(RegistryRow::SignOut(cookie, until));
             }
             RegistryChange::Annotate(keys, text) => RejectReason::Full.unless(
-                self.cluster.has(Capability::Annotations) && registry.annotate(keys, text.as_deref()),
+                self.cluster.has(Capability::Annotations)
+                    && registry.annotate(keys, text.as_deref(), self.cluster.cluster_version),
             )?,
             RegistryChange::EditTenants(edits) => return self.edit_tenants(edits, asked_at),
             RegistryChange::RemoveTenant { id, deletes } => {
                 self.remove_tenant(id, deletes).map_err(|why| Unchanged { why, edit: 0 })?
             }
+            RegistryChange::Stage(run, users) => self.stage(run, users)?,
+            RegistryChange::Switch(switch) => return switch.apply(self, asked_at, effects),
+            RegistryChange::Unstage(run) => self.unstage(&run, effects),
             RegistryChange::Record => {}
             RegistryChange::Failed(number) => self.record_failure(number, effects),
         }
@@ -176,6 +190,8 @@ impl Broker {
         }
         self.registry.delete_annotation(AnnotationKind::MadeUser.of(name));
         self.registry.delete_annotation(AnnotationKind::DisabledInScope.of(name));
+        self.registry.delete_annotation(AnnotationKind::ReplacedSecret.of(name));
+        self.leave_stage(name, &[]);
         self.recheck_if_regrouped(name, had_groups);
         self.recheck_user(name, Some(Revocation::Removed), effects);
         true
@@ -212,7 +228,7 @@ impl Broker {
             }
         }
         let added = self.edit_users(edits, asked_at, effects)?;
-        self.registry.annotate(disabled, Some(""));
+        self.registry.annotate(disabled, Some(""), self.cluster.cluster_version);
         Ok(added)
     }
 
@@ -227,7 +243,13 @@ impl Broker {
             if edit.is_disabled.is_some() {
                 self.registry.delete_annotation(AnnotationKind::DisabledInScope.of(&edit.name));
             }
+            if let Some(groups) = &edit.groups {
+                self.leave_stage(&edit.name, groups.names());
+            }
             let before = self.registry.users.get(&edit.name).cloned();
+            if before.is_none() {
+                self.registry.delete_annotation(AnnotationKind::PrunedUser.of(&edit.name));
+            }
             let mut user =
                 edit.applied_to(before.as_deref(), asked_at).with_expiry_applied(self.cluster.date());
             if before.is_none() && self.cluster.has(Capability::KeyTable) {

@@ -77,7 +77,12 @@ fn is_use(command: &Command) -> bool {
             RegistryChange::Record => {
                 command.action.as_ref().is_some_and(|action| MEMBER_CHANGES.contains(&&*action.action))
             }
-            RegistryChange::Failed(_) | RegistryChange::SignOut(..) | RegistryChange::Annotate(..) => false,
+            RegistryChange::Failed(_)
+            | RegistryChange::SignOut(..)
+            | RegistryChange::Stage(..)
+            | RegistryChange::Unstage(_)
+            | RegistryChange::Annotate(..) => false,
+            RegistryChange::Switch(switch) => !switch.actions.is_empty() || switch.stage.is_some(),
             RegistryChange::EditUsers(_)
             | RegistryChange::RemoveUser(_)
             | RegistryChange::RemoveUsers(_)

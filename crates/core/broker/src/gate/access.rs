@@ -19,6 +19,14 @@ impl Broker {
         &self.acl.access
     }
 
+    /// Whether the nodes have to refuse all clients, because the first ACL is still to come.
+    #[must_use]
+    pub fn awaits_first_acl(&self) -> bool {
+        self.cluster.settings.wait_for_first_acl
+            && self.acl.access.loaded_at.0 == 0
+            && !self.acl.access.list.is_loaded()
+    }
+
     /// The view that decides what a client may publish and receive.
     pub(crate) fn rights(&self) -> Rights<'_> {
         self.acl.rights(&self.registry, &self.cluster)

@@ -351,7 +351,7 @@ impl Broker {
 
     /// Whether the original publisher of a delayed or recovered message may still publish to `topic`. `added` is when its user was added,
     /// which distinguishes that user from a later one with the same name.
-    fn may_still_publish(
+    pub(crate) fn may_still_publish(
         &self,
         by: &PublishedBy,
         added: Option<u32>,

@@ -6,6 +6,7 @@ use quartet_packet::{PacketId, Utf8String};
 
 use crate::receivers::inspector::Inspector;
 use crate::receivers::link::Link;
+use crate::receivers::link::notes::FIRST_NAME_NOTE;
 use crate::receivers::session::Session;
 use crate::values::connection_id::ConnectionId;
 use crate::values::digest::length;
@@ -18,6 +19,8 @@ use crate::values::undelivered::Undelivered;
 pub struct LinkView {
     /// The link's name.
     pub name: Utf8String,
+    /// The name that the link was added with. Its target knows it by that name, also after a rename.
+    pub first_name: Utf8String,
     /// The link's definition and stored state.
     pub link: Link,
     /// The session that holds the link's queue.
@@ -70,6 +73,12 @@ impl Inspector<'_> {
         let first = outbound.inflight().values().map(|message| message.sequence).min();
         let refused = self.receivers.links.get(dead_letter_queue_name(name.as_str()).as_bytes());
         Some(LinkView {
+            first_name: self
+                .receivers
+                .notes
+                .get(*slot, FIRST_NAME_NOTE)
+                .and_then(|first| str::from_utf8(first).ok()?.try_into().ok())
+                .unwrap_or_else(|| name.clone()),
             name: name.clone(),
             link: session.link.as_deref()?.clone(),
             slot: *slot,

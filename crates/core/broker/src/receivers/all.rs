@@ -116,11 +116,12 @@ impl Receivers {
     }
 
     /// Sets the queue limits of one session or user. Passing the default rule removes them.
-    pub(crate) fn set_queue_rule(&mut self, cluster: &ClusterState, holder: RuleHolder, rule: QueueRule) {
-        let others = self.queue_rules.iter().filter(|(other, _)| **other != holder);
-        let others = others.map(|(other, rule)| (other.clone(), *rule));
-        let new = (rule != QueueRule::default()).then(|| (holder.clone(), rule));
-        self.queue_rules = QueueRules::new(cluster.index, others.chain(new));
+    pub(crate) fn set_queue_rules(
+        &mut self,
+        cluster: &ClusterState,
+        changes: impl IntoIterator<Item = (RuleHolder, QueueRule)>,
+    ) {
+        self.queue_rules = self.queue_rules.with(cluster.index, changes);
         self.queue_rules_changed = true;
     }
 

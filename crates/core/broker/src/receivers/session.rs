@@ -238,6 +238,16 @@ impl Session {
         self.outbound.is_link = true;
     }
 
+    /// Replaces the client id, and returns the old one.
+    pub(crate) fn rename(&mut self, client_id: Utf8String) -> Utf8String {
+        self.identity = identity(&client_id, &self.principal);
+        let old = core::mem::replace(&mut self.client_id, client_id);
+        if let Some(link) = self.link.take() {
+            self.set_link(link);
+        }
+        old
+    }
+
     /// Whether this is the session of a disconnected client that can still resume it.
     pub(crate) fn is_offline(&self) -> bool {
         self.connection.is_none() && !self.ending && self.link.is_none()

@@ -111,6 +111,11 @@ impl Sessions {
         &self.indexes
     }
 
+    /// The first slot behind all sessions.
+    pub(crate) fn end(&self) -> SessionSlot {
+        slot_at(self.slots.len())
+    }
+
     /// The consumers of shared subscriptions.
     pub(crate) fn consumers(&self) -> &Consumers {
         &self.consumers
@@ -242,6 +247,14 @@ impl Sessions {
             }
         }
         Some(result)
+    }
+
+    /// Gives a link's session another client id, which must be unused.
+    pub(crate) fn rename(&mut self, slot: SessionSlot, client_id: Utf8String) {
+        if let Some(old) = self.change(slot, |session| session.rename(client_id.clone())) {
+            self.faults.expect(self.by_client.remove(&old), FaultKind::Index);
+            self.by_client.insert(client_id, slot);
+        }
     }
 
     /// A faster [`change`](Self::change) for the state of incoming QoS 2 messages, on which no index depends.

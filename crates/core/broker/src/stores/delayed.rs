@@ -88,7 +88,8 @@ impl DelayedMessage {
     }
 
     /// The name of the publisher's user; empty if it is anonymous or unknown.
-    pub(crate) fn owner(&self) -> &str {
+    #[must_use]
+    pub fn owner(&self) -> &str {
         self.by.as_ref().map_or("", |by| &by.user)
     }
 

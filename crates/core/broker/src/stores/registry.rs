@@ -18,6 +18,7 @@ mod former_members;
 pub(crate) mod network;
 pub(crate) mod rows;
 mod scope;
+pub(crate) mod stage;
 pub(crate) mod tenants;
 pub(crate) mod token;
 pub(crate) mod used_names;

@@ -183,6 +183,9 @@ capabilities! {
     /// A session remembers the batch size of its reader, and that its publisher resends with old topic aliases. Such a resend gets an
     /// answer; in older versions it closes the connection.
     7 Habits,
+    /// One command can change the ACL, groups, settings, limits and links together. The cluster records who declares a resource, and a link
+    /// can be renamed.
+    7 Switches,
 }
 
 impl Capability {

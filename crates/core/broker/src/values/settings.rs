@@ -145,6 +145,13 @@ settings! {
     /// Whether messages share log entries while many publishers together send more than 500 a second. That saves processor time and
     /// disk syncs, and delays an answer by a few milliseconds. `cluster.commit_interval` overrides it.
     45 group_commit: bool = false => true, Flag, since 7;
+    /// Whether a change that would delete stored messages needs `--force`. Otherwise it is made, with a warning. Commands that lock a
+    /// client out, such as `user disable` and `ban add`, never need it.
+    46 losses_need_force: bool = false, Flag, since 7;
+    /// Whether every route of the HTTP API hides a payload from an operator if an ACL rule expressly denies its topic to that operator.
+    47 hide_denied_payloads: bool = false, Flag, since 7;
+    /// Whether clients are refused until the cluster has had an ACL. The nodes are ready meanwhile, so that `quartet apply` can load it.
+    48 wait_for_first_acl: bool = false, Flag, since 7;
 }
 
 choice! {

@@ -343,6 +343,7 @@ fn link_commands_encode_to_the_expected_bytes() {
         change(LinkChange::Define { definition: "{}".into(), filters, options }),
         b"\x1c\x02db\x05\x01\x02{}\x01\x01\x03a/#",
     );
+    golden(change(LinkChange::Rename(text("n"))), b"\x1c\x02db\x05\x09\x01n");
     golden(change(LinkChange::Pause), b"\x1c\x02db\x05\x02");
     golden(change(LinkChange::Resume), b"\x1c\x02db\x05\x03");
     golden(change(LinkChange::Remove), b"\x1c\x02db\x05\x04");

@@ -35,10 +35,14 @@ const SKIP: u8 = 5;
 const COLLECT: u8 = 6;
 const JOBS: u8 = 7;
 const NOTE: u8 = 8;
+const RENAME: u8 = 9;
 
 pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
-    let ChangeLink { name, read_at, change } = command;
     out.u8(kind::CHANGE_LINK);
+    put_fields(out, command);
+}
+
+pub(super) fn put_fields(out: &mut Writer<'_>, ChangeLink { name, read_at, change }: &ChangeLink) {
     out.bytes(name.as_bytes());
     out.u64(read_at.0);
     match change {
@@ -61,6 +65,10 @@ pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
         LinkChange::Note(note) => {
             out.u8(NOTE);
             put_note(out, note);
+        }
+        LinkChange::Rename(new) => {
+            out.u8(RENAME);
+            out.bytes(new.as_bytes());
         }
         LinkChange::Pause => out.u8(PAUSE),
         LinkChange::Resume => out.u8(RESUME),
@@ -85,6 +93,7 @@ pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> 
         JOBS => LinkChange::Jobs(reader.u64()?, job_change(reader)?),
         NOTE => LinkChange::Note(note(reader)?),
         PAUSE => LinkChange::Pause,
+        RENAME => LinkChange::Rename(reader.string()?),
         RESUME => LinkChange::Resume,
         REMOVE => LinkChange::Remove,
         SKIP => LinkChange::Skip(reader.u64()?),

@@ -10,6 +10,7 @@ use alloc::boxed::Box;
 use quartet_broker::{ChangeRegistry, CookieId, RegistryChange, SecretEdit, Timestamp, UserEdit};
 
 use super::kind;
+use super::switch;
 use crate::reader::{Malformed, Reader};
 use crate::registry::{
     EXPECTS, TENANT_FOLLOWS, array, audit_action, ban, choice, end, put_audit_action, put_ban, put_choice,
@@ -34,6 +35,9 @@ const EDIT_TENANTS: u8 = 12;
 const REMOVE_TENANT: u8 = 13;
 const EDIT_USERS_IN_SCOPE: u8 = 14;
 const REMOVE_USER_IN_SCOPE: u8 = 15;
+const STAGE: u8 = 16;
+const SWITCH: u8 = 17;
+const UNSTAGE: u8 = 18;
 
 pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry) {
     let ChangeRegistry { request, valid_until, asked_at, action, change } = command;
@@ -104,6 +108,19 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
             out.tenant_id(*id);
             out.bool(*deletes);
         }
+        RegistryChange::Stage(run, users) => {
+            out.u8(STAGE);
+            put_text(out, run);
+            switch::put_staged(out, users);
+        }
+        RegistryChange::Switch(all) => {
+            out.u8(SWITCH);
+            switch::put_switch(out, all);
+        }
+        RegistryChange::Unstage(run) => {
+            out.u8(UNSTAGE);
+            put_text(out, run);
+        }
         RegistryChange::Record => out.u8(RECORD),
         RegistryChange::Failed(number) => {
             out.u8(FAILED);
@@ -134,6 +151,9 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
         REMOVE_USER_IN_SCOPE => {
             RegistryChange::RemoveUserInScope(reader.option(Reader::tenant_id)?, reader.text()?)
         }
+        STAGE => RegistryChange::Stage(reader.text()?, reader.list(3, switch::staged)?),
+        SWITCH => RegistryChange::Switch(Box::new(switch::switch(reader)?)),
+        UNSTAGE => RegistryChange::Unstage(reader.text()?),
         RECORD => RegistryChange::Record,
         FAILED => RegistryChange::Failed(reader.u64()?),
         _ => return Err(reader.malformed("no such change of the registry")),

@@ -43,6 +43,7 @@ impl LinkSession for Session {
         let (first, last) = self.unacknowledged.first().zip(self.unacknowledged.last()).ok_or(LinkLost)?;
         let at = LogIndex(1);
         Ok(LinkView {
+            first_name: Default::default(),
             name: Default::default(),
             link: Link {
                 definition: "".into(),

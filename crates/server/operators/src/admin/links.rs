@@ -242,7 +242,7 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
         LinkChange::Define { definition, .. } => view.is_some_and(|view| view.link.definition == *definition),
         LinkChange::Pause => view.is_some_and(|view| view.link.paused),
         LinkChange::Resume => view.is_some_and(|view| !view.link.paused),
-        LinkChange::Remove => view.is_none(),
+        LinkChange::Remove | LinkChange::Rename(_) => view.is_none(),
         LinkChange::Jobs(request, _) => broker
             .receivers()
             .work_queue(Receiver::of_link(name).name.as_str())

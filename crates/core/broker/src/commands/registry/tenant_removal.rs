@@ -114,7 +114,7 @@ impl Broker {
         }
         let holder = self.receivers.queue_rules.first_with_prefix(&prefix)?.clone();
         self.registry.delete_annotation((&holder).into());
-        self.receivers.set_queue_rule(&self.cluster, holder, QueueRule::default());
+        self.receivers.set_queue_rules(&self.cluster, [(holder, QueueRule::default())]);
         u32::try_from(1 + self.receivers.queue_rules.iter().len() / RULES_PER_UNIT).ok()
     }
 }

@@ -38,7 +38,9 @@ pub struct TenantEdit {
 }
 
 impl TenantEdit {
-    fn applied_to(self, mut tenant: Tenant) -> Tenant {
+    /// Returns the edited tenant.
+    #[must_use]
+    pub fn applied_to(self, mut tenant: Tenant) -> Tenant {
         for (quota, max) in self.quotas {
             tenant.quotas.remove(&quota);
             tenant.quotas.extend(max.map(|max| (quota, max)));

@@ -65,7 +65,7 @@ impl Ledger<'_> {
     }
 
     #[inline]
-    pub(super) fn limits_by(&self, rules: &QueueRules, name: QueueName) -> QueueLimits {
+    pub(crate) fn limits_by(&self, rules: &QueueRules, name: QueueName) -> QueueLimits {
         let settings = self.settings;
         let cluster = QueueLimits {
             messages: widen_limit(settings.maximum_queued_messages),
@@ -113,7 +113,7 @@ impl Ledger<'_> {
     }
 
     #[inline]
-    pub(super) fn user_limits_by(&self, rules: &QueueRules, user: &Utf8String) -> (u64, u64) {
+    pub(crate) fn user_limits_by(&self, rules: &QueueRules, user: &Utf8String) -> (u64, u64) {
         let rule = rules.of(RuleHolder::User, user);
         (
             rule.messages.unwrap_or(widen_limit(self.settings.maximum_user_queued_messages)),

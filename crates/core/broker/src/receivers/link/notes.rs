@@ -21,6 +21,9 @@ pub const DEFINED_NOTE: &str = "defined";
 /// their old defaults.
 pub const VERSION_NOTE: &str = "version";
 
+/// The key under which a renamed link stores the name that it was added with.
+pub(crate) const FIRST_NAME_NOTE: &str = "first-name";
+
 /// A key and value that a link remembers across a failover. No limit is enforced here: the code that writes notes must bound them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LinkNote {

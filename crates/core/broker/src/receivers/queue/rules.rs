@@ -64,6 +64,17 @@ impl QueueRules {
         Self { changed_at, by_holder: Arc::new(by_holder), digest: hasher.finish() }
     }
 
+    /// Returns the rules after these changes. The default rule removes its holder.
+    pub(crate) fn with(
+        &self,
+        changed_at: LogIndex,
+        changes: impl IntoIterator<Item = (RuleHolder, QueueRule)>,
+    ) -> Self {
+        let mut all = BTreeMap::clone(&self.by_holder);
+        all.extend(changes);
+        Self::new(changed_at, all.into_iter().filter(|(_, rule)| *rule != QueueRule::default()))
+    }
+
     /// All rules: first the rules of users, then the rules of sessions, each sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&RuleHolder, &QueueRule)> {
         self.by_holder.iter()

@@ -35,6 +35,9 @@ impl Registry {
         if let Some(revocation) = user.and_then(|user| user.revocation(now)) {
             return Some(revocation);
         }
+        if self.users.switched(name).is_some_and(|staged| staged.is_barred) {
+            return Some(Revocation::Disabled);
+        }
         if let Some(used) = login.secret {
             let Some(user) = user else { return Some(Revocation::Removed) };
             if user.secrets(now).all(|secret| secret.id() != used) {

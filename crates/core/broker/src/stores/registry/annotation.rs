@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::stores::registry::Registry;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
+use crate::values::capability::Capability;
 use crate::values::receiver::RuleHolder;
 
 /// Bounds the table of annotations, which may hold two per user, one per tenant, and this many more. That is enough for all bridges,
@@ -36,6 +37,18 @@ pub enum AnnotationKind {
     SecretFields,
     /// Marks a tenant that `quartet apply` has created.
     MadeTenant,
+    /// Lists the owners whose files declare the present value of a resource, where they differ from those that have made it.
+    Declared,
+    /// Holds the hash of a declared user's secret that an operator has replaced by hand, so that the file does not bring it back.
+    ReplacedSecret,
+    /// Names the owner that has pruned a user with sessions. That owner may add the user again.
+    PrunedUser,
+    /// Names the run of `quartet apply` that has staged users.
+    StagingRun,
+    /// Says that the staged rights are in force.
+    Switched,
+    /// Holds the staged rights of a user.
+    StagedUser,
 }
 
 /// An annotation's kind, and the name of the annotated resource.
@@ -44,7 +57,7 @@ pub struct AnnotationKey(pub AnnotationKind, pub Box<str>);
 
 impl AnnotationKind {
     /// All kinds, in the order of their numbers on disk.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 15] = [
         Self::MadeUser,
         Self::MadeLink,
         Self::MadeUserRule,
@@ -54,6 +67,12 @@ impl AnnotationKind {
         Self::DisabledInScope,
         Self::SecretFields,
         Self::MadeTenant,
+        Self::Declared,
+        Self::ReplacedSecret,
+        Self::PrunedUser,
+        Self::StagingRun,
+        Self::Switched,
+        Self::StagedUser,
     ];
 
     /// The key of this kind of annotation on the resource `name`.
@@ -66,6 +85,14 @@ impl AnnotationKind {
     #[must_use]
     pub fn number(self) -> u8 {
         (0..).zip(Self::ALL).find_map(|(number, kind)| (kind == self).then_some(number)).unwrap_or(u8::MAX)
+    }
+}
+
+impl AnnotationKey {
+    /// For the key of a resource's makers, the key of the owners that declare it.
+    #[must_use]
+    pub fn declared(&self) -> Self {
+        AnnotationKind::Declared.of(&alloc::format!("{}:{}", self.0.number(), self.1))
     }
 }
 
@@ -85,22 +112,52 @@ impl Registry {
         self.annotations.get(key).map(|text| &**text)
     }
 
+    /// The names that have an annotation of this kind, ascending from `from`.
+    pub fn annotated(&self, kind: AnnotationKind, from: &str) -> impl Iterator<Item = &str> + use<'_> {
+        self.annotations
+            .range(kind.of(from)..)
+            .take_while(move |(key, _)| key.0 == kind)
+            .map(|(key, _)| &*key.1)
+    }
+
+    /// Whether this many more annotations fit. From cluster version 7 on, each user and tenant may have twice as many.
+    pub(crate) fn has_room_for(&self, more: usize, cluster_version: u16) -> bool {
+        let factor = if Capability::Switches.is_in(cluster_version) { 2 } else { 1 };
+        self.annotations.len() - self.users.stage.len() + more
+            <= factor * (2 * self.users.len() + self.tenants.len()) + MAX_OTHER_ANNOTATIONS
+    }
+
     /// Sets the annotations `keys` to `text`, or deletes them for `None`. Returns false, and changes nothing, if the table would
     /// overflow.
-    pub(crate) fn annotate(&mut self, keys: Vec<AnnotationKey>, text: Option<&str>) -> bool {
+    pub(crate) fn annotate(
+        &mut self,
+        keys: Vec<AnnotationKey>,
+        text: Option<&str>,
+        cluster_version: u16,
+    ) -> bool {
         let Some(text) = text else {
             keys.into_iter().for_each(|key| self.delete_annotation(key));
             return true;
         };
-        let fits = self.annotations.len() + keys.len()
-            <= 2 * self.users.len() + self.tenants.len() + MAX_OTHER_ANNOTATIONS;
+        let fits = self.has_room_for(keys.len(), cluster_version);
         if fits {
             keys.into_iter().for_each(|key| self.put(RegistryRow::Annotation(key, text.into())));
         }
         fits
     }
 
+    /// With the makers of a resource, this also deletes who declares it.
     pub(crate) fn delete_annotation(&mut self, key: AnnotationKey) {
+        self.delete(RegistryKey::Annotation(key.declared()));
         self.delete(RegistryKey::Annotation(key));
+    }
+
+    pub(crate) fn move_annotation(&mut self, from: AnnotationKey, to: AnnotationKey) {
+        for (from, to) in [(from.declared(), to.declared()), (from, to)] {
+            if let Some(text) = self.annotations.get(&from).cloned() {
+                self.delete(RegistryKey::Annotation(from));
+                self.put(RegistryRow::Annotation(to, text));
+            }
+        }
     }
 }

@@ -120,7 +120,7 @@ impl Bans {
     }
 
     /// Adds a ban. Its target must not be banned already.
-    pub(super) fn insert(&mut self, ban: Ban) {
+    pub(crate) fn insert(&mut self, ban: Ban) {
         if let BanTarget::Address(network) = ban.target {
             *self.prefixes.entry(network.parts().1).or_default() += 1;
         }

@@ -174,6 +174,7 @@ impl Registry {
             RegistryRow::Answer(request, until, answer) => self.answers.insert(request, until, answer),
             RegistryRow::Audit(ref record) => drop(self.audit.0.insert(record.number, Arc::clone(record))),
             RegistryRow::Annotation(ref key, ref text) => {
+                self.users.stage.index(key, Some(text));
                 drop(self.annotations.insert(key.clone(), text.clone()))
             }
             RegistryRow::UsedName(hash, until) => self.used_names.insert(hash, until, ()),
@@ -199,6 +200,7 @@ impl Registry {
                 .map(|(until, answer)| RegistryRow::Answer(*request, until, answer)),
             RegistryKey::Audit(number) => self.audit.0.remove(number).map(RegistryRow::Audit),
             RegistryKey::Annotation(key) => {
+                self.users.stage.index(key, None);
                 self.annotations.remove_entry(key).map(|(key, text)| RegistryRow::Annotation(key, text))
             }
             RegistryKey::Tenant(name) => self.tenants.remove(name).map(RegistryRow::Tenant),

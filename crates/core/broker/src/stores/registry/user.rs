@@ -118,7 +118,7 @@ impl User {
         before.secrets(ever).any(|had| self.secrets(ever).all(|has| has != had))
     }
 
-    pub(super) fn may_use(&self, client_id: &str) -> bool {
+    pub(crate) fn may_use(&self, client_id: &str) -> bool {
         !self.only_own_client_ids || self.client_ids().iter().any(|own| **own == *client_id)
     }
 

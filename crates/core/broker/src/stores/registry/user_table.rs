@@ -10,6 +10,7 @@ use core::borrow::Borrow;
 use core::cmp::Ordering;
 use core::ops::Bound;
 
+use crate::stores::registry::stage::{Stage, StagedUser};
 use crate::stores::registry::user::{User, UserGroups};
 use crate::values::digest::length;
 use crate::values::tenant::TenantId;
@@ -26,6 +27,7 @@ pub struct UserTable {
     /// How many users have each set of groups, by tenant.
     groups: BTreeMap<UserGroups, BTreeMap<Option<TenantId>, u64>>,
     by_tenant: BTreeMap<TenantId, BTreeSet<ByName>>,
+    pub(crate) stage: Stage,
 }
 
 /// Orders users by name, so that a set can look them up without a second copy of the name.
@@ -92,8 +94,20 @@ impl UserTable {
     /// The groups of a user. Empty if the user is unknown.
     #[must_use]
     pub fn groups_of(&self, name: &str) -> &[Box<str>] {
-        let user = if self.groups.is_empty() { None } else { self.get(name) };
-        user.map_or(&[], |user| user.groups.names())
+        self.groups_in_force(name).map_or(&[], UserGroups::names)
+    }
+
+    /// The groups by which the ACL judges a user. Staged ones come before those of its record.
+    #[must_use]
+    pub fn groups_in_force(&self, name: &str) -> Option<&UserGroups> {
+        let own = || if self.groups.is_empty() { None } else { self.get(name).map(|user| &user.groups) };
+        self.switched(name).map(|staged| &staged.groups).or_else(own)
+    }
+
+    /// The rights that `quartet apply` has put into force for a user, and has yet to write to its record.
+    #[must_use]
+    pub fn switched(&self, name: &str) -> Option<&StagedUser> {
+        self.stage.in_force(name)
     }
 
     /// The distinct combinations of groups that users have.

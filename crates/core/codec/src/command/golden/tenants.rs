@@ -67,3 +67,40 @@ fn http_publish_encodes_its_tenant_at_the_start_of_the_login_field() {
     let (start, login) = plain.split_at(plain.len() - 2);
     golden(of_tenant, &[start, b"\xff\x07", login].concat());
 }
+
+#[test]
+fn switch_and_its_stage_encode_to_the_expected_bytes() {
+    use quartet_broker::{AnnotationKind, AuditAction, QueueRule, RuleHolder, StagedUser, Switch};
+    let staged = StagedUser { groups: ["g"].into_iter().collect(), is_barred: true };
+    golden_change(
+        RegistryChange::Stage("r".into(), vec![("u".into(), staged)]),
+        &[b"\x10\x01r\x01\x01u\x01\x01\x01g"],
+    );
+    golden_change(RegistryChange::Unstage("r".into()), &[b"\x12\x01r"]);
+    let [who, proof, from, node, action, subject] = Default::default();
+    let switch = Switch {
+        read_at: LogIndex(5),
+        acl: Some("a".into()),
+        settings: Some([Settings::default(), Settings { losses_need_force: true, ..Settings::default() }]),
+        tenants: vec![TenantEdit { name: "b".into(), ..TenantEdit::default() }],
+        links: vec![ChangeLink { name: text("l"), read_at: LogIndex(5), change: LinkChange::Pause }],
+        deletes: true,
+        queue_rules: vec![(RuleHolder::User(text("u")), QueueRule::default())],
+        stage: Some(("r".into(), 9)),
+        annotations: vec![(AnnotationKind::Declared.of("d"), None)],
+        actions: vec![AuditAction { who, proof, from, node, action, subject }],
+    };
+    golden_change(
+        RegistryChange::Switch(switch.into()),
+        &[
+            b"\x11\x05\x01\x01a",
+            b"\x01\0\x01\x2e\x01",
+            b"\x01\x01b\0\0\0\0",
+            b"\x01\x04\x01l\x05\x02\x01",
+            b"\x01\x01\x01u\0\0\0\0",
+            b"\x01\x01r\x09",
+            b"\x01\x09\x01d\0",
+            b"\x01\0\0\0\0\0\0",
+        ],
+    );
+}

@@ -1,0 +1,52 @@
+//! Renames a link. Its session stays in its slot, and only what is found by name moves.
+
+use bytes::Bytes;
+use quartet_packet::Utf8String;
+
+use crate::broker::Broker;
+use crate::receivers::link::notes::{FIRST_NAME_NOTE, LinkNote};
+use crate::receivers::queue::rules::QueueRule;
+use crate::stores::registry::annotation::AnnotationKind;
+use crate::values::capability::Capability;
+use crate::values::effect::CloseReason;
+use crate::values::effect::effects::Effects;
+use crate::values::receiver::{Receiver, ReceiverKind, RuleHolder, dead_letter_queue_name, link_client_id};
+
+impl Broker {
+    /// Returns `None`, and changes nothing, if the new name is in use.
+    pub(super) fn rename_link(&mut self, old: &str, new: &str, effects: &mut Effects) -> Option<()> {
+        let is_free = |name: &str| {
+            link_client_id(name).is_some_and(|id| self.receivers.sessions.find(id.as_bytes()).is_none())
+        };
+        let is_possible = self.cluster.has(Capability::Switches)
+            && [old, new].iter().all(|name| Receiver::of_link(name).kind == ReceiverKind::Link)
+            && is_free(new)
+            && is_free(&dead_letter_queue_name(new));
+        let view = self.inspect().link(old).filter(|_| is_possible)?;
+        let value = Bytes::copy_from_slice(view.first_name.as_bytes());
+        self.receivers.notes.set(view.slot, LinkNote { key: FIRST_NAME_NOTE.into(), value });
+        for kind in [AnnotationKind::MadeLink, AnnotationKind::SecretFields] {
+            self.registry.move_annotation(kind.of(old), kind.of(new));
+        }
+        self.rename_session(&dead_letter_queue_name(old), &dead_letter_queue_name(new), effects);
+        self.rename_session(old, new, effects)
+    }
+
+    fn rename_session(&mut self, old: &str, new: &str, effects: &mut Effects) -> Option<()> {
+        let (old_id, new_id, name) =
+            (link_client_id(old)?, link_client_id(new)?, Utf8String::try_from(new).ok()?);
+        let slot = self.receivers.links.remove(old.as_bytes())?;
+        self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+        self.receivers.links.insert(name, slot);
+        self.receivers.sessions.rename(slot, new_id.clone());
+        // A late command must not add the link again under its old name.
+        self.receivers.ends.remember(old_id.clone(), self.cluster.index);
+        self.receivers.ends.remove(new_id.as_bytes());
+        let [old, new] = [old_id, new_id].map(RuleHolder::Session);
+        if let Some(rule) = self.receivers.queue_rules.get(&old) {
+            self.registry.move_annotation((&old).into(), (&new).into());
+            self.receivers.set_queue_rules(&self.cluster, [(old, QueueRule::default()), (new, rule)]);
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,38 @@
+//! Counts the stored messages that an operator's change would delete or withhold, before the change is made.
+//!
+//! ```text
+//!   Intent ─┬─► links      streams, work queues and links that shrink, filter or go
+//!           ├─► sessions   sessions that end, and clients that lose a right          ─► one MessageLoss for each owner and cause
+//!           ├─► delayed    delayed messages whose publisher loses its right
+//!           └─► limits     queues above a lower limit, quota or budget
+//! ```
+//! The state is read in short steps, and traffic goes on between them. So a count describes the moment of the forecast.
+
+mod delayed;
+pub(crate) mod intent;
+mod limits;
+mod links;
+pub(crate) mod loss;
+mod rights;
+mod sessions;
+pub(crate) mod source;
+mod stock;
+
+use intent::Intent;
+use loss::MessageLoss;
+use rights::NewRights;
+use source::ForecastSource;
+
+impl Intent {
+    /// Calls `found` for each owner that would lose messages.
+    pub fn forecast(&self, source: &impl ForecastSource, mut found: impl FnMut(MessageLoss)) {
+        let found: &mut dyn FnMut(MessageLoss) =
+            &mut |loss| (loss.messages > 0).then_some(loss).into_iter().for_each(&mut found);
+        let rights = NewRights::new(self, source);
+        self.deletions.iter().cloned().for_each(&mut *found);
+        links::forecast(self, source, found);
+        limits::forecast(self, source, found);
+        sessions::forecast(&rights, source, found);
+        delayed::forecast(&rights, source, found);
+    }
+}

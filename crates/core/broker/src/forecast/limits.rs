@@ -1,0 +1,127 @@
+//! What queues lose under lower limits. A limit deletes nothing by itself: later messages evict the stored ones.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::broker::Broker;
+use crate::forecast::intent::Intent;
+use crate::forecast::loss::{Cause, MessageLoss};
+use crate::forecast::source::{ForecastSource, STEP, each_session};
+use crate::receivers::ledger::Ledger;
+use crate::receivers::ledger::limits::LEFT_FOR_OTHERS;
+use crate::receivers::queue::rules::QueueRules;
+use crate::stores::user_usage::ANONYMOUS;
+use crate::values::amount::Amount;
+use crate::values::receiver::{GroupId, QueueName};
+use crate::values::settings::{Settings, WhenQueueFull};
+use crate::values::tenant::{Quota, TenantId};
+
+/// The limits after the change.
+struct NewLimits {
+    settings: Settings,
+    rules: QueueRules,
+    quotas: BTreeMap<TenantId, Option<u64>>,
+    /// The least budget that evicts nothing.
+    needed_budget: u64,
+}
+
+/// By how much a queue is above each limit at which it loses stored messages.
+#[derive(Default)]
+struct Overflow {
+    own: Amount,
+    user: Amount,
+    quota: u64,
+    budget: u64,
+}
+
+pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mut dyn FnMut(MessageLoss)) {
+    let Some(limits) = source.read(|broker| NewLimits::of(intent, broker)) else { return };
+    each_session(source, |broker, slot, _| limits.loss(broker, QueueName::Session(slot)))
+        .for_each(&mut *found);
+    let mut next = Some(GroupId(0));
+    while let Some(first) = next {
+        source.read(|broker| {
+            let from = |id| broker.receivers.groups.first_from(id).map(|(id, _)| id);
+            let mut ids = core::iter::successors(from(first), |id| from(GroupId(id.0 + 1)));
+            let page = Vec::from_iter(ids.by_ref().take(STEP.into()));
+            next = ids.next();
+            page.into_iter().filter_map(|id| limits.loss(broker, QueueName::Group(id))).for_each(&mut *found);
+        });
+    }
+}
+
+impl NewLimits {
+    fn of(intent: &Intent, broker: &Broker) -> Option<Self> {
+        let quotas = BTreeMap::from_iter(intent.tenants.iter().filter_map(|edit| {
+            let (_, bytes) = edit.quotas.iter().find(|(quota, _)| *quota == Quota::StoredBytes)?;
+            Some((broker.registry.tenants.named(&edit.name)?.id, *bytes))
+        }));
+        (intent.settings.is_some() || !intent.queue_rules.is_empty() || !quotas.is_empty()).then(|| Self {
+            settings: intent.settings.as_ref().unwrap_or(broker.settings()).clone(),
+            rules: broker.receivers.queue_rules.with(broker.index(), intent.queue_rules.iter().cloned()),
+            quotas,
+            needed_budget: broker.ledger().usage().used
+                + broker.ledger().largest(1).first().map_or(0, |largest| largest.weight() / LEFT_FOR_OTHERS),
+        })
+    }
+
+    fn loss(&self, broker: &Broker, name: QueueName) -> Option<MessageLoss> {
+        let (old, new) = (broker.ledger(), broker.ledger().with(&self.settings));
+        let messages = Some(old.size(name).messages).filter(|messages| *messages > 0)?;
+        let old_quota = old.tenant_of(name).and_then(|id| old.stored_quota(id));
+        let new_quota = old.tenant_of(name).and_then(|id| self.quotas.get(&id).copied()).unwrap_or(old_quota);
+        let before = self.overflow(old, &broker.receivers.queue_rules, old_quota, name);
+        let after = self.overflow(new, &self.rules, new_quota, name);
+        let (over_budget, over_quota) = (after.budget > before.budget, after.quota > before.quota);
+        let grows =
+            |before: Amount, after: Amount| after.messages > before.messages || after.bytes > before.bytes;
+        let loss = |cause, messages| Some(MessageLoss::new(old.holding(name)?.owner, cause, messages));
+        if over_budget && new.usage().budget != old.usage().budget || over_quota && new_quota != old_quota {
+            loss(Cause::OverBudget, messages).map(MessageLoss::at_most)
+        } else if over_budget
+            || over_quota
+            || grows(before.user, after.user)
+            || after.own.bytes > before.own.bytes
+        {
+            loss(Cause::OverLimit, messages).map(MessageLoss::at_most)
+        } else if grows(before.own, after.own) {
+            loss(Cause::OverLimit, after.own.messages)
+        } else {
+            None
+        }
+    }
+
+    fn overflow(
+        &self,
+        ledger: Ledger<'_>,
+        rules: &QueueRules,
+        quota: Option<u64>,
+        name: QueueName,
+    ) -> Overflow {
+        let limits = ledger.limits_by(rules, name);
+        if limits.when_full == WhenQueueFull::Keep {
+            return Overflow::default();
+        }
+        let above = |used: Amount, (messages, bytes)| Amount {
+            messages: used.messages.saturating_sub(messages),
+            bytes: used.bytes.saturating_sub(bytes),
+        };
+        let own = (limits.when_full == WhenQueueFull::DropOldest)
+            .then(|| above(ledger.size(name), (limits.messages, limits.bytes)));
+        let user = ledger.session(name).filter(|session| session.user != ANONYMOUS).map(|session| {
+            above(
+                ledger.receivers.sessions.indexes().users().of(session.user).queued,
+                ledger.user_limits_by(rules, &session.principal.0),
+            )
+        });
+        Overflow {
+            own: own.unwrap_or_default(),
+            user: user.unwrap_or_default(),
+            quota: ledger
+                .tenant_of(name)
+                .zip(quota)
+                .map_or(0, |(id, quota)| ledger.tenant_size(id).weight().saturating_sub(quota)),
+            budget: ledger.usage().budget.map_or(0, |budget| self.needed_budget.saturating_sub(budget)),
+        }
+    }
+}

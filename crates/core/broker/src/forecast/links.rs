@@ -1,0 +1,102 @@
+//! What links, streams, work queues and tenants lose when they are changed or removed.
+
+use crate::broker::Broker;
+use crate::commands::link::LinkChange;
+use crate::forecast::intent::Intent;
+use crate::forecast::loss::{Cause, Loser, MessageLoss};
+use crate::forecast::source::ForecastSource;
+use crate::forecast::stock::Stock;
+use crate::receivers::collectors::CollectorRules;
+use crate::receivers::jobs::operator::{JobAction, JobChange};
+use crate::receivers::stream::MessageStream;
+use crate::receivers::work_queue::{JobList, WorkQueue};
+use crate::values::backlog::Backlog;
+use crate::values::digest::length;
+use crate::values::receiver::{Receiver, ReceiverKind};
+
+pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mut dyn FnMut(MessageLoss)) {
+    for (name, change) in &intent.links {
+        source.read(|broker| at_once(broker, name, change)).into_iter().for_each(&mut *found);
+        let LinkChange::Define { definition, .. } = change else { continue };
+        let Some(judge) = source.link_filter(name, definition) else { continue };
+        let stock = source.read(|broker| {
+            let slot = broker.inspect().link(name)?.slot;
+            Some(Stock::of(broker, slot, broker.receivers.sessions.get(slot)?))
+        });
+        if let Some(stock) = stock {
+            stock
+                .count(source, Cause::Filtered, |_, item, message| judge(item, message))
+                .for_each(&mut *found);
+        }
+    }
+    for id in &intent.removed_tenants {
+        let loss = source.read(|broker| {
+            let tenant = broker.registry.tenants.get(*id)?;
+            let used = broker.tenant_use(tenant);
+            Some(MessageLoss::new(
+                Loser::Tenant(tenant.name.clone()),
+                Cause::Removed,
+                used.stored_messages + used.retained_messages,
+            ))
+        });
+        loss.into_iter().for_each(&mut *found);
+    }
+}
+
+fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLoss> {
+    let (view, receiver) = (broker.inspect().link(name)?, Receiver::of_link(name));
+    let (stream, queue) =
+        (broker.receivers.collectors.stream(view.slot), broker.receivers.collectors.queue(view.slot));
+    let in_doubt = |queue: &WorkQueue| queue.list(JobList::InDoubt).map_or(0, Backlog::messages);
+    let all = view.queued
+        + view.inflight
+        + view.dead_letters
+        + stream.map_or(0, |stream| stream.items.messages())
+        + queue.map_or(0, |queue| queue.jobs() + queue.kept() + in_doubt(queue));
+    let (cause, messages) = match change {
+        LinkChange::Remove if receiver.kind == ReceiverKind::DeadLetters => (Cause::Deleted, all),
+        LinkChange::Remove => (Cause::Removed, all),
+        LinkChange::Collect(CollectorRules::Stream(rules)) => {
+            let changed = MessageStream { rules: rules.clone(), ..stream?.clone() };
+            (Cause::Trimmed, kept(stream?.clone(), broker).saturating_sub(kept(changed, broker)))
+        }
+        // A job stays if a connected worker has it.
+        LinkChange::Jobs(_, JobChange::PurgeAll) => {
+            return Some(MessageLoss {
+                is_exact: queue?.open() == 0,
+                ..MessageLoss::new(receiver, Cause::Deleted, all)
+            });
+        }
+        LinkChange::Jobs(_, JobChange::PurgeFailed) => (Cause::Deleted, queue?.kept()),
+        LinkChange::Jobs(_, JobChange::PurgeInDoubt) => (Cause::Deleted, in_doubt(queue?)),
+        LinkChange::Jobs(_, JobChange::Current(JobAction::Purge, jobs)) => {
+            (Cause::Deleted, length(jobs.len()))
+        }
+        LinkChange::Jobs(
+            _,
+            JobChange::Failed(JobAction::Purge, jobs) | JobChange::InDoubt(JobAction::Purge, jobs),
+        ) => (Cause::Deleted, length(jobs.len())),
+        // The target may have some of them already.
+        LinkChange::Skip(until) => {
+            return Some(
+                MessageLoss::new(receiver, Cause::SetAside, until.saturating_sub(view.position())).at_most(),
+            );
+        }
+        LinkChange::Jobs(..)
+        | LinkChange::Collect(CollectorRules::Queue(_))
+        | LinkChange::Define { .. }
+        | LinkChange::Pause
+        | LinkChange::Resume
+        | LinkChange::Note(_)
+        | LinkChange::Rename(_) => return None,
+    };
+    Some(MessageLoss::new(receiver, cause, messages))
+}
+
+/// How many messages a stream has once background work has enforced its rules.
+fn kept(mut stream: MessageStream, broker: &Broker) -> u64 {
+    while stream.next_deadline().is_some_and(|at| at <= broker.time()) {
+        stream.shorten();
+    }
+    stream.items.messages()
+}

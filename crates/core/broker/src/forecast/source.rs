@@ -1,0 +1,53 @@
+//! [`ForecastSource`]: what a forecast needs from its node.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::broker::Broker;
+use crate::forecast::loss::Cause;
+use crate::receivers::disk_reads::refills::RefillRequest;
+use crate::receivers::session::Session;
+use crate::values::delivery::Delivery;
+use crate::values::message::{Message, MessageHandle};
+use crate::values::receiver::SessionSlot;
+
+/// How many sessions, groups or delayed messages one look at the state covers. That holds up the log for about a millisecond.
+pub(super) const STEP: u16 = 512;
+
+/// The state, the disk and the clock of a node.
+pub trait ForecastSource {
+    /// Looks at the state, which does not change meanwhile.
+    fn read<R>(&self, look: impl FnOnce(&Broker) -> R) -> R;
+
+    /// Reads the first of the requested items from disk. Returns none if they are gone or cannot be read.
+    fn items(&self, request: RefillRequest) -> Vec<Delivery>;
+
+    /// Reads a message. `None` if it is gone.
+    fn message(&self, handle: MessageHandle) -> Option<Arc<Message>>;
+
+    /// Whether further messages may be read. The rest are counted as an upper bound.
+    fn has_time(&self) -> bool;
+
+    /// Returns a function that tells why a link loses a message under a new definition. `None` if the link selects the same as before.
+    fn link_filter(
+        &self,
+        link: &str,
+        definition: &str,
+    ) -> Option<impl Fn(&Delivery, &Arc<Message>) -> Option<Cause>>;
+}
+
+/// Calls `look` for each session, in steps, and yields what it finds.
+pub(super) fn each_session<T>(
+    source: &impl ForecastSource,
+    mut look: impl FnMut(&Broker, SessionSlot, &Session) -> Option<T>,
+) -> impl Iterator<Item = T> {
+    let end = source.read(|broker| broker.receivers.sessions.end());
+    (0..end.0).step_by(STEP.into()).flat_map(move |first| {
+        source.read(|broker| {
+            let slots = (first..first.saturating_add(STEP.into())).map(SessionSlot);
+            Vec::from_iter(slots.filter_map(|slot| {
+                look(broker, slot, broker.receivers.sessions.get(slot).filter(|session| !session.ending)?)
+            }))
+        })
+    })
+}

@@ -1,0 +1,165 @@
+//! [`Stock`]: the messages that wait for one session, read one by one.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use quartet_packet::{TopicFilter, matches};
+
+use crate::broker::Broker;
+use crate::forecast::loss::{Cause, MessageLoss};
+use crate::forecast::source::{ForecastSource, STEP};
+use crate::receivers::disk_reads::refills::RefillRequest;
+use crate::receivers::queue::QueueItem;
+use crate::receivers::session::Session;
+use crate::values::backlog::{Backlog, BacklogId};
+use crate::values::delivery::Delivery;
+use crate::values::digest::length;
+use crate::values::message::Message;
+use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
+use crate::values::stream_request::StreamRequest;
+
+/// Where the messages of a session are. It is copied from the state, so that the disk is read without holding up the log.
+pub(super) struct Stock {
+    slot: SessionSlot,
+    receiver: Receiver,
+    parts: Vec<(Place, Items)>,
+}
+
+#[derive(Clone)]
+pub(super) enum Place {
+    Queue,
+    /// Sent to a client that is still connected.
+    Sent,
+    /// The part of a stream that the session has yet to read.
+    Stream {
+        name: Arc<str>,
+        filter: TopicFilter,
+    },
+}
+
+enum Items {
+    InMemory(Vec<Delivery>),
+    OnDisk(BacklogId, Range<u64>),
+}
+
+impl Stock {
+    pub(super) fn of(broker: &Broker, slot: SessionSlot, session: &Session) -> Self {
+        let (outbound, is_connected) =
+            (&session.outbound, session.connection.is_some() && session.kind() == ReceiverKind::Client);
+        let sent = outbound
+            .inflight()
+            .iter()
+            .filter(|(_, sent)| !sent.is_job())
+            .filter_map(|(_, sent)| sent.step.delivery());
+        let queued = outbound.queue().iter().filter_map(QueueItem::delivery);
+        let parts = [
+            (if is_connected { Place::Sent } else { Place::Queue }, Items::InMemory(sent.cloned().collect())),
+            (Place::Queue, Items::InMemory(queued.cloned().collect())),
+        ];
+        let mut stock = Self { slot, receiver: session.receiver(), parts: parts.into() };
+        if let Some(backlog) = outbound.queue().backlog() {
+            stock.add(&Place::Queue, backlog, &(0..u64::MAX));
+        }
+        for (filter, replay) in outbound.replays().iter() {
+            let Some((reading, request)) = replay.reading.as_ref().zip(StreamRequest::parse(filter.as_str()))
+            else {
+                continue;
+            };
+            let Ok(filter) = request.filter.try_into() else { continue };
+            let place = Place::Stream { name: request.name.into(), filter };
+            if let Some(stream) = broker.receivers.collectors.stream_with(reading.backlog) {
+                stock.add(&place, &stream.items, &reading.unread);
+            }
+            stock.parts.push((place, Items::InMemory(reading.buffered().cloned().collect())));
+        }
+        stock
+    }
+
+    fn add(&mut self, place: &Place, backlog: &Backlog, within: &Range<u64>) {
+        let ranges =
+            backlog.runs().iter().map(|run| run.first.max(within.start)..run.positions().end.min(within.end));
+        self.parts.extend(
+            ranges
+                .filter(|range| !range.is_empty())
+                .map(|range| (place.clone(), Items::OnDisk(backlog.id, range))),
+        );
+    }
+
+    /// Counts the messages for which `judge` gives a cause. Those that stay unchecked get the cause `if_unread`.
+    pub(super) fn count(
+        self,
+        source: &impl ForecastSource,
+        if_unread: Cause,
+        judge: impl Fn(&Place, &Delivery, &Arc<Message>) -> Option<Cause>,
+    ) -> impl Iterator<Item = MessageLoss> {
+        let mut counts = BTreeMap::<Cause, (u64, bool)>::new();
+        for (place, mut items) in self.parts {
+            let mut note = |cause: Cause, messages: u64, was_read: bool| {
+                let count = counts.entry(place.softened(cause)).or_insert((0, true));
+                *count = (count.0 + messages, count.1 && (messages == 0 || was_read));
+            };
+            while let Some(page) = items.next_page(source, self.slot) {
+                let mut page = page.iter();
+                while source.has_time()
+                    && let Some(item) = page.next()
+                {
+                    let message = source.message(item.handle).filter(|message| place.selects(message));
+                    match message.and_then(|message| judge(&place, item, &message)) {
+                        Some(Cause::Unchecked) => note(if_unread, 1, false),
+                        Some(cause) => note(cause, 1, true),
+                        None => {}
+                    }
+                }
+                note(if_unread, length(page.len()), false);
+            }
+            if let Items::OnDisk(_, rest) = items {
+                note(if_unread, rest.end.saturating_sub(rest.start), false);
+            }
+        }
+        counts.into_iter().map(move |(cause, (messages, is_exact))| MessageLoss {
+            is_exact,
+            ..MessageLoss::new(self.receiver.clone(), cause, messages)
+        })
+    }
+}
+
+impl Place {
+    fn selects(&self, message: &Message) -> bool {
+        match self {
+            Self::Queue | Self::Sent => true,
+            Self::Stream { filter, .. } => matches(filter, &message.topic),
+        }
+    }
+
+    /// The cause of a loss in this place, where `cause` is that of a queued message.
+    fn softened(&self, cause: Cause) -> Cause {
+        match self {
+            Self::Sent => Cause::NotResent,
+            Self::Stream { .. } if !matches!(cause, Cause::SetAside | Cause::Unchecked) => Cause::Skipped,
+            Self::Queue | Self::Stream { .. } => cause,
+        }
+    }
+}
+
+impl Items {
+    fn next_page(&mut self, source: &impl ForecastSource, slot: SessionSlot) -> Option<Vec<Delivery>> {
+        let page = match self {
+            Self::InMemory(items) => core::mem::take(items),
+            Self::OnDisk(_, rest) if rest.is_empty() || !source.has_time() => return None,
+            Self::OnDisk(backlog, rest) => {
+                let count = (rest.end - rest.start).min(STEP.into());
+                let page = source.items(RefillRequest {
+                    queue: QueueName::Session(slot),
+                    backlog: *backlog,
+                    from: rest.start,
+                    count,
+                });
+                rest.start += length(page.len());
+                page
+            }
+        };
+        (!page.is_empty()).then_some(page)
+    }
+}
