@@ -7,4 +7,5 @@ mod random;
 mod reference;
 mod registry;
 mod scripts;
+mod switches;
 mod tenancy;

@@ -1,6 +1,8 @@
 //! The system under test: the real broker, with stand-ins for what a node adds. These are the message store, the authorization of outgoing
 //! messages, checkpoints, and the leader's reads from disk.
 
+mod plans;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ pub(crate) struct Subject {
     store: BTreeMap<MessageHandle, Arc<Message>>,
     items: BTreeMap<(BacklogId, u64), Delivery>,
     rows: Rows,
+    counted: plans::Counted,
     /// The access rules from each client's login token, which are checked together with the ACL on every delivery.
     pub(crate) grants: [quartet_acl::AccessList; RUNNER],
     /// The tenant of the model's clients. `None` in tests without tenants.
@@ -48,6 +51,7 @@ impl Subject {
             store: BTreeMap::new(),
             items: BTreeMap::new(),
             rows: Rows::default(),
+            counted: Default::default(),
             grants: Default::default(),
             tenant: None,
         }
@@ -74,6 +78,8 @@ impl Subject {
 
     /// Applies a command at the time `second`, and finishes all background work. Returns what each client sees.
     pub(crate) fn apply(&mut self, command: Command, second: u64) -> Vec<(usize, Seen)> {
+        let command = plans::sometimes_as_switch(&self.broker, command);
+        let plan = self.plan(&command, second);
         let (mut effects, mut command) = (Effects::all(), Some(command));
         for entry in 0.. {
             assert!(entry < 10_000, "background work does not end");
@@ -84,11 +90,14 @@ impl Subject {
                 break;
             }
         }
-        effects.into_iter().filter_map(|effect| self.perform(effect)).collect()
+        let seen = effects.into_iter().filter_map(|effect| self.perform(effect)).collect();
+        plan.into_iter().for_each(|plan| self.compare(&plan));
+        seen
     }
 
     fn perform(&mut self, effect: Effect) -> Option<(usize, Seen)> {
         let client = |connection: ConnectionId| (connection.serial % SERIALS) as usize;
+        self.check_counted(&effect);
         match effect {
             Effect::Store { handle, message } => drop(self.store.insert(handle, Arc::new(message))),
             Effect::Copy { from, to } => drop(self.store.insert(to, Arc::clone(&self.store[&from]))),
