@@ -29,6 +29,7 @@ use quartet_replica_core::{Input, Serving, Urgency};
 use tokio::sync::watch;
 
 use crate::config::Config;
+use crate::disk::blocking;
 use crate::disk::{data_directory, fenced, stale};
 use crate::formed::Formed;
 use crate::members::formation::Formation;
@@ -330,13 +331,31 @@ impl Replica {
         &self,
         request: quartet_broker::RefillRequest,
     ) -> Result<Vec<quartet_broker::Delivery>, Error> {
+        let replica = self.clone();
+        blocking(move || replica.items(request)).await?
+    }
+
+    /// Like [`read_items`](Self::read_items), but blocks.
+    ///
+    /// # Errors
+    /// [`Error::Checkpoint`] if the items cannot be read from disk.
+    pub fn items(
+        &self,
+        request: quartet_broker::RefillRequest,
+    ) -> Result<Vec<quartet_broker::Delivery>, Error> {
         let Some(formed) = self.formation.formed() else { return Ok(Vec::new()) };
-        Ok(match crate::driving::backlog::read(&formed, BacklogRead::Items(vec![request])).await? {
-            BacklogReadResult::Items(refill) => {
-                refill.parts.into_iter().flat_map(|part| part.items).collect()
-            }
-            BacklogReadResult::History(..) | BacklogReadResult::Due(_) => Vec::new(),
-        })
+        Ok(
+            match crate::driving::backlog::read_now(
+                &formed.applier,
+                &formed.checkpoints,
+                BacklogRead::Items(vec![request]),
+            )? {
+                BacklogReadResult::Items(refill) => {
+                    refill.parts.into_iter().flat_map(|part| part.items).collect()
+                }
+                BacklogReadResult::History(..) | BacklogReadResult::Due(_) => Vec::new(),
+            },
+        )
     }
 
     /// Statistics about this node's files of backlog messages.

@@ -9,6 +9,7 @@ use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult, BacklogSourc
 
 use crate::Error;
 use crate::disk::blocking;
+use crate::disk::checkpoint::Checkpoints;
 use crate::disk::checkpoint::{Database, StoredMessages};
 use crate::formed::Formed;
 use crate::state::lock::StateLock;
@@ -59,13 +60,19 @@ impl BacklogSource for Source<'_> {
 /// [`Error::Checkpoint`]: this node stops, and another leader reads its own disk.
 pub(crate) async fn read(formed: &Formed, read: BacklogRead) -> Result<BacklogReadResult, Error> {
     let (applier, checkpoints) = (Arc::clone(&formed.applier), Arc::clone(&formed.checkpoints));
-    blocking(move || {
-        let database = checkpoints.database();
-        let disk = database.as_deref().map(|database| (database, StoredMessages::of(database)));
-        read.run(&mut Source { applier: &applier, disk }).map_err(|failure| match failure {
-            ReadFailure::Disk(error) => error,
-            ReadFailure::Malformed(malformed) => checkpoints.damaged(malformed),
-        })
+    blocking(move || read_now(&applier, &checkpoints, read)).await?
+}
+
+/// Like [`read`], on this thread.
+pub(crate) fn read_now(
+    applier: &StateLock,
+    checkpoints: &Checkpoints,
+    read: BacklogRead,
+) -> Result<BacklogReadResult, Error> {
+    let database = checkpoints.database();
+    let disk = database.as_deref().map(|database| (database, StoredMessages::of(database)));
+    read.run(&mut Source { applier, disk }).map_err(|failure| match failure {
+        ReadFailure::Disk(error) => error,
+        ReadFailure::Malformed(malformed) => checkpoints.damaged(malformed),
     })
-    .await?
 }
