@@ -38,6 +38,7 @@ mod new_directory;
 mod ownership;
 mod pages;
 mod passwd;
+pub(crate) mod plan;
 mod publish;
 mod queue;
 mod reload;

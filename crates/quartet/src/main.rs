@@ -27,6 +27,9 @@ fn main() -> ExitCode {
     if let Some(usage) = error.downcast_ref::<clap::Error>() {
         usage.exit();
     }
+    if error.is::<commands::plan::DryRunEnded>() {
+        return ExitCode::SUCCESS;
+    }
     // A broken pipe is not a failure: the process reading our output has exited, as in `quartet sub … | head -1`.
     if error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == ErrorKind::BrokenPipe) {
         return ExitCode::SUCCESS;

@@ -27,6 +27,25 @@ impl AnyMember {
     }
 
     pub(super) async fn ask<O: Operation>(&mut self, request: O) -> anyhow::Result<O::Answer> {
+        self.try_ask(request).await.map_err(|error| self.current().describe(error))
+    }
+
+    /// Like `ask`, with `None` if no node knows the request.
+    pub(super) async fn ask_if_known<O: Operation>(
+        &mut self,
+        request: O,
+    ) -> anyhow::Result<Option<O::Answer>> {
+        let all = self.members.clone();
+        match self.try_ask(request).await {
+            Err(Error::Older) => {
+                self.members = all;
+                Ok(None)
+            }
+            answer => answer.map(Some).map_err(|error| self.current().describe(error)),
+        }
+    }
+
+    pub(super) async fn try_ask<O: Operation>(&mut self, request: O) -> Result<O::Answer, Error> {
         let mut failed_at = None;
         loop {
             let error = match ask_first_that_knows(&mut self.members, &request).await {
@@ -35,7 +54,7 @@ impl AnyMember {
             };
             let is_final = matches!(error, Error::Declined(_) | Error::Absent(_) | Error::Older);
             if is_final || failed_at.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
-                return Err(self.current().describe(error));
+                return Err(error);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
             self.members.rotate_left(1);

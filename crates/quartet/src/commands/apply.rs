@@ -2,7 +2,10 @@
 
 mod difference;
 pub(crate) mod follow;
+mod losses;
 mod plan;
+mod renames;
+mod switch;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -11,17 +14,20 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use quartet_admin::plan::{Plan, objection};
 use quartet_admin::resources::{
     ApplyResources, GENERATED, IsFileApplied, Kind, ListResources, NoteAppliedFile, Resource,
 };
+use quartet_admin::resources::{FinishRun, PlanResources, Run, SwitchResources, UNFINISHED};
 use quartet_units::{Span, parse_span, words};
 
 use super::any_member::AnyMember;
+use super::plan::cautions;
 use super::style::WARNING;
 use super::table::escaped;
 use super::target::Target;
 use super::user::secrets_file::SecretsFile;
-use crate::cluster_file::ClusterFile;
+use crate::cluster_file::{ClusterFile, Entry};
 use plan::{Change, batches};
 
 /// The exit code of a dry run that finds a difference. 1 is a failure, as everywhere.
@@ -50,6 +56,10 @@ pub(crate) struct Arguments {
     #[arg(long)]
     prune: bool,
 
+    /// Take over what the file names and was made by hand, so that a later --prune can remove it
+    #[arg(long)]
+    adopt: bool,
+
     /// Make changes although they delete messages
     #[arg(long)]
     force: bool,
@@ -76,26 +86,63 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
 
 impl Arguments {
     async fn apply(&self, file: ClusterFile) -> anyhow::Result<ExitCode> {
-        let (mut member, owner, digest) =
-            (self.serving().await?, file.owner.clone(), file.digest(self.prune));
+        let (mut member, owner, digest) = (
+            self.serving().await?,
+            file.owner.clone(),
+            file.digest(self.prune) + if self.adopt { " adopt" } else { "" },
+        );
         let was_applied =
             member.ask(IsFileApplied { owner: owner.clone(), digest: digest.clone() }).await?.is_applied;
         if was_applied && self.if_changed {
             self.say(&format!("{} is applied already; nothing is changed", self.file.display()));
             return Ok(ExitCode::SUCCESS);
         }
-        let plan = plan::make(&mut member, file, self.prune).await?;
-        plan.changes.iter().map(difference::lines).chain(plan.notes).for_each(|text| self.say(&text));
+        // `None` if all nodes are older than 0.7.0. They name their losses in the differences.
+        let can_switch = member.ask_if_known(PlanResources::default()).await?.map(|plan| plan.can_switch);
+        ensure!(can_switch.is_some() || !self.adopt, "--adopt needs a node of 0.7.0; upgrade first");
+        let mut plan = plan::make(&mut member, file, self.prune, self.adopt).await?;
+        let switches = can_switch == Some(true);
+        let renames = if switches { renames::find(&mut plan.changes) } else { Vec::new() };
+        let mut cost = Plan { warnings: plan.warnings, ..Plan::default() };
+        if can_switch.is_some() {
+            cost.losses = losses::count(&mut member, &plan.changes, &renames).await?;
+        }
+        if let left_over @ 1.. = switch::divide(&plan.changes).left_over {
+            cost.warnings.push(format!(
+                "{left_over} changes do not fit into one step, and follow a moment after the others"
+            ));
+        }
+        let lines = plan.changes.iter().map(difference::lines).chain(plan.notes);
+        lines.chain(cautions(&cost).map(|text| escaped(&text))).for_each(|text| self.say(&text));
         let (has_changes, counts) = (!plan.changes.is_empty(), difference::counts(&plan.changes));
         if self.dry_run {
             self.say(&format!("{counts}; nothing is changed"));
             return Ok(if has_changes { DRIFT.into() } else { ExitCode::SUCCESS });
         }
-        let mut secrets = self.check(&plan.changes)?;
-        if has_changes {
-            let made = self.make(&mut member, &owner, plan.changes, secrets.as_mut()).await;
-            made.context("the file is applied only in part; run the command again")?;
+        if let Some(why) = objection(&cost.losses).filter(|_| !self.force) {
+            bail!("{}; nothing is changed. Accept that with --force", escaped(&why));
         }
+        let mut secrets = self.check(&plan.changes)?;
+        secrets.iter_mut().try_for_each(|secrets| generate(secrets, &mut plan.changes))?;
+        let run = Run { owner: owner.clone(), number: rand::random() };
+        let made = async {
+            if has_changes {
+                // Clear the stored digest first, so that after an interruption `--if-changed` does not treat the previous file as still applied.
+                member.ask(NoteAppliedFile { owner: owner.clone(), digest: None }).await?;
+            }
+            for rename in renames {
+                rename.make(&mut member).await?;
+            }
+            let rest =
+                if switches { self.switch(&mut member, &run, plan.changes).await? } else { plan.changes };
+            self.make(&mut member, &owner, rest.into_iter().map(|change| change.entry).chain(plan.unnoted))
+                .await?;
+            if switches {
+                warn(member.ask(FinishRun { run }).await?.warnings);
+            }
+            anyhow::Ok(())
+        };
+        made.await.context("the file is applied only in part; run the command again")?;
         if has_changes || !was_applied {
             member.ask(NoteAppliedFile { owner, digest: Some(digest) }).await?;
         }
@@ -146,31 +193,61 @@ impl Arguments {
         }
     }
 
+    /// Makes the changes that traffic has to meet together, and returns the others.
+    async fn switch(
+        &self,
+        member: &mut AnyMember,
+        run: &Run,
+        changes: Vec<Change>,
+    ) -> anyhow::Result<Vec<Change>> {
+        let (mut resources, mut rest) = (Vec::new(), Vec::new());
+        for (is_carried, change) in switch::divide(&changes).is_carried.into_iter().zip(changes) {
+            if is_carried {
+                resources.push((change.entry.kind, change.entry.resource));
+            } else {
+                rest.push(change);
+            }
+        }
+        let users = Vec::from_iter(rest.iter().filter_map(switch::next_rights));
+        // Users alone need no stage if there is only one, if all of them are removed, or if an interrupted run has switched them.
+        let is_settled = |change: &Change| {
+            change.difference.after.is_null()
+                || change.difference.after[UNFINISHED] == true
+                || switch::next_rights(change).is_none()
+        };
+        if !resources.is_empty() || users.len() > 1 && !rest.iter().all(is_settled) {
+            let request = SwitchResources {
+                run: run.clone(),
+                resources,
+                staged: users.len() as u64,
+                force: self.force,
+                adopts: self.adopt,
+            };
+            warn(switch::make(member, request, &users).await?);
+        }
+        Ok(rest)
+    }
+
     async fn make(
         &self,
         member: &mut AnyMember,
         owner: &str,
-        mut changes: Vec<Change>,
-        secrets: Option<&mut SecretsFile>,
+        entries: impl Iterator<Item = Entry>,
     ) -> anyhow::Result<()> {
-        if let Some(secrets) = secrets {
-            for change in changes.iter_mut().filter(|change| change.needs_secret()) {
-                let Resource { name, value } = &mut change.entry.resource;
-                value[GENERATED] = secrets.secret_for(name).into();
-            }
-            secrets.sync()?;
-        }
-        // Clear the stored digest first, so that after an interruption `--if-changed` does not treat the previous file as still applied.
-        member.ask(NoteAppliedFile { owner: owner.to_owned(), digest: None }).await?;
-        for (kind, batch) in batches(changes.into_iter().map(|change| change.entry)) {
+        for (kind, batch) in batches(entries) {
             let resources = batch.into_iter().map(|entry| entry.resource).collect();
-            for warning in member
-                .ask(ApplyResources { kind, resources, owner: owner.to_owned(), force: self.force })
-                .await?
-                .warnings
-            {
-                writeln!(anstream::stderr(), "{WARNING}{}{WARNING:#}", escaped(&warning)).ok();
-            }
+            warn(
+                member
+                    .ask(ApplyResources {
+                        kind,
+                        resources,
+                        owner: owner.to_owned(),
+                        force: self.force,
+                        adopts: self.adopt,
+                    })
+                    .await?
+                    .warnings,
+            );
         }
         Ok(())
     }
@@ -185,6 +262,21 @@ impl Arguments {
             writeln!(anstream::stdout(), "{text}")
         }
         .ok();
+    }
+}
+
+/// Gives each new user without a secret a generated one, which is on disk before it is used.
+fn generate(secrets: &mut SecretsFile, changes: &mut [Change]) -> anyhow::Result<()> {
+    for change in changes.iter_mut().filter(|change| change.needs_secret()) {
+        let Resource { name, value } = &mut change.entry.resource;
+        value[GENERATED] = secrets.secret_for(name).into();
+    }
+    secrets.sync()
+}
+
+fn warn(warnings: Vec<String>) {
+    for warning in warnings {
+        writeln!(anstream::stderr(), "{WARNING}{}{WARNING:#}", escaped(&warning)).ok();
     }
 }
 

@@ -17,7 +17,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::{self, Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use crate::grpc::{FROM_NODE, LOGIN_NAME, SERVICE, Unchanged, with_header};
+use crate::grpc::{DRY_RUN, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged, with_header};
 use crate::row::{Parts, Row};
 use crate::table::Operation;
 
@@ -158,7 +158,11 @@ impl Address {
         &self,
         request: &O,
     ) -> impl Future<Output = Result<O::Answer, Error>> + use<'_, O> {
-        self.send::<O>(self.encode(request), O::row().about.within.max(self.least_timeout))
+        self.send::<O>(
+            self.encode(request),
+            request.is_dry_run(),
+            O::row().about.within.max(self.least_timeout),
+        )
     }
 
     /// Like `ask`, with a given timeout. For a streamed answer, the timeout applies only until the stream begins.
@@ -166,19 +170,25 @@ impl Address {
     /// # Errors
     /// Fails if the node is unreachable, times out, or rejects the request.
     pub async fn ask_within<O: Operation>(&self, request: O, within: Duration) -> Result<O::Answer, Error> {
-        self.send::<O>(self.encode(&request), within).await
+        self.send::<O>(self.encode(&request), request.is_dry_run(), within).await
     }
 
     fn encode<O: Operation>(&self, request: &O) -> Bytes {
         with_header(&self.cluster_id, &(O::row().wire.write_request)(request))
     }
 
-    async fn send<O: Operation>(&self, message: Bytes, within: Duration) -> Result<O::Answer, Error> {
+    async fn send<O: Operation>(
+        &self,
+        message: Bytes,
+        is_dry_run: bool,
+        within: Duration,
+    ) -> Result<O::Answer, Error> {
         let Row { about, wire, .. } = O::row();
+        let name = if is_dry_run { format!("{DRY_RUN}{}", about.name) } else { about.name };
         let answer = async {
-            let parts = call(self.connect(within).await?, &about.name, self.request(message)).await;
+            let parts = call(self.connect(within).await?, &name, self.request(message)).await;
             let answer = async { (wire.read_answer)(parts?).await };
-            answer.await.map_err(|status| self.refusal(&status, wire.is_json, within))
+            answer.await.map_err(|status| self.refusal(&status, wire.is_json || is_dry_run, within))
         };
         match tokio::time::timeout(within, answer).await {
             // A plain request to a TLS port fails with an unspecific HTTP/2 error, so probe whether the node requires TLS.

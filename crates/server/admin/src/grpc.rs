@@ -21,7 +21,9 @@ use serde_json::value::RawValue;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
+use crate::plan::{Consent, Outcome, Planned};
 use crate::row::Parts;
+use crate::table::Operation;
 
 /// The full name of the admin gRPC service.
 pub const SERVICE: &str = "quartet.admin.v1.Admin";
@@ -31,6 +33,9 @@ pub const FROM_NODE: &str = "quartet-from-node";
 
 /// The gRPC metadata key for the login name of the user who runs a command. The name is not authenticated.
 pub const LOGIN_NAME: &str = "quartet-login-name-bin";
+
+/// The start of the method name of a dry run. It is not a field, since a node before 0.7.0 would ignore that and make the change.
+pub const DRY_RUN: &str = "dryRun_";
 
 /// The version of the admin protocol, sent in the header of requests and answers.
 const VERSION: u32 = 1;
@@ -48,6 +53,18 @@ struct Header {
 struct Json {
     #[prost(string, tag = 3)]
     text: String,
+}
+
+/// Follows the request and the answer of an operation that has a plan. Releases before 0.7.0 skip it.
+#[derive(Message)]
+struct Trailer {
+    #[prost(bool, tag = 1000)]
+    force: bool,
+    /// The plan, as JSON.
+    #[prost(string, tag = 1001)]
+    plan: String,
+    #[prost(bool, tag = 1002)]
+    lacks_answer: bool,
 }
 
 /// Puts the header before a message.
@@ -126,6 +143,49 @@ impl<Q: Message + Default, A: Message + Default + 'static> Wire<Q, Parts<A>> {
     }
 }
 
+impl<O: Operation> Wire<Planned<O>, Outcome<O::Answer>> {
+    pub(crate) fn planned() -> Self {
+        Self {
+            is_json: O::row().wire.is_json,
+            write_request: |Planned { request, consent }| {
+                [
+                    (O::row().wire.write_request)(request),
+                    Trailer { force: consent.force, ..Trailer::default() }.encode_to_vec(),
+                ]
+                .concat()
+            },
+            read_request: |message| {
+                let consent = Consent { dry_run: false, force: read::<Trailer>(message.clone())?.force };
+                Ok(Planned::new((O::row().wire.read_request)(message)?, consent))
+            },
+            write_answer: |Outcome { plan, answer }| {
+                let plan = serde_json::to_string(&plan).unwrap_or_default();
+                let trailer = Trailer { force: false, plan, lacks_answer: answer.is_none() }.encode_to_vec();
+                answer
+                    .map_or_else(|| one(&[]), O::row().wire.write_answer)
+                    .map(move |part| Ok([&part?[..], &trailer].concat().into()))
+                    .boxed()
+            },
+            read_answer: |parts| {
+                Box::pin(async {
+                    let message = first(parts).await?;
+                    let Trailer { plan, lacks_answer, .. } = read(message.clone())?;
+                    let answer = match lacks_answer {
+                        true => None,
+                        false => {
+                            Some((O::row().wire.read_answer)(stream::iter([Ok(message)]).boxed()).await?)
+                        }
+                    };
+                    Ok(Outcome {
+                        plan: if plan.is_empty() { Default::default() } else { parse(&plan)? },
+                        answer,
+                    })
+                })
+            },
+        }
+    }
+}
+
 fn one(answer: &[u8]) -> Parts<Bytes> {
     stream::iter([Ok(with_header("", answer))]).boxed()
 }
@@ -143,7 +203,11 @@ fn write_json<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 fn read_json<T: DeserializeOwned>(message: Bytes) -> Result<T, Status> {
-    serde_json::from_str(&read::<Json>(message)?.text).map_err(|error| {
+    parse(&read::<Json>(message)?.text)
+}
+
+fn parse<T: DeserializeOwned>(json: &str) -> Result<T, Status> {
+    serde_json::from_str(json).map_err(|error| {
         Status::invalid_argument(format!(
             "a message cannot be read: {error}; use a quartet of the node's release"
         ))

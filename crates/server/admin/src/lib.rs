@@ -1,7 +1,8 @@
 //! The admin operations, each defined once for HTTP, gRPC and the command line.
 //!
 //! An operation consists of a request type, an answer type, and a row in the table of operations (`operations/`, one file per subject). A
-//! node executes an operation by implementing [`Perform`]. Everything else is derived from the types and the row:
+//! node executes an operation by implementing [`Perform`], or [`plan::Prepare`] if it has a plan. Everything else is derived from the
+//! types and the row:
 //!
 //! ```text
 //!                    ┌─► routing    its HTTP route, its parameters and their errors
@@ -20,6 +21,7 @@ pub mod grpc;
 pub mod members;
 mod openapi;
 mod operations;
+pub mod plan;
 pub mod routing;
 mod row;
 mod table;
@@ -27,5 +29,5 @@ mod table;
 pub use client::{Address, Dial, Error};
 pub use fields::name_of;
 pub use operations::*;
-pub use row::{ANSWER_TIMEOUT, About, Audited, Parts, Who};
-pub use table::{Audit, Entry, Forward, Operation, Perform, Table, Work, carry_out};
+pub use row::{ANSWER_TIMEOUT, About, Audited, Effect, PLAN_TIME, Parts, Who};
+pub use table::{Audit, Entry, Forward, Operation, Perform, Table, Work, audit_of, carry_out};

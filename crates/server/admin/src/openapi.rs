@@ -6,6 +6,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
+use crate::plan::Plan;
 use crate::routing::{BODY, PREFIX, Route, is_required};
 use crate::table::Table;
 
@@ -16,6 +17,8 @@ const INTRODUCTION: &str = "The API of a Quartet node for operators. Sessions an
 
 const ERRORS: &str = "The reason. 400: a parameter is wrong; 401: the token is missing or unknown; 403: the API is closed to this \
     machine, or the token lacks the role; 409: the state of the cluster does not allow it; 503: the tokens cannot be read";
+
+const WITH_PLAN: &str = "The answer also has the field plan. With dry_run=true the status is 200, and the other fields may be missing.";
 
 const IN_QUERY: &str = "Its value, if the path has - in its place. Browsers cannot send . and .. in a path";
 
@@ -54,12 +57,23 @@ impl<N> Table<N> {
         for route in self.entries.iter().filter_map(|entry| entry.about.route.as_ref()) {
             let mut operation = request(route, &mut requests);
             operation["responses"] = responses(route, route.answer.made_by(&mut answers), &mut schemas);
+            if route.has_plan {
+                operation["description"] = WITH_PLAN.into();
+            }
             for (key, value) in route.further.as_object().into_iter().flatten() {
                 operation[key] = value.clone();
             }
             paths[format!("{PREFIX}{}", route.path)][route.method.as_str().to_lowercase()] = operation;
         }
+        let plan = json!(answers.subschema_for::<Plan>());
         schemas.extend(answers.take_definitions(true).into_iter().chain(requests.take_definitions(true)));
+        for route in
+            self.entries.iter().filter_map(|entry| entry.about.route.as_ref()).filter(|route| route.has_plan)
+        {
+            if let Some(answer) = schemas.get_mut(&*route.answer.name) {
+                answer["properties"]["plan"] = plan.clone();
+            }
+        }
         let error = json!({ "type": "object", "required": ["error"], "properties": { "error": { "type": "string" } } });
         let mut document = json!({
             "openapi": "3.0.3",
@@ -86,7 +100,7 @@ impl<N> Table<N> {
 
 /// Builds the OpenAPI operation object for a route, without its `responses`.
 fn request(route: &Route, generator: &mut SchemaGenerator) -> Value {
-    let (whole, mut parameters) = (route.request.whole(), Vec::new());
+    let (whole, mut parameters) = (route.parameters(), Vec::new());
     let mut operation = json!({ "operationId": route.operation_id(), "summary": whole["description"] });
     for (name, mut schema) in whole["properties"].as_object().cloned().unwrap_or_default() {
         if name == BODY {

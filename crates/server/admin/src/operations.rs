@@ -44,7 +44,8 @@ mod prelude {
     pub(super) use tonic::codegen::http::Method;
 
     pub(super) use crate::fields::{Embedded, Named, is_zero, text};
-    pub(super) use crate::row::Who::{Reader, Writer};
+    pub(super) use crate::plan::Consent;
+    pub(super) use crate::row::Effect::{Costly, CostlyStep, Harmless, Reads, Urgent};
     pub(super) use crate::row::{
         ALL_TIMEOUT, LEADER_TIMEOUT, Parts, WITHDRAWAL_TIMEOUT, between_nodes, call, route, stream,
     };

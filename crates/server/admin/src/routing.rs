@@ -11,6 +11,7 @@ use tonic::Status;
 use tonic::codegen::http::{Method, Uri};
 
 use crate::openapi::Shape;
+use crate::plan::Consent;
 use crate::table::{Entry, Table};
 
 /// The path prefix of all API routes.
@@ -25,6 +26,7 @@ pub(crate) struct Route {
     /// The path below `PREFIX`. A segment `{name}` fills the request's field of that name.
     pub(crate) path: &'static str,
     pub(crate) or_in_query: bool,
+    pub(crate) has_plan: bool,
     pub(crate) request: Shape,
     pub(crate) answer: Shape,
     pub(crate) content: &'static str,
@@ -41,6 +43,7 @@ impl Route {
             method,
             path,
             or_in_query: false,
+            has_plan: false,
             request,
             answer,
             content,
@@ -48,6 +51,21 @@ impl Route {
             refusals,
             further: json!({}),
         }
+    }
+
+    /// The schema of the request. A route with a plan also takes the operator's consent.
+    pub(crate) fn parameters(&self) -> Value {
+        let mut whole = self.request.whole();
+        if self.has_plan
+            && let Value::Object(consent) = Shape::of::<Consent>().whole()["properties"].take()
+        {
+            for (name, schema) in consent {
+                if whole["properties"][&name].is_null() {
+                    whole["properties"][name] = schema;
+                }
+            }
+        }
+        whole
     }
 
     /// Returns the OpenAPI `operationId`: the name of the request type with a lower-case first letter.
@@ -129,7 +147,7 @@ impl Parameters {
             texts.insert(name.to_owned(), level);
         }
         let mut parameters =
-            Self { schema: route.request.whole(), texts, fixed, contradicted: None, body: String::new() };
+            Self { schema: route.parameters(), texts, fixed, contradicted: None, body: String::new() };
         parameters.add_query(query)?;
         Ok(parameters)
     }

@@ -13,6 +13,7 @@ use tonic::codegen::http::Method;
 
 use crate::grpc::Wire;
 use crate::openapi::Shape;
+use crate::plan::Consent;
 use crate::routing::{Parameters, Route};
 
 /// Timeout for a request that a node answers from memory.
@@ -32,6 +33,24 @@ pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(25);
 /// process gone. The asked node itself gives up after 27 s.
 pub(crate) const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// How long a node reads stored messages for a plan. It adds to the timeout of the change.
+pub const PLAN_TIME: Duration = Duration::from_secs(5);
+
+/// What an operation can do to stored messages. Each row has to say it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// It changes nothing.
+    Reads,
+    /// It needs the role `write`, and cannot cost a stored message.
+    Harmless,
+    /// It can cost stored messages, so it must have a plan.
+    Costly,
+    /// Like `Costly`, but it locks a client out. So its plan is made quickly, and never holds it up.
+    Urgent,
+    /// It can cost stored messages, and is one step of a command that shows the whole cost first: `apply` or `site promote`.
+    CostlyStep,
+}
+
 /// A streamed answer.
 pub type Parts<T> = BoxStream<'static, Result<T, Status>>;
 
@@ -50,6 +69,10 @@ pub struct About {
     pub name: String,
     /// The role needed to use the operation over HTTP.
     pub who: Who,
+    /// What the operation can do to stored messages.
+    pub effect: Effect,
+    /// Whether the operation has a plan, and so a dry run.
+    pub has_plan: bool,
     /// Whether tokens with the role `users` may also use the operation.
     pub is_for_users: bool,
     /// Whether the node writes a log message for each use of the operation.
@@ -68,6 +91,8 @@ pub struct Row<Q, A> {
     pub(crate) cases: Vec<fn(&A) -> bool>,
     /// Builds the audit record that is written before a request is executed, or returns `None` for no record.
     pub(crate) audit: fn(&Q) -> Option<Audited>,
+    /// Reads the fields `force` and `dry_run` that a request has had since before 0.7.0.
+    pub(crate) consent: fn(&Q) -> Consent,
 }
 
 /// A change as recorded in the audit trail: the command's name, such as "link add", and the subject that it changes.
@@ -79,13 +104,13 @@ pub(crate) struct Http<Q, A> {
 }
 
 /// Defines an operation with an HTTP route below `/api/v1`. Its gRPC method carries JSON, and is named after the OpenAPI `operationId`.
-pub(crate) fn route<Q, A>(method: Method, path: &'static str, who: Who) -> Row<Q, A>
+pub(crate) fn route<Q, A>(method: Method, path: &'static str, effect: Effect) -> Row<Q, A>
 where
     Q: Serialize + DeserializeOwned + JsonSchema,
     A: Serialize + DeserializeOwned + JsonSchema + Send + 'static,
 {
     let route = Route::new(method, path, Shape::of::<Q>(), Shape::of::<A>());
-    let mut row = Row::new(&route.operation_id(), who, Wire::json());
+    let mut row = Row::new(&route.operation_id(), effect, Wire::json());
     row.about.logged |= route.method != Method::GET;
     row.about.route = Some(route);
     Row { http: Some(Http { request: Parameters::request, answer: |answer| json!(answer) }), ..row }
@@ -97,29 +122,55 @@ pub(crate) fn between_nodes<
     A: Serialize + DeserializeOwned + Send + 'static,
 >(
     name: &str,
+    effect: Effect,
 ) -> Row<Q, A> {
-    Row::new(name, Who::Reader, Wire::json())
+    Row::new(name, effect, Wire::json()).logged(false).within(ANSWER_TIMEOUT)
 }
 
 /// Defines a protobuf gRPC operation, kept from release 0.3.0, that has no HTTP route.
-pub(crate) fn call<Q: Message + Default, A: Message + Default + 'static>(name: &str, who: Who) -> Row<Q, A> {
-    Row::new(name, who, Wire::protobuf())
+pub(crate) fn call<Q: Message + Default, A: Message + Default + 'static>(
+    name: &str,
+    effect: Effect,
+) -> Row<Q, A> {
+    Row::new(name, effect, Wire::protobuf())
 }
 
 /// Creates the row of a protobuf operation whose answer is streamed.
 pub(crate) fn stream<Q: Message + Default, A: Message + Default + 'static>(
     name: &str,
-    who: Who,
+    effect: Effect,
 ) -> Row<Q, Parts<A>> {
-    Row::new(name, who, Wire::parts()).within(ANSWER_TIMEOUT)
+    Row::new(name, effect, Wire::parts()).within(ANSWER_TIMEOUT)
 }
 
 impl<Q, A> Row<Q, A> {
-    fn new(name: &str, who: Who, wire: Wire<Q, A>) -> Self {
+    fn new(name: &str, effect: Effect, wire: Wire<Q, A>) -> Self {
+        let who = if effect == Effect::Reads { Who::Reader } else { Who::Writer };
         let (name, logged) = (name.to_owned(), who == Who::Writer);
         let within = if who == Who::Writer { CHANGE_TIMEOUT } else { ANSWER_TIMEOUT };
-        let about = About { name, who, is_for_users: false, logged, within, at_leader: false, route: None };
-        Self { about, wire, http: None, cases: Vec::new(), audit: |_| None }
+        let about = About {
+            name,
+            who,
+            effect,
+            has_plan: false,
+            is_for_users: false,
+            logged,
+            within,
+            at_leader: false,
+            route: None,
+        };
+        Self { about, wire, http: None, cases: Vec::new(), audit: |_| None, consent: |_| Consent::default() }
+    }
+
+    /// Gives the operation the parameters and the time of a plan.
+    pub(crate) fn with_plan(mut self) -> Self {
+        (self.about.has_plan, self.about.within) = (true, self.about.within + PLAN_TIME);
+        self.about.route.iter_mut().for_each(|route| route.has_plan = true);
+        self
+    }
+
+    pub(crate) fn consent(self, consent: fn(&Q) -> Consent) -> Self {
+        Self { consent, ..self }
     }
 
     /// Makes the operation's gRPC method use protobuf and this name, for compatibility with release 0.3.0.

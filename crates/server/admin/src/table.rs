@@ -2,14 +2,16 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tonic::Status;
 use tonic::codegen::http::StatusCode;
 
 use crate::exchanges::{self, Exchange};
+use crate::grpc::DRY_RUN;
 use crate::operations::{Handlers, entries};
+use crate::plan::{Consent, Outcome, Planned, Prepare};
 use crate::routing::Parameters;
-use crate::row::{About, Audited, Parts, Row};
+use crate::row::{About, Audited, Effect, Parts, Row};
 
 /// The request type of an admin operation. The `operations!` macro implements this trait.
 pub trait Operation: Sized + Send + 'static {
@@ -18,6 +20,11 @@ pub trait Operation: Sized + Send + 'static {
 
     /// Returns the operation's definition: its route, required role, timeout and encoding.
     fn row() -> Row<Self, Self::Answer>;
+
+    /// Whether the request asks only for its plan.
+    fn is_dry_run(&self) -> bool {
+        false
+    }
 }
 
 /// A node's handler for the operation `O`. A missing handler is a compile error.
@@ -58,20 +65,28 @@ async fn audited<A>(
     answer
 }
 
-/// Executes an operator's request, writing an audit record and forwarding to the leader if the operation requires that.
+/// Makes one of several changes whose common plan the operator has accepted. Writes an audit record and forwards to the leader if the
+/// operation requires that.
 ///
 /// # Errors
 /// Returns the error of the operation's handler, or of forwarding to the leader.
-pub async fn carry_out<N: Perform<O>, O: Operation>(node: &N, request: O) -> Result<O::Answer, Status> {
+pub async fn carry_out<N: Prepare<O>, O: Operation>(node: &N, request: O) -> Result<O::Answer, Status> {
     let Row { about: About { at_leader, .. }, audit, .. } = O::row();
     let change = audit(&request);
-    let work = async { if at_leader { node.at_leader(request).await } else { node.perform(request).await } };
+    let work = async {
+        if at_leader { node.at_leader(request).await } else { node.prepare(request).await?.commit.await }
+    };
     audited(node, change, false, work).await
 }
 
-/// Defines a group of admin operations, each written as `Request => Answer: row;`.
+/// The audit record that this request would get.
+pub fn audit_of<O: Operation>(request: &O) -> Option<Audited> {
+    (O::row().audit)(request)
+}
+
+/// Defines a group of admin operations, each written as `Request => Answer: row;`. Those that have a plan follow the line `@planned`.
 macro_rules! operations {
-    ($($request:ty => $answer:ty: $row:expr;)*) => {
+    ($($request:ty => $answer:ty: $row:expr;)* $(@planned $($change:ty => $changed:ty: $planned:expr;)*)?) => {
         $(impl $crate::Operation for $request {
             type Answer = $answer;
 
@@ -80,12 +95,20 @@ macro_rules! operations {
             }
         })*
 
+        $($(impl $crate::Operation for $change {
+            type Answer = $changed;
+
+            fn row() -> $crate::row::Row<Self, $changed> {
+                $crate::row::Row::<Self, $changed>::with_plan($planned)
+            }
+        })*)?
+
         /// A node that has a handler for each operation of this module.
-        pub trait Handlers: $($crate::Perform<$request> +)* {}
-        impl<N: $($crate::Perform<$request> +)*> Handlers for N {}
+        pub trait Handlers: $($crate::Perform<$request> +)* $($($crate::plan::Prepare<$change> +)*)? {}
+        impl<N: $($crate::Perform<$request> +)* $($($crate::plan::Prepare<$change> +)*)?> Handlers for N {}
 
         pub(crate) fn entries<N: Handlers>() -> Vec<$crate::Entry<N>> {
-            vec![$($crate::Entry::of::<$request>()),*]
+            vec![$($crate::Entry::of::<$request>(),)* $($($crate::Entry::planned::<$change>(),)*)?]
         }
     };
 }
@@ -126,8 +149,8 @@ type Later<'a, T> = BoxFuture<'a, Result<T, Status>>;
 pub enum Work<N> {
     /// The node's `Perform` implementation executes the operation.
     Handler {
-        /// Handles a gRPC call: takes the encoded request, and returns the encoded messages of the answer.
-        grpc: fn(&N, Bytes) -> Later<'_, Parts<Bytes>>,
+        /// Handles a gRPC call: takes the encoded request and whether it is a dry run, and returns the encoded messages of the answer.
+        grpc: fn(&N, Bytes, bool) -> Later<'_, Parts<Bytes>>,
         /// Handles an HTTP request: takes its parameters, and returns a status code and a JSON body.
         http: fn(&N, Parameters) -> Later<'_, (StatusCode, Value)>,
     },
@@ -145,9 +168,11 @@ impl<N: Handlers> Default for Table<N> {
 }
 
 impl<N> Table<N> {
-    /// Looks up an operation by the name of its gRPC method.
-    pub fn call(&self, name: &str) -> Option<&Entry<N>> {
-        self.entries.iter().find(|entry| entry.about.name == name)
+    /// Looks up an operation by the name of its gRPC method. Also returns whether the name asks for a dry run.
+    pub fn call(&self, name: &str) -> Option<(&Entry<N>, bool)> {
+        let (name, is_dry_run) = name.strip_prefix(DRY_RUN).map_or((name, false), |name| (name, true));
+        let entry = self.entries.iter().find(|entry| entry.about.name == name)?;
+        (entry.about.has_plan || !is_dry_run).then_some((entry, is_dry_run))
     }
 }
 
@@ -156,18 +181,40 @@ impl<N> Entry<N> {
     where
         N: Perform<O>,
     {
+        let about = O::row().about;
+        assert!(!matches!(about.effect, Effect::Costly | Effect::Urgent), "{} needs a plan", about.name);
+        Self { about, work: Work::Handler { grpc: over_grpc::<N, O>, http: over_http::<N, O> } }
+    }
+
+    pub(crate) fn planned<O: Operation>() -> Self
+    where
+        N: Prepare<O>,
+    {
         Self {
             about: O::row().about,
-            work: Work::Handler { grpc: over_grpc::<N, O>, http: over_http::<N, O> },
+            work: Work::Handler { grpc: planned_over_grpc::<N, O>, http: planned_over_http::<N, O> },
         }
     }
 }
 
-fn over_grpc<N: Perform<O>, O: Operation>(node: &N, message: Bytes) -> Later<'_, Parts<Bytes>> {
+fn over_grpc<N: Perform<O>, O: Operation>(node: &N, message: Bytes, _: bool) -> Later<'_, Parts<Bytes>> {
     Box::pin(async move {
         let Row { about, wire, audit, .. } = O::row();
         let request = (wire.read_request)(message)?;
         Ok((wire.write_answer)(audited(node, audit(&request), about.at_leader, node.perform(request)).await?))
+    })
+}
+
+fn planned_over_grpc<N: Prepare<O>, O: Operation>(
+    node: &N,
+    message: Bytes,
+    is_dry_run: bool,
+) -> Later<'_, Parts<Bytes>> {
+    Box::pin(async move {
+        let Row { about, wire, audit, .. } = Planned::<O>::row();
+        let mut change = (wire.read_request)(message)?;
+        change.consent.dry_run |= is_dry_run;
+        Ok((wire.write_answer)(audited(node, audit(&change), about.at_leader, change.run(node)).await?))
     })
 }
 
@@ -176,14 +223,50 @@ fn over_http<N: Perform<O>, O: Operation>(
     parameters: Parameters,
 ) -> Later<'_, (StatusCode, Value)> {
     Box::pin(async move {
-        let Row { about: About { route: Some(route), .. }, http: Some(http), cases, .. } = O::row() else {
-            return Err(Status::internal("this operation has no route"));
+        let row = O::row();
+        let request = row.read_http(&parameters)?;
+        let change = (row.audit)(&request);
+        let work = async {
+            if row.about.at_leader { node.at_leader(request).await } else { node.perform(request).await }
         };
-        let answer = carry_out(node, (http.request)(&parameters)?).await?;
-        let case = cases.iter().position(|test| test(&answer)).map_or(0, |place| place + 1);
-        let status = StatusCode::from_u16(route.statuses[case].0).expect("a row has statuses of HTTP");
-        Ok((status, (http.answer)(&answer)))
+        row.write_http(&audited(node, change, false, work).await?)
     })
+}
+
+fn planned_over_http<N: Prepare<O>, O: Operation>(
+    node: &N,
+    parameters: Parameters,
+) -> Later<'_, (StatusCode, Value)> {
+    Box::pin(async move {
+        let row = O::row();
+        let request = Planned::new(row.read_http(&parameters)?, parameters.request::<Consent>()?);
+        let change = (Planned::<O>::row().audit)(&request);
+        let work = async {
+            if row.about.at_leader { node.at_leader(request).await } else { request.run(node).await }
+        };
+        let Outcome { plan, answer } = audited(node, change, false, work).await?;
+        let (status, mut body) =
+            answer.map_or_else(|| Ok((StatusCode::OK, json!({}))), |answer| row.write_http(&answer))?;
+        body["plan"] = json!(plan);
+        Ok((status, body))
+    })
+}
+
+impl<Q, A> Row<Q, A> {
+    fn read_http(&self, parameters: &Parameters) -> Result<Q, Status> {
+        (self.http.as_ref().ok_or_else(no_route)?.request)(parameters)
+    }
+
+    fn write_http(&self, answer: &A) -> Result<(StatusCode, Value), Status> {
+        let (route, http) = self.about.route.as_ref().zip(self.http.as_ref()).ok_or_else(no_route)?;
+        let case = self.cases.iter().position(|test| test(answer)).map_or(0, |place| place + 1);
+        let status = StatusCode::from_u16(route.statuses[case].0).expect("a row has statuses of HTTP");
+        Ok((status, (http.answer)(answer)))
+    }
+}
+
+fn no_route() -> Status {
+    Status::internal("this operation has no route")
 }
 
 #[cfg(test)]
@@ -191,6 +274,7 @@ pub(crate) mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::plan::{Draft, PlannedLoss, Planner};
 
     /// A stub node for tests that fails every request.
     pub(crate) struct Idle;
@@ -215,6 +299,32 @@ pub(crate) mod tests {
         async fn perform(&self, _: O) -> Result<O::Answer, Status> {
             Err(Status::unavailable("idle"))
         }
+    }
+
+    impl Planner for Idle {
+        type Intent = ();
+
+        fn losses(&self, (): (), _: Effect) -> Later<'_, Vec<PlannedLoss>> {
+            Box::pin(async { Ok(Vec::new()) })
+        }
+
+        fn log(&self, _: &[PlannedLoss]) {}
+    }
+
+    impl<O: Operation> Prepare<O> for Idle {
+        async fn prepare(&self, _: O) -> Result<Draft<'_, (), O::Answer>, Status> {
+            Err(Status::unavailable("idle"))
+        }
+    }
+
+    #[test]
+    fn dry_run_of_an_operation_without_a_plan_is_an_unknown_call() {
+        let table = Table::<Idle>::default();
+        let is_dry_run = |name| table.call(name).map(|(_, is_dry_run)| is_dry_run);
+        assert_eq!(
+            ["EndSession", "dryRun_EndSession", "Drain", "dryRun_Drain"].map(is_dry_run),
+            [Some(false), Some(true), Some(false), None]
+        );
     }
 
     #[test]

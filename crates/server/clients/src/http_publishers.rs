@@ -116,6 +116,7 @@ impl<'a> HttpSender<'a> {
             self.context.topics.lock().add(
                 stored.as_ref().unwrap_or(&message.topic).as_str(),
                 &message.payload,
+                message.retain,
                 self.tenant.as_ref().map(|tenant| tenant.id),
                 Sample::of_one(self.context.instant(tokio::time::Instant::now()), message.payload.len()),
             );

@@ -109,7 +109,12 @@ impl RunningLinks {
 /// Returns the name under which the target system stores a link's position. It includes the cluster id and the log index at which the link
 /// was added, so that a restored cluster or a re-added link does not resume from an old position.
 pub fn stream_name(cluster_id: Option<u128>, view: &LinkView) -> String {
-    format!("quartet-{:016x}-{}-{}", cluster_id.unwrap_or(0) >> 64, view.name.as_str(), view.link.added_at.0)
+    format!(
+        "quartet-{:016x}-{}-{}",
+        cluster_id.unwrap_or(0) >> 64,
+        view.first_name.as_str(),
+        view.link.added_at.0
+    )
 }
 
 /// Reads the record of messages that a link's external target or source has lost.

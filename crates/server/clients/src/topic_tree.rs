@@ -58,6 +58,7 @@ struct LastMessage {
     update: UpdateId,
     at: u64,
     payload_bytes: usize,
+    retain: bool,
     payload_start: Box<[u8]>,
     not_published: Option<NotPublished>,
 }
@@ -84,6 +85,7 @@ impl TreeBranch {
                 payload_bytes: last.payload_bytes as u64,
                 text: text_of(&last.payload_start, last.payload_bytes),
                 not_published: last.not_published,
+                retain: last.retain,
             }),
         }
     }
@@ -112,6 +114,7 @@ impl TopicTree {
         &mut self,
         topic: &str,
         payload: &[u8],
+        retain: bool,
         tenant: Option<TenantId>,
         sample: Sample,
     ) -> UpdateId {
@@ -146,6 +149,7 @@ impl TopicTree {
                     update: self.last_update,
                     at: now,
                     payload_bytes: payload.len(),
+                    retain,
                     payload_start: payload.get(..VALUE).unwrap_or(payload).into(),
                     not_published: None,
                 });
@@ -247,12 +251,18 @@ mod tests {
     fn busy_topic_is_found_with_its_rate_even_when_the_tree_is_full() {
         let (mut tree, mut sampler) = (TopicTree::default(), TopicSampler::default());
         for now in 0..150_000 {
-            tree.add(&format!("fleet/{now}/state"), b"on", None, Sample::of_one(MonotonicTime(now), 2));
+            tree.add(
+                &format!("fleet/{now}/state"),
+                b"on",
+                false,
+                None,
+                Sample::of_one(MonotonicTime(now), 2),
+            );
             sampler.set_time(MonotonicTime(now));
             if now > 20_000
                 && let Some(sample) = sampler.count(201)
             {
-                tree.add("fleet/loud/state", format!("a{}", "ä".repeat(100)).as_bytes(), None, sample);
+                tree.add("fleet/loud/state", format!("a{}", "ä".repeat(100)).as_bytes(), false, None, sample);
             }
             assert!(tree.branches.len() <= MOST_BRANCHES);
         }
@@ -272,14 +282,20 @@ mod tests {
     fn empty_levels_are_tracked_and_deep_or_long_topics_are_truncated() {
         let mut tree = TopicTree::default();
         for topic in ["/a", &"x/".repeat(1000), &format!("y/{}", "z".repeat(1000))] {
-            tree.add(topic, &[0xff], None, Sample::of_one(MonotonicTime(0), 1));
+            tree.add(topic, &[0xff], false, None, Sample::of_one(MonotonicTime(0), 1));
         }
         assert_eq!(tree.branches.len(), 2 + DEEPEST + 1);
         assert!(tree.below("", MonotonicTime(5)).1, "the tree says that it is partial");
         let under_empty = tree.level("/", MonotonicTime(5)).branches;
         assert_eq!(
             under_empty[0].last,
-            Some(LastValue { milliseconds_ago: 5, payload_bytes: 1, text: None, not_published: None })
+            Some(LastValue {
+                milliseconds_ago: 5,
+                payload_bytes: 1,
+                text: None,
+                not_published: None,
+                retain: false
+            })
         );
     }
 
@@ -287,7 +303,7 @@ mod tests {
     fn tree_is_partial_once_a_client_was_sampled() {
         let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
         for has_gap in [false, true] {
-            tree.add("door", b"open", None, Sample { has_gap, ..Sample::of_one(now, 4) });
+            tree.add("door", b"open", false, None, Sample { has_gap, ..Sample::of_one(now, 4) });
             assert_eq!(tree.below("", now).1, has_gap);
         }
     }
@@ -297,7 +313,7 @@ mod tests {
         let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
         let [old, new] = [1, 2].map(|id| std::num::NonZeroU32::new(id).map(TenantId));
         for (topic, tenant) in [("acme/a", old), ("acme/b", old), ("acme/a/c", new)] {
-            tree.add(topic, b"x", tenant, Sample::of_one(now, 1));
+            tree.add(topic, b"x", false, tenant, Sample::of_one(now, 1));
         }
         tree.forget(&HashSet::from_iter(old));
         let with_value = tree.below("", now).0.into_iter().filter(|branch| branch.last.is_some());
@@ -309,7 +325,7 @@ mod tests {
     fn refusal_marks_only_its_own_message() {
         let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
         let [first, second] =
-            [b"1", b"2"].map(|payload| tree.add("door", payload, None, Sample::of_one(now, 1)));
+            [b"1", b"2"].map(|payload| tree.add("door", payload, false, None, Sample::of_one(now, 1)));
         for (update, expected) in [(first, None), (second, Some(NotPublished::Refused))] {
             tree.mark("door", update, NotPublished::Refused);
             assert_eq!(tree.below("", now).0[0].last.as_ref().map(|last| last.not_published), Some(expected));

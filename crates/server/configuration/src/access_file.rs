@@ -10,11 +10,14 @@
 //! differs from the last version recorded on this node's disk. So a restart, a new disk or a restore changes nothing. Neither does an
 //! invalid file, whose errors are logged with line and column.
 //!
+//! A file may have fallen behind the cluster's ACL. An edit of its comments then undoes no later denial.
+//!
 //! Adding a file to a node that has served without one also counts as an edit, if it is the cluster's first ACL file and holds an ACL that
 //! the cluster never had.
 
 use std::future::pending;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -72,11 +75,22 @@ pub struct AccessFileState {
     pub watch: FileWatch,
 }
 
+/// Makes the plan of loading an ACL. Its error says why the ACL is refused.
+pub type PlanCheck = fn(Replica, AccessList) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
+
+enum NotLoaded {
+    /// The ACL in force stays until an operator acts.
+    Refused(String),
+    /// The next check tries again.
+    Failed(quartet_replica::Error),
+}
+
 /// The watcher of a node's ACL file.
 pub struct AccessFile {
     path: PathBuf,
     replica: Replica,
     state: Arc<AccessFileState>,
+    check: PlanCheck,
     /// True until the file has been handled once since start-up: loaded, found to need no loading, or found invalid.
     is_start: bool,
     /// Whether the last attempt to load the ACL into the cluster failed.
@@ -85,8 +99,8 @@ pub struct AccessFile {
 
 impl AccessFile {
     /// Creates a watcher for the ACL file at `path`.
-    pub fn new(path: PathBuf, replica: Replica, state: Arc<AccessFileState>) -> Self {
-        Self { path, replica, state, is_start: true, has_failed: false }
+    pub fn new(path: PathBuf, replica: Replica, state: Arc<AccessFileState>, check: PlanCheck) -> Self {
+        Self { path, replica, state, check, is_start: true, has_failed: false }
     }
 
     /// Watches the file for as long as the node runs. Returns, with the errors, only if the file is invalid at start-up and the cluster has
@@ -136,7 +150,8 @@ impl AccessFile {
         let (faults, has_failed) = match read {
             Ok(written) => match self.load(&written).await {
                 Ok(()) => (Vec::new(), false),
-                Err(error) => (vec![format!("{}: {error}", self.path.display())], true),
+                Err(NotLoaded::Refused(why)) => (vec![format!("{}: {why}", self.path.display())], false),
+                Err(NotLoaded::Failed(error)) => (vec![format!("{}: {error}", self.path.display())], true),
             },
             Err(faults) => (faults, false),
         };
@@ -153,8 +168,35 @@ impl AccessFile {
         }
     }
 
+    /// Checks an edit of a file whose last version, with the digest `seen`, is not the ACL in force.
+    fn check_behind(&self, new: &AccessList, seen: u64, access: &AccessState) -> Result<(), NotLoaded> {
+        let in_history =
+            || access.history.0.iter().find(|list| list.digest == seen).map(|list| list.text.to_string());
+        let last = self
+            .state
+            .text
+            .load()
+            .as_deref()
+            .cloned()
+            .or_else(in_history)
+            .and_then(|text| AccessList::restore(&text).ok());
+        // If the last version is unknown, nothing shows that a rule was edited.
+        let last = last.as_ref().unwrap_or(new);
+        let Some(rule) = access.list.restriction_undone_by(new, last) else { return Ok(()) };
+        let why =
+            format!("the file has fallen behind the cluster's ACL, and undoes a later change of {rule:?}");
+        if last.changes_to(new).is_empty() || self.replica.read(|broker| broker.settings().losses_need_force)
+        {
+            return Err(NotLoaded::Refused(format!(
+                "{why}. Replace it by the output of quartet acl show, or load it with quartet acl load"
+            )));
+        }
+        tracing::warn!("{SETTING} {}: {why}", self.path.display());
+        Ok(())
+    }
+
     /// Loads the file's ACL for the cluster if it is a new edit, and records the file's digest on this node's disk.
-    async fn load(&self, written: &AccessText) -> Result<(), quartet_replica::Error> {
+    async fn load(&self, written: &AccessText) -> Result<(), NotLoaded> {
         let (shown, text) = (self.path.display(), written.list.text());
         let access = self.replica.access().borrow().clone();
         let digest = text_digest(text);
@@ -173,8 +215,14 @@ impl AccessFile {
                      until the file is edited"
                 );
             } else {
+                if let Some(seen) =
+                    seen.filter(|seen| ![NO_FILE, text_digest(&in_force)].contains(seen) && !was_misread)
+                {
+                    self.check_behind(&written.list, seen, &access)?;
+                }
+                (self.check)(self.replica.clone(), written.list.clone()).await.map_err(NotLoaded::Refused)?;
                 let load = AccessLoad { text: text.into(), replaces: access.loaded_at, from_file: true };
-                let index = self.replica.load_access(load).await?;
+                let index = self.replica.load_access(load).await.map_err(NotLoaded::Failed)?;
                 tracing::info!("the ACL of {shown} is in force from entry {}", index.0);
             }
         }

@@ -90,6 +90,10 @@ pub struct Metrics {
     pub disk_reserve: CountGauge,
     /// Connections with a refused subscription under `$SYS`.
     pub system_denied: Counter,
+    /// Stored messages that were dropped at their delivery, because their receiver had lost its right meanwhile.
+    pub stored_messages_denied: Counter,
+    /// Stored messages that the new definition of their link leaves out, as counted by the plan of that change.
+    pub stored_messages_filtered: Counter,
     /// Results of authentication.
     pub authentication: authentication::AuthenticationMetrics,
     /// Actions that the ACL or the ownership of a session denied, by action.
@@ -470,6 +474,16 @@ impl Metrics {
             "system_denied",
             "Connections that were refused a subscription under $SYS",
             self.system_denied.clone(),
+        );
+        registry.register(
+            "stored_messages_denied",
+            "Stored messages dropped at their delivery, since a changed ACL, group or token denies them",
+            self.stored_messages_denied.clone(),
+        );
+        registry.register(
+            "stored_messages_filtered",
+            "Waiting messages that the changed definition of their link leaves out",
+            self.stored_messages_filtered.clone(),
         );
         self.edge.register(registry);
         self.authentication.register(registry);

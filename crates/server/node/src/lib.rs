@@ -237,8 +237,12 @@ pub async fn run(
     if config.access_file.is_none() {
         tasks.spawn(access_file::note_absence(replica.clone()));
     }
-    let access_file =
-        config.access_file.clone().map(|path| AccessFile::new(path, replica.clone(), access_state).watch());
+    let check: access_file::PlanCheck =
+        |replica, list| Box::pin(quartet_operators::admin::check_access_file(replica, list));
+    let access_file = config
+        .access_file
+        .clone()
+        .map(|path| AccessFile::new(path, replica.clone(), access_state, check).watch());
     let without_list = OptionFuture::from(access_file);
     tasks.spawn(probes.follow(replica.clone()));
     if !config.system.is_zero() {

@@ -19,6 +19,7 @@ mod jobs;
 mod link_test;
 mod links;
 mod members;
+mod plan;
 pub(super) mod publish;
 mod registry;
 mod reload;
@@ -48,6 +49,7 @@ pub(crate) mod why;
 mod work_queues;
 
 pub use backlog::shown as queue_rule;
+pub use plan::check_access_file;
 pub(crate) use service::TABLE;
 pub use service::{Service, services};
 pub use session::session;

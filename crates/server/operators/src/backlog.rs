@@ -2,7 +2,6 @@
 //! rates that this node has observed.
 
 mod forecast;
-pub(super) mod lowering;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -160,7 +159,7 @@ fn outlook(queue: &Holding, (messages, bytes): (f64, f64), budget: Budget) -> (L
     (shown, by_budget)
 }
 
-fn key(owner: &Owner) -> (ReceiverKind, String) {
+pub(crate) fn key(owner: &Owner) -> (ReceiverKind, String) {
     use quartet_broker::ReceiverKind::{Client, DeadLetters, Link, SharedGroup, Stream, WorkQueue};
     let Receiver { kind, name } = match owner {
         Owner::Receiver(receiver) => receiver,
@@ -206,7 +205,7 @@ pub fn receiver(queue: &LongQueue) -> String {
     named(queue.kind(), &queue.name)
 }
 
-fn named(kind: ReceiverKind, name: &str) -> String {
+pub(crate) fn named(kind: ReceiverKind, name: &str) -> String {
     let kind = match kind {
         ReceiverKind::Session => "session",
         ReceiverKind::Link => "link",

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use quartet_admin::resources::{Difference, Kind};
+use quartet_admin::resources::{Difference, Kind, UNFINISHED};
 use serde_json::Value;
 
 use super::plan::Change;
@@ -27,12 +27,15 @@ pub(super) fn lines(Change { entry, difference }: &Change) -> String {
     };
     let of_field = |field: &String| match (&before[field], &after[field]) {
         (old, new) if old == new => None,
+        _ if field == UNFINISHED => Some("an interrupted run has not finished it".to_owned()),
         (_, Value::String(how)) if field == "secret" => Some(format!("a {how} secret")),
         (_, new) if before.is_null() => Some(format!("{field} = {}", shown(field, new))),
         (old, new) => Some(format!("{field}: {} -> {}", shown(field, old), shown(field, new))),
     };
     let details = match entry.kind {
-        Kind::Acl => [only_in('-', before, after), only_in('+', after, before)].concat(),
+        Kind::Acl => Some([only_in('-', before, after), only_in('+', after, before)].concat())
+            .filter(|lines| !lines.is_empty())
+            .unwrap_or_else(|| vec!["the same lines, in another order or repeated".to_owned()]),
         Kind::Setting => vec![format!("{} -> {}", shown("", before), shown("", after))],
         _ if after.is_null() => Vec::new(),
         _ => {

@@ -1,11 +1,13 @@
 //! Compares a cluster file with the cluster, to find all changes and all errors before anything is changed.
 
+use std::collections::BTreeMap;
 use std::collections::{HashMap, HashSet};
 
 use quartet_admin::backlog::Holder;
 use quartet_admin::resources::{CompareResources, Difference, GENERATED, Kind, Resource};
 use quartet_broker::MAX_EDITS;
 use quartet_operators::admin::MAXIMUM_SLOW;
+use serde_json::Value;
 
 use super::listed;
 use crate::cluster_file::write::title;
@@ -14,15 +16,19 @@ use crate::commands::any_member::AnyMember;
 use crate::commands::table::escaped;
 
 /// The size in bytes at which a request is full. All users in a request become one log entry.
-const BATCH_BYTES: usize = 512 << 10;
+pub(super) const BATCH_BYTES: usize = 512 << 10;
 
 /// Maximum number of resources in a request, for the kinds where each resource needs its own log entries.
 const ONE_BY_ONE: usize = 20;
 
+#[derive(Default)]
 pub(super) struct Plan {
     /// The changes, in the order in which they are applied. Removals come last, so that a renamed stream misses no message.
     pub(super) changes: Vec<Change>,
     pub(super) notes: Vec<String>,
+    pub(super) warnings: Vec<String>,
+    /// Resources without a difference, of which the cluster has yet to note that this file declares them.
+    pub(super) unnoted: Vec<Entry>,
 }
 
 pub(super) struct Change {
@@ -36,7 +42,12 @@ impl Change {
     }
 }
 
-pub(super) async fn make(member: &mut AnyMember, file: ClusterFile, prunes: bool) -> anyhow::Result<Plan> {
+pub(super) async fn make(
+    member: &mut AnyMember,
+    file: ClusterFile,
+    prunes: bool,
+    adopts: bool,
+) -> anyhow::Result<Plan> {
     let (mut removals, mut others) = (Vec::new(), Vec::new());
     let is_needed =
         |kind: &Kind| prunes || matches!(kind, Kind::Tenant | Kind::Stream | Kind::Queue | Kind::Link);
@@ -52,9 +63,9 @@ pub(super) async fn make(member: &mut AnyMember, file: ClusterFile, prunes: bool
             }
         }
     }
-    let mut mistakes = [broken_references(&file, &others), shared_client_ids(&file)].concat();
-    let changes =
-        compare(member, &file.owner, file.entries.into_iter().chain(removals), &mut mistakes).await?;
+    let mut mistakes = [broken_references(&file, &others), taken_client_ids(&file, &others)].concat();
+    let plan =
+        compare(member, &file.owner, adopts, file.entries.into_iter().chain(removals), &mut mistakes).await?;
     if !mistakes.is_empty() {
         return Err(report(&file.path, mistakes));
     }
@@ -68,28 +79,50 @@ pub(super) async fn make(member: &mut AnyMember, file: ClusterFile, prunes: bool
         format!("not pruned ({why}): {}{more}", escaped(&title(same[0].0, &same[0].1.name)))
     };
     Ok(Plan {
-        changes,
         notes: others.chunk_by(|one, other| one.0 == other.0).filter(|_| prunes).map(note).collect(),
+        ..plan
     })
 }
 
 async fn compare(
     member: &mut AnyMember,
     owner: &str,
+    adopts: bool,
     entries: impl Iterator<Item = Entry>,
     mistakes: &mut Vec<Mistake>,
-) -> anyhow::Result<Vec<Change>> {
-    let (mut changes, mut earlier, mut added) = (Vec::new(), Vec::new(), HashMap::<_, usize>::new());
+) -> anyhow::Result<Plan> {
+    let (mut plan, mut earlier, mut added) = (Plan::default(), Vec::new(), HashMap::<_, usize>::new());
+    let mut of_tenants = BTreeMap::<String, u64>::new();
     for (kind, batch) in batches(entries) {
         let resources = batch.iter().map(|entry| entry.resource.clone()).collect();
+        let pruned = batch
+            .iter()
+            .filter(|_| kind == Kind::Tenant)
+            .filter_map(|entry| of_tenants.remove_entry(&entry.resource.name))
+            .collect();
         let answer = member
-            .ask(CompareResources { kind, resources, earlier: earlier.clone(), owner: owner.to_owned() })
+            .ask(CompareResources {
+                kind,
+                resources,
+                earlier: earlier.clone(),
+                owner: owner.to_owned(),
+                adopts,
+                is_planned: true,
+                pruned,
+            })
             .await?;
         let added = added.entry(shares_room_with(kind)).or_default();
-        for (entry, result) in batch.into_iter().zip(answer.results) {
+        plan.warnings.extend(answer.warnings);
+        for (place, (entry, result)) in batch.into_iter().zip(answer.results).enumerate() {
             let Ok(Some(difference)) = result.map_err(|said| mistakes.extend(entry.mistakes(&said))) else {
+                plan.unnoted.extend(answer.unnoted.binary_search(&place).ok().map(|_| entry));
                 continue;
             };
+            if let Some(tenant) = tenant_of(kind, &entry.resource.name, &difference.before)
+                .filter(|_| difference.after.is_null())
+            {
+                *of_tenants.entry(tenant.to_owned()).or_default() += 1;
+            }
             if difference.before.is_null() {
                 if *added == answer.room {
                     mistakes.extend(entry.mistakes(&format!(
@@ -99,10 +132,19 @@ async fn compare(
                 *added += 1;
             }
             earlier.extend(matches!(kind, Kind::Acl | Kind::Setting).then(|| (kind, entry.resource.clone())));
-            changes.push(Change { entry, difference });
+            plan.changes.push(Change { entry, difference });
         }
     }
-    Ok(changes)
+    Ok(plan)
+}
+
+/// The tenant to which a resource belongs.
+pub(super) fn tenant_of<'a>(kind: Kind, name: &'a str, value: &'a Value) -> Option<&'a str> {
+    match kind {
+        Kind::User => value["tenant"].as_str().filter(|name| !name.is_empty()),
+        Kind::Stream | Kind::Queue => Some(name.split_once(':')?.0),
+        _ => None,
+    }
 }
 
 fn shares_room_with(kind: Kind) -> Kind {
@@ -119,8 +161,9 @@ fn broken_references(file: &ClusterFile, others: &[(Kind, Resource)]) -> Vec<Mis
     let staying: HashSet<_> = others.iter().map(|(kind, resource)| (*kind, resource.name.as_str())).collect();
     let missing = |kind: Kind, resource: &Resource| {
         let (kind, name) = match kind {
-            Kind::User => (Kind::Tenant, resource.value["tenant"].as_str().filter(|name| !name.is_empty())?),
-            Kind::Stream | Kind::Queue => (Kind::Tenant, resource.name.split_once(':')?.0),
+            Kind::User | Kind::Stream | Kind::Queue => {
+                (Kind::Tenant, tenant_of(kind, &resource.name, &resource.value)?)
+            }
             Kind::Link => (Kind::Stream, resource.value["from_stream"].as_str()?),
             Kind::Limit(Holder::Link) => (Kind::Link, resource.name.as_str()),
             Kind::Limit(Holder::Queue) => (Kind::Queue, resource.name.as_str()),
@@ -142,10 +185,18 @@ fn broken_references(file: &ClusterFile, others: &[(Kind, Resource)]) -> Vec<Mis
         .collect()
 }
 
-fn shared_client_ids(file: &ClusterFile) -> Vec<Mistake> {
+fn taken_client_ids(file: &ClusterFile, others: &[(Kind, Resource)]) -> Vec<Mistake> {
+    let staying: HashSet<_> =
+        others.iter().filter(|(kind, _)| *kind == Kind::Tenant).map(|(_, one)| one.name.as_str()).collect();
     let (mut owners, mut mistakes) = (HashMap::new(), Vec::new());
     for entry in &file.entries {
         for id in entry.resource.value["client_ids"].as_array().into_iter().flatten() {
+            if let Some((tenant, _)) = id.as_str().and_then(|id| id.split_once('/'))
+                && (file.has(Kind::Tenant, tenant) || staying.contains(tenant))
+                && tenant_of(entry.kind, "", &entry.resource.value).is_none()
+            {
+                mistakes.extend(entry.mistakes(&format!("client_ids: {id} belongs to the tenant {tenant}; choose another, or put the user into that tenant")));
+            }
             if let Some(other) = owners.insert((&entry.resource.value["tenant"], id), entry) {
                 mistakes.extend(entry.mistakes(&format!("client_ids: {} has {id} already", other.title())));
             }

@@ -8,6 +8,10 @@ pub(super) fn line(command: &ChangeRegistry) -> String {
         (Some(deed), _) => format!("{} {}, by {} from {}", deed.action, deed.subject, deed.who, deed.from),
         (None, RegistryChange::Failed(number)) => format!("the change of audit record {number} has failed"),
         (None, RegistryChange::SignOut(..)) => "an operator signs out".to_owned(),
+        (None, RegistryChange::Switch(switch)) if !switch.actions.is_empty() => {
+            let all = switch.actions.iter().map(|deed| format!("{} {}", deed.action, deed.subject));
+            format!("at once, by {}: {}", switch.actions[0].who, Vec::from_iter(all).join("; "))
+        }
         (None, _) => "a change of the registry".to_owned(),
     }
 }

@@ -13,6 +13,7 @@ use quartet_broker::{
     AuditAction, BanTarget, ChangeRegistry, ClusterCommand, Expects, LinkChange, RegistryChange, SecretEdit,
     TenantEdit, Timestamp, UserEdit,
 };
+use quartet_broker::{LoadAccess, Switch};
 use serde_json::{Map, Value, json};
 
 use crate::commands::calendar::date_and_time;
@@ -39,7 +40,7 @@ const NAMED: [&str; 11] = [
 ];
 
 /// Commands whose audit records are skipped: either there is nothing to repeat, or another log entry describes the change in more detail.
-const LEFT_OUT: [&str; 9] = [
+const LEFT_OUT: [&str; 10] = [
     "drain",
     "reload",
     "client kick",
@@ -49,6 +50,7 @@ const LEFT_OUT: [&str; 9] = [
     "acl load",
     "acl clear",
     "link add",
+    "link change",
 ];
 
 thread_local! {
@@ -90,6 +92,13 @@ impl LostChanges {
                 options.insert("replace".to_owned(), true.into());
                 vec![command("link add", &[link.name.as_str()], options.into())]
             }
+            ClusterCommand::ChangeRegistry(ChangeRegistry {
+                request,
+                change: RegistryChange::Switch(switch),
+                ..
+            }) => {
+                return parts_of(request, *switch).into_iter().try_for_each(|part| self.add(date, part));
+            }
             ClusterCommand::ChangeRegistry(ChangeRegistry { change: RegistryChange::Failed(_), .. }) => {
                 vec!["# a change just above has failed".to_owned()]
             }
@@ -123,6 +132,42 @@ impl LostChanges {
     }
 }
 
+/// The changes of a switch as single commands, in the order of its audit records.
+fn parts_of(
+    request: u64,
+    Switch { read_at, acl, tenants, links, actions, .. }: Switch,
+) -> Vec<ClusterCommand> {
+    let mut definitions = links.into_iter().filter(|link| matches!(link.change, LinkChange::Define { .. }));
+    let part = |deed: AuditAction| {
+        let change = match &*deed.action {
+            "acl load" | "acl clear" => {
+                return Some(ClusterCommand::LoadAccess(LoadAccess {
+                    text: acl.clone()?,
+                    replaces: read_at,
+                    from_file: false,
+                }));
+            }
+            "link add" => return definitions.next().map(ClusterCommand::ChangeLink),
+            action @ ("tenant add" | "tenant change") => {
+                let own = tenants
+                    .iter()
+                    .filter(|edit| (edit.expects == Expects::Absent) == (action == "tenant add"));
+                RegistryChange::EditTenants(own.cloned().collect())
+            }
+            _ => RegistryChange::Record,
+        };
+        let (valid_until, asked_at) = Default::default();
+        Some(ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until,
+            asked_at,
+            action: Some(deed.into()),
+            change,
+        }))
+    };
+    actions.into_iter().filter_map(part).collect()
+}
+
 fn of_deed(AuditAction { action, subject, .. }: &AuditAction, change: &RegistryChange) -> Vec<String> {
     let with_options = subject
         .split_once(" {")
@@ -151,6 +196,7 @@ fn of_deed(AuditAction { action, subject, .. }: &AuditAction, change: &RegistryC
             &[&token.name],
             json!({ "tenant": token.tenant.map(|_| tenant_in(subject)), "role": format!("{:?}", token.role).to_lowercase(), "groups": token.groups, "prefix": (!token.prefix.is_empty()).then_some(&token.prefix), "until": token.until.map(date) }),
         ),
+        ("link rename", ..) => command(action, &Vec::from_iter(subject.split(' ')), json!({})),
         ("settings", ..) => command("settings set", &assignments(subject), json!({})),
         ("stream add" | "stream change" | "queue add" | "queue change", _, Some((name, options))) => {
             command(action, &[name], options)

@@ -3,14 +3,17 @@
 use super::prelude::*;
 
 operations! {
-    GetAccessList => AccessList: route(GET, "/access", Reader).protobuf("AccessList");
-    LoadAccessList => AccessChanges: route(PUT, "/access", Writer).refuses(409)
-        .audited(|it| (!it.dry_run).then(|| loaded(&it.body.text)));
-    ListAccessHistory => AccessHistory: route(GET, "/access/history", Reader);
-    GetEarlierAccessList => EarlierText: route(GET, "/access/history/{loaded}", Reader).refuses(404);
-    TestAccess => Decision: route(GET, "/access/decision", Reader);
-    ReplaceAccessList => AccessList: call("LoadAccessList", Writer)
-        .audited(|it| Some(loaded(&it.text)));
+    GetAccessList => AccessList: route(GET, "/access", Reads).protobuf("AccessList");
+    ListAccessHistory => AccessHistory: route(GET, "/access/history", Reads);
+    GetEarlierAccessList => EarlierText: route(GET, "/access/history/{loaded}", Reads).refuses(404);
+    TestAccess => Decision: route(GET, "/access/decision", Reads);
+
+    @planned
+    LoadAccessList => AccessChanges: route(PUT, "/access", Costly).refuses(409)
+        .audited(|it: &Self| Some(loaded(&it.body.text)))
+        .consent(|it| Consent { force: false, dry_run: it.dry_run });
+    ReplaceAccessList => AccessList: call("LoadAccessList", Costly)
+        .audited(|it: &Self| Some(loaded(&it.text)));
 }
 
 fn loaded(text: &str) -> crate::Audited {
@@ -88,7 +91,7 @@ pub struct NewAccessList {
     pub replaces: Option<u64>,
 }
 
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct AccessChanges {
     pub added: Vec<String>,
     pub removed: Vec<String>,

@@ -4,7 +4,7 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListAudit => AuditRecords: route(GET, "/audit", Reader);
+    ListAudit => AuditRecords: route(GET, "/audit", Reads);
 }
 
 /// The changes by operators, the newest first. The cluster keeps the last 10,000

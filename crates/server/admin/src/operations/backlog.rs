@@ -7,12 +7,14 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    GetBacklog => Backlog: route(GET, "/backlog", Reader);
-    ListQueueRules => QueueRules: route(GET, "/backlog/limits", Reader);
-    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409)
-        .audited(|it| Some(("backlog limit", format!("{} {} {}", crate::name_of(it.holder), it.name, serde_json::json!(it.body)))));
-    RemoveQueueRule => QueueRule: route(DELETE, "/backlog/limits/{holder}/{name}", Writer).or_in_query().refuses(404).refuses(409)
-        .audited(|it| Some(("backlog limit", format!("{} {} default", crate::name_of(it.holder), it.name))));
+    GetBacklog => Backlog: route(GET, "/backlog", Reads);
+    ListQueueRules => QueueRules: route(GET, "/backlog/limits", Reads);
+
+    @planned
+    ChangeQueueRule => QueueRule: route(PATCH, "/backlog/limits/{holder}/{name}", Costly).or_in_query().refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("backlog limit", format!("{} {} {}", crate::name_of(it.holder), it.name, serde_json::json!(it.body)))));
+    RemoveQueueRule => QueueRule: route(DELETE, "/backlog/limits/{holder}/{name}", Costly).or_in_query().refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("backlog limit", format!("{} {} default", crate::name_of(it.holder), it.name))));
 }
 
 /// The room for waiting messages, how long it lasts, and the longest queues

@@ -4,9 +4,11 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListBans => Bans: route(GET, "/bans", Reader);
-    AddBan => Ban: route(POST, "/bans", Writer).within(WITHDRAWAL_TIMEOUT).gives(201, "The ban is in force on all nodes").refuses(409);
-    RemoveBan => Ban: route(DELETE, "/bans/{kind}/{value}", Writer).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
+    ListBans => Bans: route(GET, "/bans", Reads);
+
+    @planned
+    AddBan => Ban: route(POST, "/bans", Urgent).within(WITHDRAWAL_TIMEOUT).gives(201, "The ban is in force on all nodes").refuses(409);
+    RemoveBan => Ban: route(DELETE, "/bans/{kind}/{value}", Harmless).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
 }
 
 /// The bans in force

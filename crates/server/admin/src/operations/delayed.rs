@@ -4,9 +4,11 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListDelayed => DelayedMessages: route(GET, "/delayed", Reader).within(ALL_TIMEOUT);
-    CancelDelayed => Cancelled: route(POST, "/delayed/cancel", Writer).refuses(409)
-        .audited(|it| Some(("delayed cancel", format!("{} messages", it.body.numbers.len()))));
+    ListDelayed => DelayedMessages: route(GET, "/delayed", Reads).within(ALL_TIMEOUT);
+
+    @planned
+    CancelDelayed => Cancelled: route(POST, "/delayed/cancel", Costly).refuses(409)
+        .audited(|it: &Self| Some(("delayed cancel", format!("{} messages", it.body.numbers.len()))));
 }
 
 /// Most messages of one page, and of one request that cancels.

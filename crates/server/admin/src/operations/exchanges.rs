@@ -33,17 +33,17 @@ pub(crate) fn rows() -> [(Exchange, About); 10] {
     let open = || json!({ "security": [] });
     let only_token = json!({ "security": [{ "token": [] }] });
     // A backup requires the write role, because it exposes everything that clients have published.
-    let backup =
-        route::<CreateBackup, File>(GET, "/backup", Writer).content("application/octet-stream").refuses(409);
-    let trace = route::<TraceClient, TraceLine>(GET, "/trace", Reader).content("application/x-ndjson");
-    let mqtt =
-        route::<ConnectMqtt, ()>(GET, "/mqtt", Reader).gives(101, "The WebSocket is open").logged(true);
-    let publish = route::<Publish, Published>(POST, "/publish", Writer)
+    let backup = route::<CreateBackup, File>(GET, "/backup", Harmless)
+        .content("application/octet-stream")
+        .refuses(409);
+    let trace = route::<TraceClient, TraceLine>(GET, "/trace", Reads).content("application/x-ndjson");
+    let mqtt = route::<ConnectMqtt, ()>(GET, "/mqtt", Reads).gives(101, "The WebSocket is open").logged(true);
+    let publish = route::<Publish, Published>(POST, "/publish", Harmless)
         .describing(key)
         .refuses(422)
         .refuses(429)
         .refuses(503);
-    let batch = route::<PublishBatch, BatchResults>(POST, "/publish/batch", Writer)
+    let batch = route::<PublishBatch, BatchResults>(POST, "/publish/batch", Harmless)
         .describing(json!({ "security": security }));
     let batch = [400, 403, 422, 429, 503].into_iter().fold(batch, |batch, status| {
         batch.gives_if(status, "The batch or some of its messages have failed", |_| false)
@@ -52,14 +52,14 @@ pub(crate) fn rows() -> [(Exchange, About); 10] {
         (Exchange::Backup, backup.about),
         (
             Exchange::OidcLogin,
-            route::<BeginOidcLogin, ()>(GET, "/oidc/login", Reader)
+            route::<BeginOidcLogin, ()>(GET, "/oidc/login", Reads)
                 .gives(303, "To the provider")
                 .describing(open())
                 .about,
         ),
         (
             Exchange::OidcCallback,
-            route::<FinishOidcLogin, ()>(GET, "/oidc/callback", Reader)
+            route::<FinishOidcLogin, ()>(GET, "/oidc/callback", Reads)
                 .gives(303, "To the console")
                 .describing(open())
                 .about,
@@ -68,12 +68,12 @@ pub(crate) fn rows() -> [(Exchange, About); 10] {
         (Exchange::Mqtt, mqtt.about),
         (Exchange::Publish, publish.about),
         (Exchange::Publish, batch.about),
-        (Exchange::Operator, route::<GetOperator, Operator>(GET, "/sign-in", Reader).for_users().about),
+        (Exchange::Operator, route::<GetOperator, Operator>(GET, "/sign-in", Reads).for_users().about),
         (
             Exchange::SignIn,
-            route::<SignIn, Operator>(POST, "/sign-in", Reader).for_users().describing(only_token).about,
+            route::<SignIn, Operator>(POST, "/sign-in", Reads).for_users().describing(only_token).about,
         ),
-        (Exchange::SignOut, route::<SignOut, Operator>(DELETE, "/sign-in", Reader).for_users().about),
+        (Exchange::SignOut, route::<SignOut, Operator>(DELETE, "/sign-in", Reads).for_users().about),
     ]
 }
 

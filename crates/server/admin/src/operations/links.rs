@@ -12,31 +12,39 @@ use crate::grammar;
 const LINK_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(25);
 
 operations! {
-    ListLinks => Links: route(GET, "/links", Reader).within(ALL_TIMEOUT);
-    GetLink => Link: route(GET, "/links/{name}", Reader).within(ALL_TIMEOUT).refuses(404);
-    PutLink => ChangedLink: route(PUT, "/links/{name}", Writer).gives_if(201, "The link is new", |link: &ChangedLink| link.added)
-        .audited(|it| Some(("link add", it.name.clone())));
-    RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Writer)
-        .audited(|it| Some(("link remove", it.name.clone())));
-    PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Writer)
-        .audited(|it| Some(("link pause", it.name.clone())));
-    ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Writer)
-        .audited(|it| Some(("link resume", it.name.clone())));
-    ListRefused => RefusedMessages: route(GET, "/links/{name}/refused", Reader).within(ALL_TIMEOUT).refuses(404);
-    ClearRefused => Cleared: route(DELETE, "/links/{name}/refused", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("link refused --clear", it.name.clone())));
-    RetryRefused => Retried: route(POST, "/links/{name}/retry", Writer).within(LINK_TIMEOUT).refuses(404).refuses(409)
+    ListLinks => Links: route(GET, "/links", Reads).within(ALL_TIMEOUT);
+    GetLink => Link: route(GET, "/links/{name}", Reads).within(ALL_TIMEOUT).refuses(404);
+    ListRefused => RefusedMessages: route(GET, "/links/{name}/refused", Reads).within(ALL_TIMEOUT).refuses(404);
+    RetryRefused => Retried: route(POST, "/links/{name}/retry", Harmless).within(LINK_TIMEOUT).refuses(404).refuses(409)
         .audited(|it| Some(("link retry", it.name.clone())));
-    SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("link skip", it.name.clone())));
-    DismissLosses => ChangedLink: route(POST, "/links/{name}/dismiss", Writer).refuses(404).refuses(409)
+    DismissLosses => ChangedLink: route(POST, "/links/{name}/dismiss", Harmless).refuses(404).refuses(409)
         .audited(|it| Some(("link dismiss", it.name.clone())));
-    TestLink => LinkTested: route(POST, "/links/{name}/test", Writer).within(LINK_TIMEOUT).refuses(404);
-    AskRebirth => RebirthAsked: route(POST, "/sparkplug/rebirth", Writer).refuses(409)
+    TestLink => LinkTested: route(POST, "/links/{name}/test", Harmless).within(LINK_TIMEOUT).refuses(404);
+    AskRebirth => RebirthAsked: route(POST, "/sparkplug/rebirth", Harmless).refuses(409)
         .audited(|it| Some(("link rebirth", it.edge_node.clone())));
-    LinksHere => Links: call("Links", Reader);
-    ChangeLink => ChangedLink: call("ChangeLink", Writer)
-        .audited(|it| Some((it.action().command(), it.name.clone())));
+    LinksHere => Links: call("Links", Reads);
+
+    @planned
+    PutLink => ChangedLink: route(PUT, "/links/{name}", Costly).gives_if(201, "The link is new", |link: &ChangedLink| link.added)
+        .audited(|it: &Self| Some(("link add", it.name.clone())));
+    PatchLink => ChangedLink: route(PATCH, "/links/{name}", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("link change", it.name.clone())));
+    RenameLink => ChangedLink: route(POST, "/links/{name}/rename", Harmless).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("link rename", format!("{} {}", it.name, it.to))));
+    RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Costly)
+        .audited(|it: &Self| Some(("link remove", it.name.clone())))
+        .consent(|it| Consent { force: it.force, dry_run: false });
+    PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Harmless)
+        .audited(|it: &Self| Some(("link pause", it.name.clone())));
+    ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Harmless)
+        .audited(|it: &Self| Some(("link resume", it.name.clone())));
+    ClearRefused => Cleared: route(DELETE, "/links/{name}/refused", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("link refused --clear", it.name.clone())));
+    SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("link skip", it.name.clone())));
+    ChangeLink => ChangedLink: call("ChangeLink", Costly)
+        .audited(|it: &Self| Some((it.action().command(), it.name.clone())))
+        .consent(|it| Consent { force: it.force, dry_run: false });
 }
 
 /// All links
@@ -178,6 +186,23 @@ pub struct PutLink {
     pub name: String,
     #[serde(with = "Embedded::<LinkDefinition>")]
     pub body: String,
+}
+
+/// Change some fields of a link's definition, and keep the others
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PatchLink {
+    pub name: String,
+    /// Fields of the definition; null removes one
+    pub body: serde_json::Map<String, Value>,
+}
+
+/// Rename a link. It keeps its messages, its position and its keys, and its target goes on using the first name
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RenameLink {
+    pub name: String,
+    /// The new name
+    #[schemars(pattern(grammar::NAME))]
+    pub to: String,
 }
 
 /// Remove a link

@@ -3,17 +3,17 @@
 use super::prelude::*;
 
 operations! {
-    AddMember => MembersChanged: route(POST, "/members", Writer).within(LEADER_TIMEOUT)
+    AddMember => MembersChanged: route(POST, "/members", Harmless).within(LEADER_TIMEOUT)
         .audited(|it| Some(("cluster add", it.body.name.clone())));
-    RemoveMember => MembersChanged: route(DELETE, "/members/{name}", Writer).protobuf("RemoveMember").at_leader()
+    RemoveMember => MembersChanged: route(DELETE, "/members/{name}", Harmless).protobuf("RemoveMember").at_leader()
         .audited(|it| Some(("cluster remove", it.name.clone())));
-    ReplaceMember => MembersChanged: route(POST, "/members/{name}/replace", Writer).protobuf("ReplaceMember").at_leader()
+    ReplaceMember => MembersChanged: route(POST, "/members/{name}/replace", Harmless).protobuf("ReplaceMember").at_leader()
         .audited(|it| Some(("cluster replace", it.name.clone())));
-    TransferLeader => MembersChanged: route(POST, "/members/{name}/lead", Writer).protobuf("TransferLeader").at_leader()
+    TransferLeader => MembersChanged: route(POST, "/members/{name}/lead", Harmless).protobuf("TransferLeader").at_leader()
         .audited(|it| Some(("cluster transfer-leader", it.name.clone())));
-    NewMember => MembersChanged: call("AddMember", Writer).at_leader()
+    NewMember => MembersChanged: call("AddMember", Harmless).at_leader()
         .audited(|it| Some(("cluster add", it.name.clone())));
-    Upgrade => Upgraded: call("Upgrade", Writer).at_leader()
+    Upgrade => Upgraded: call("Upgrade", Harmless).at_leader()
         .audited(|_| Some(("cluster upgrade", String::new())));
 }
 

@@ -9,17 +9,17 @@ use super::sites::{ClusterRank, ReplacedCluster, Site, VoterSet};
 use super::users::Done;
 
 operations! {
-    GetNode => Node: route(GET, "/node", Reader).protobuf("NodeStatus");
-    ListNodes => Nodes: route(GET, "/nodes", Reader).within(ALL_TIMEOUT);
-    Reload => Reloaded: route(POST, "/reload", Writer).protobuf("Reload").refuses(409)
+    GetNode => Node: route(GET, "/node", Reads).protobuf("NodeStatus");
+    ListNodes => Nodes: route(GET, "/nodes", Reads).within(ALL_TIMEOUT);
+    Reload => Reloaded: route(POST, "/reload", Harmless).protobuf("Reload").refuses(409)
         .audited(|_| Some(("reload", String::new())));
-    Drain => Draining: route(POST, "/drain", Writer).protobuf("Drain").gives(202, "The stop has begun").refuses(409)
+    Drain => Draining: route(POST, "/drain", Harmless).protobuf("Drain").gives(202, "The stop has begun").refuses(409)
         .audited(|_| Some(("drain", String::new())));
-    DrainMember => Draining: route(POST, "/members/{name}/drain", Writer).gives(202, "The stop has begun").refuses(409)
+    DrainMember => Draining: route(POST, "/members/{name}/drain", Harmless).gives(202, "The stop has begun").refuses(409)
         .audited(|it| Some(("drain", it.name.clone())));
-    GetMetrics => Metrics: call("Metrics", Reader);
-    Backup => Parts<BackupPart>: stream("Backup", Writer);
-    ConfirmBackup => Done: between_nodes("confirmBackup");
+    GetMetrics => Metrics: call("Metrics", Reads);
+    Backup => Parts<BackupPart>: stream("Backup", Harmless);
+    ConfirmBackup => Done: between_nodes("confirmBackup", Harmless);
 }
 
 /// The status of this node, and the members that it knows

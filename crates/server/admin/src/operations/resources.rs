@@ -1,7 +1,11 @@
 //! The admin operations behind `quartet apply` and `quartet export`. A resource is one item in their file, such as a stream or a user.
 //!
-//! A node makes each change with the operation that an operator would use, so its checks and its audit record are the same.
+//! ```text
+//!   compare ─► plan ─► stage the rights of users ─► switch ─► apply the rest ─► finish
+//! ```
+//! Before cluster version 7 there is no stage and no switch, and all resources are the rest.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -9,6 +13,7 @@ use serde_json::Value;
 use super::backlog::Holder;
 use super::prelude::*;
 use super::users::Done;
+use crate::plan::PlannedLoss;
 
 /// A request may check passwords, look at all sessions, and wait for a dead node.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -19,12 +24,19 @@ pub const GENERATED: &str = "generated";
 /// A field of a link that no file has: the list of its fields that the file names and does not write.
 pub const SECRET_FIELDS: &str = "secret_fields";
 
+/// In a difference, marks a user whose rights an interrupted run has switched.
+pub const UNFINISHED: &str = "unfinished";
+
 operations! {
-    ListResources => Resources: between_nodes("listResources").within(TIMEOUT);
-    CompareResources => Comparisons: between_nodes("compareResources").within(TIMEOUT);
-    ApplyResources => Applied: between_nodes("applyResources").within(TIMEOUT);
-    IsFileApplied => FileState: between_nodes("isFileApplied").within(TIMEOUT);
-    NoteAppliedFile => Done: between_nodes("noteAppliedFile").within(TIMEOUT);
+    ListResources => Resources: between_nodes("listResources", Reads).within(TIMEOUT);
+    CompareResources => Comparisons: between_nodes("compareResources", Reads).within(TIMEOUT);
+    PlanResources => ResourcesPlan: between_nodes("planResources", Reads).within(TIMEOUT);
+    StageUsers => Attempt: between_nodes("stageUsers", Harmless).within(TIMEOUT);
+    SwitchResources => Attempt: between_nodes("switchResources", CostlyStep).within(TIMEOUT);
+    FinishRun => Applied: between_nodes("finishRun", Harmless).within(TIMEOUT);
+    ApplyResources => Applied: between_nodes("applyResources", CostlyStep).within(TIMEOUT);
+    IsFileApplied => FileState: between_nodes("isFileApplied", Reads).within(TIMEOUT);
+    NoteAppliedFile => Done: between_nodes("noteAppliedFile", Harmless).within(TIMEOUT);
 }
 
 /// In the order in which they are made. The ACL is there before its users, a tenant before all that it has, and a stream before
@@ -95,6 +107,15 @@ pub struct CompareResources {
     /// The ACL and the settings that are going to change before
     pub earlier: Vec<(Kind, Resource)>,
     pub owner: String,
+    /// The owner takes over what was made by hand
+    #[serde(default)]
+    pub adopts: bool,
+    /// The command asks for the plan of the whole file, so differences need not count messages
+    #[serde(default)]
+    pub is_planned: bool,
+    /// For each of these tenants, how many of its users, streams and queues are removed before
+    #[serde(default)]
+    pub pruned: BTreeMap<String, u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -103,6 +124,11 @@ pub struct Comparisons {
     pub results: Vec<Result<Option<Difference>, String>>,
     /// How many more of this kind the cluster takes. Streams and queues share their room, and so do all limits
     pub room: usize,
+    /// The places of resources without a difference that have to be applied all the same, so that the cluster notes who declares them
+    #[serde(default)]
+    pub unnoted: Vec<usize>,
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// Values are spelled as in an export, and have no secret of a user
@@ -112,7 +138,7 @@ pub struct Difference {
     pub before: Value,
     /// null: it is removed
     pub after: Value,
-    /// Why the change needs force
+    /// Why the change needs force, whatever the plan says
     pub loss: Option<String>,
     /// Its owners afterwards, if this file joins or leaves those of others
     pub owners: Option<Vec<String>>,
@@ -125,6 +151,71 @@ pub struct ApplyResources {
     pub resources: Vec<Resource>,
     pub owner: String,
     pub force: bool,
+    #[serde(default)]
+    pub adopts: bool,
+}
+
+/// Count the messages that these changes cost together
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct PlanResources {
+    /// With the value after of each difference
+    pub changes: Vec<(Kind, Resource)>,
+    /// The range of user names whose changes are all in this request
+    pub first_user: String,
+    pub next_user: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct ResourcesPlan {
+    pub losses: Vec<PlannedLoss>,
+    /// Whether the cluster can switch, and rename links
+    pub can_switch: bool,
+}
+
+/// Note the next rights of users, without any effect yet
+#[derive(Clone, Serialize, Deserialize)]
+pub struct StageUsers {
+    pub run: Run,
+    pub users: Vec<NextRights>,
+}
+
+/// One attempt to apply a file
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Run {
+    pub owner: String,
+    pub number: u64,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct NextRights {
+    pub name: String,
+    pub groups: Vec<String>,
+    /// It is going to be removed, disabled or moved
+    pub is_barred: bool,
+}
+
+/// Make these changes in one log entry, and put the staged rights into force. Repeating the request changes nothing
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SwitchResources {
+    pub run: Run,
+    pub resources: Vec<(Kind, Resource)>,
+    /// How many users the run has staged
+    pub staged: u64,
+    pub force: bool,
+    pub adopts: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Attempt {
+    Made(Applied),
+    /// Another change, or a message for a removed receiver, came in between. Nothing is changed
+    Overtaken,
+}
+
+/// Clean up after this run, and after an interrupted one of its owner
+#[derive(Clone, Serialize, Deserialize)]
+pub struct FinishRun {
+    pub run: Run,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -5,10 +5,12 @@ use crate::described::Message as MessageJson;
 use crate::grammar;
 
 operations! {
-    ListRetained => Retained: route(GET, "/retained", Reader).protobuf("Retained");
-    RemoveRetained => Removed: route(DELETE, "/retained", Writer).protobuf("RemoveRetained").refuses(409)
-        .audited(|it| Some(("retained delete", it.filter.clone())));
-    GetRetained => RetainedMessage: route(GET, "/retained/message", Reader).protobuf("ReadRetained").refuses(404);
+    ListRetained => Retained: route(GET, "/retained", Reads).protobuf("Retained");
+    GetRetained => RetainedMessage: route(GET, "/retained/message", Reads).protobuf("ReadRetained").refuses(404);
+
+    @planned
+    RemoveRetained => Removed: route(DELETE, "/retained", Costly).protobuf("RemoveRetained").refuses(409)
+        .audited(|it: &Self| Some(("retained delete", it.filter.clone())));
 }
 
 /// Retained messages, by topic

@@ -7,9 +7,9 @@ use super::sessions::Step;
 use crate::described::Message as MessageJson;
 
 operations! {
-    ListQueued => QueuedMessages: route(GET, "/sessions/{client_id}/queue", Reader).or_in_query().within(ALL_TIMEOUT).refuses(404).refuses(409);
-    ListHandshakes => OpenHandshakes: route(GET, "/sessions/{client_id}/handshakes", Reader).or_in_query().within(ALL_TIMEOUT).refuses(404);
-    ConnectionReportHere => ConnectionReport: between_nodes("connectionReportHere");
+    ListQueued => QueuedMessages: route(GET, "/sessions/{client_id}/queue", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404).refuses(409);
+    ListHandshakes => OpenHandshakes: route(GET, "/sessions/{client_id}/handshakes", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404);
+    ConnectionReportHere => ConnectionReport: between_nodes("connectionReportHere", Reads);
 }
 
 /// The messages in the queue of a session, in the order of delivery. Listing them does not remove them

@@ -8,24 +8,26 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListSessions => Sessions: route(GET, "/sessions", Reader).protobuf("Sessions");
-    GetSession => Session: route(GET, "/sessions/{client_id}", Reader).or_in_query().refuses(404);
-    EndSession => Ended: route(DELETE, "/sessions/{client_id}", Writer).or_in_query().protobuf("EndSession").refuses(409)
+    ListSessions => Sessions: route(GET, "/sessions", Reads).protobuf("Sessions");
+    GetSession => Session: route(GET, "/sessions/{client_id}", Reads).or_in_query().refuses(404);
+    ListSubscriptions => Subscriptions: route(GET, "/subscriptions", Reads).protobuf("Subscriptions");
+    ListClients => Sessions: route(GET, "/clients", Reads);
+    ListConnections => Connections: route(GET, "/connections", Reads).within(ALL_TIMEOUT);
+    FindSession => FoundSession: call("Session", Reads);
+    ConnectionsHere => Connections: call("Connections", Reads);
+    TraceHere => Parts<TracedPacket>: stream("Trace", Reads);
+
+    @planned
+    EndSession => Ended: route(DELETE, "/sessions/{client_id}", Costly).or_in_query().protobuf("EndSession").refuses(409)
         .gives(200, "The session has ended on every node")
         .gives_if(404, "There was no such session", |answer: &Ended| !answer.ended)
-        .audited(|it| Some(("session delete", it.client_id.clone())));
-    ListSubscriptions => Subscriptions: route(GET, "/subscriptions", Reader).protobuf("Subscriptions");
-    ListClients => Sessions: route(GET, "/clients", Reader);
-    KickClient => Kick: route(DELETE, "/clients/{client_id}", Writer).or_in_query().refuses(502)
+        .audited(|it: &Self| Some(("session delete", it.client_id.clone())));
+    KickClient => Kick: route(DELETE, "/clients/{client_id}", Urgent).or_in_query().refuses(502)
         .gives(202, "The connection is being closed")
         .gives_if(404, "The client is not connected", |kick: &Kick| !kick.closed && kick.node.is_none())
         .gives_if(409, "The client has just connected to another node: try again", |kick| !kick.closed)
-        .audited(|it| Some(("client kick", it.client_id.clone())));
-    ListConnections => Connections: route(GET, "/connections", Reader).within(ALL_TIMEOUT);
-    FindSession => FoundSession: call("Session", Reader);
-    KickHere => Kick: call("Kick", Writer).within(ALL_TIMEOUT);
-    ConnectionsHere => Connections: call("Connections", Reader);
-    TraceHere => Parts<TracedPacket>: stream("Trace", Reader);
+        .audited(|it: &Self| Some(("client kick", it.client_id.clone())));
+    KickHere => Kick: call("Kick", Urgent).within(ALL_TIMEOUT);
 }
 
 /// Most items of one page. `apply` waits while they are copied, for less than a millisecond.

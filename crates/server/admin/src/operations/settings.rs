@@ -9,9 +9,12 @@ use serde_json::Value;
 use super::prelude::*;
 
 operations! {
-    GetSettings => Settings: route(GET, "/settings", Reader).protobuf("Settings");
-    ChangeSettings => Settings: route(PATCH, "/settings", Writer).protobuf("ChangeSettings").at_leader().refuses(409)
-        .audited(|it| Some(("settings", it.assignments.join(" "))));
+    GetSettings => Settings: route(GET, "/settings", Reads).protobuf("Settings");
+
+    @planned
+    ChangeSettings => Settings: route(PATCH, "/settings", Costly).protobuf("ChangeSettings").at_leader().refuses(409)
+        .audited(|it: &Self| Some(("settings", it.assignments.join(" "))))
+        .consent(|it| Consent { force: it.force, dry_run: false });
 }
 
 /// The settings of the cluster, with their meaning

@@ -4,15 +4,15 @@ use super::membership::MembersChanged;
 use super::prelude::*;
 
 operations! {
-    PromoteSite => MembersChanged: route(POST, "/sites/{name}/promote", Writer).at_leader()
+    PromoteSite => MembersChanged: route(POST, "/sites/{name}/promote", Harmless).at_leader()
         .gives(202, "The switch-over has begun").refuses(409)
         .audited(|it| Some(("site promote", it.name.clone())));
-    PreferSite => MembersChanged: route(PUT, "/preferred-site", Writer).at_leader().refuses(409)
+    PreferSite => MembersChanged: route(PUT, "/preferred-site", Harmless).at_leader().refuses(409)
         .audited(|it| Some(("site prefer", it.name.clone())));
-    PromoteWithout => MembersChanged: between_nodes("promoteWithout").at_leader()
+    PromoteWithout => MembersChanged: between_nodes("promoteWithout", CostlyStep).at_leader()
         .audited(|it| Some(("site promote", it.name.clone())));
-    TakeOver => MembersChanged: between_nodes("takeOver").within(ALL_TIMEOUT).logged(true);
-    PublishSaved => SavedPublished: between_nodes("publishSaved").within(WITHDRAWAL_TIMEOUT)
+    TakeOver => MembersChanged: between_nodes("takeOver", CostlyStep).within(ALL_TIMEOUT).logged(true);
+    PublishSaved => SavedPublished: between_nodes("publishSaved", Harmless).within(WITHDRAWAL_TIMEOUT)
         .audited(|it| it.file.clone().map(|file| ("site publish", file)));
 }
 

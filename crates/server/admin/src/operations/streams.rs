@@ -4,14 +4,17 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListStreams => Streams: route(GET, "/streams", Reader);
-    GetStream => Stream: route(GET, "/streams/{name}", Reader).refuses(404);
-    AddStream => Stream: route(PUT, "/streams/{name}", Writer).refuses(409)
-        .audited(|it| Some(("stream add", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    ChangeStream => Stream: route(PATCH, "/streams/{name}", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("stream change", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    RemoveStream => Stream: route(DELETE, "/streams/{name}", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("stream remove", it.name.clone())));
+    ListStreams => Streams: route(GET, "/streams", Reads);
+    GetStream => Stream: route(GET, "/streams/{name}", Reads).refuses(404);
+
+    @planned
+    AddStream => Stream: route(PUT, "/streams/{name}", Harmless).refuses(409)
+        .audited(|it: &Self| Some(("stream add", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    ChangeStream => Stream: route(PATCH, "/streams/{name}", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("stream change", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    RemoveStream => Stream: route(DELETE, "/streams/{name}", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("stream remove", it.name.clone())))
+        .consent(|it| Consent { force: it.force, dry_run: false });
 }
 
 /// All streams

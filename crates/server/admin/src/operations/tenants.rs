@@ -5,14 +5,18 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListTenants => Tenants: route(GET, "/tenants", Reader);
-    AddTenant => ChangedTenant: route(POST, "/tenants", Writer).within(WITHDRAWAL_TIMEOUT).gives(201, "The tenant is added").refuses(409);
-    GetTenant => Tenant: route(GET, "/tenants/{name}", Reader).within(ALL_TIMEOUT).refuses(404);
-    ChangeTenant => ChangedTenant: of_one(route(PATCH, "/tenants/{name}", Writer));
-    RemoveTenant => RemovedTenant: of_one(route(DELETE, "/tenants/{name}", Writer));
-    DisableTenant => ChangedTenant: of_one(route(POST, "/tenants/{name}/disable", Writer));
-    EnableTenant => ChangedTenant: of_one(route(POST, "/tenants/{name}/enable", Writer));
-    TenantTrafficHere => TenantTraffic: between_nodes("tenantTrafficHere");
+    ListTenants => Tenants: route(GET, "/tenants", Reads);
+    GetTenant => Tenant: route(GET, "/tenants/{name}", Reads).within(ALL_TIMEOUT).refuses(404);
+    TenantTrafficHere => TenantTraffic: between_nodes("tenantTrafficHere", Reads);
+
+    @planned
+    AddTenant => ChangedTenant: route(POST, "/tenants", Harmless).within(WITHDRAWAL_TIMEOUT).gives(201, "The tenant is added").refuses(409);
+    ChangeTenant => ChangedTenant: of_one(route(PATCH, "/tenants/{name}", Costly))
+        .consent(|it: &Self| Consent { force: it.force, dry_run: false });
+    RemoveTenant => RemovedTenant: of_one(route(DELETE, "/tenants/{name}", Costly))
+        .consent(|it: &Self| Consent { force: it.force, dry_run: false });
+    DisableTenant => ChangedTenant: of_one(route(POST, "/tenants/{name}/disable", Urgent));
+    EnableTenant => ChangedTenant: of_one(route(POST, "/tenants/{name}/enable", Harmless));
 }
 
 fn of_one<Q, A>(row: crate::row::Row<Q, A>) -> crate::row::Row<Q, A> {

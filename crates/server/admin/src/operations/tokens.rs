@@ -4,9 +4,9 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListTokens => Tokens: route(GET, "/tokens", Reader);
-    AddToken => AddedToken: route(POST, "/tokens", Writer).within(WITHDRAWAL_TIMEOUT).gives(201, "The token is made").refuses(409);
-    RemoveToken => Token: route(DELETE, "/tokens/{name}", Writer).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
+    ListTokens => Tokens: route(GET, "/tokens", Reads);
+    AddToken => AddedToken: route(POST, "/tokens", Harmless).within(WITHDRAWAL_TIMEOUT).gives(201, "The token is made").refuses(409);
+    RemoveToken => Token: route(DELETE, "/tokens/{name}", Harmless).within(WITHDRAWAL_TIMEOUT).or_in_query().refuses(404).refuses(409);
 }
 
 /// The tokens of the cluster, without those in the files of nodes

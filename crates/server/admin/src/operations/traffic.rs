@@ -5,12 +5,12 @@ use super::retained::RetainedSummary;
 use crate::grammar;
 
 operations! {
-    ListTopics => Topics: route(GET, "/topics", Reader).within(ALL_TIMEOUT);
-    ListTopicTree => TopicTree: route(GET, "/topics/tree", Reader).within(ALL_TIMEOUT);
-    GetRates => Rates: route(GET, "/rates", Reader).within(ALL_TIMEOUT);
-    TopicsHere => Topics: between_nodes("topicsHere");
-    TopicTreeHere => TopicTree: between_nodes("topicTreeHere");
-    RatesHere => Rates: between_nodes("ratesHere");
+    ListTopics => Topics: route(GET, "/topics", Reads).within(ALL_TIMEOUT);
+    ListTopicTree => TopicTree: route(GET, "/topics/tree", Reads).within(ALL_TIMEOUT);
+    GetRates => Rates: route(GET, "/rates", Reads).within(ALL_TIMEOUT);
+    TopicsHere => Topics: between_nodes("topicsHere", Reads);
+    TopicTreeHere => TopicTree: between_nodes("topicTreeHere", Reads);
+    RatesHere => Rates: between_nodes("ratesHere", Reads);
 }
 
 /// Most branches of one answer.
@@ -68,6 +68,9 @@ pub struct LastValue {
     /// Why no subscriber gets this message; absent if the cluster has accepted it, or has not answered yet
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_published: Option<NotPublished>,
+    /// Whether it was published with RETAIN
+    #[serde(default)]
+    pub retain: bool,
 }
 
 /// The cluster has refused the message, or its idempotency key shows that it repeats an earlier one (seen only with MQTT 5.0)

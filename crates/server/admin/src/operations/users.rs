@@ -5,18 +5,20 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListUsers => Users: route(GET, "/users", Reader).for_users().refuses(404);
-    AddUser => ChangedUser: route(POST, "/users", Writer).for_users().within(WITHDRAWAL_TIMEOUT).gives(201, "The user is added").refuses(409);
-    ImportUsers => ImportedUsers: route(PUT, "/users", Writer).for_users().within(WITHDRAWAL_TIMEOUT).refuses(409);
-    GetUser => User: route(GET, "/users/{name}", Reader).for_users().or_in_query().refuses(404);
-    ChangeUser => ChangedUser: of_one(route(PATCH, "/users/{name}", Writer));
-    RemoveUser => ChangedUser: of_one(route(DELETE, "/users/{name}", Writer));
-    DisableUser => ChangedUser: of_one(route(POST, "/users/{name}/disable", Writer));
-    EnableUser => ChangedUser: of_one(route(POST, "/users/{name}/enable", Writer));
-    SetSecret => ChangedUser: of_one(route(POST, "/users/{name}/secret", Writer));
-    EndSecret => ChangedUser: of_one(route(DELETE, "/users/{name}/secret", Writer));
-    AwaitEntry => Done: between_nodes("awaitEntry");
-    TellVerified => Done: between_nodes("tellVerified");
+    ListUsers => Users: route(GET, "/users", Reads).for_users().refuses(404);
+    GetUser => User: route(GET, "/users/{name}", Reads).for_users().or_in_query().refuses(404);
+    AwaitEntry => Done: between_nodes("awaitEntry", Reads);
+    TellVerified => Done: between_nodes("tellVerified", Harmless);
+
+    @planned
+    AddUser => ChangedUser: route(POST, "/users", Costly).for_users().within(WITHDRAWAL_TIMEOUT).gives(201, "The user is added").refuses(409);
+    ImportUsers => ImportedUsers: route(PUT, "/users", Costly).for_users().within(WITHDRAWAL_TIMEOUT).refuses(409);
+    ChangeUser => ChangedUser: of_one(route(PATCH, "/users/{name}", Costly));
+    RemoveUser => ChangedUser: of_one(route(DELETE, "/users/{name}", Costly));
+    DisableUser => ChangedUser: of_one(route(POST, "/users/{name}/disable", Urgent));
+    EnableUser => ChangedUser: of_one(route(POST, "/users/{name}/enable", Harmless));
+    SetSecret => ChangedUser: of_one(route(POST, "/users/{name}/secret", Urgent));
+    EndSecret => ChangedUser: of_one(route(DELETE, "/users/{name}/secret", Urgent));
 }
 
 fn of_one<Q, A>(row: crate::row::Row<Q, A>) -> crate::row::Row<Q, A> {
@@ -104,6 +106,9 @@ pub struct UserFields {
     /// A user that has a secret keeps it
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_secret: bool,
+    /// A new secret leaves the present one valid until then: a date, or never
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_old: Option<String>,
     /// A new user gets the sessions that a removed user of its name has left. Otherwise they are a reason to refuse it
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_sessions: bool,

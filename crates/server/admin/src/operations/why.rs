@@ -4,8 +4,8 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ExplainClient => Explanation: route(GET, "/why", Reader).within(2 * ALL_TIMEOUT);
-    ClientEventsHere => ClientEvents: between_nodes("mishapsHere");
+    ExplainClient => Explanation: route(GET, "/why", Reads).within(2 * ALL_TIMEOUT);
+    ClientEventsHere => ClientEvents: between_nodes("mishapsHere", Reads);
 }
 
 /// Why a client is not connected, or does not get a message. It needs no session

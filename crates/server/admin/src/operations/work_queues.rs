@@ -4,19 +4,22 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListWorkQueues => WorkQueues: route(GET, "/queues", Reader);
-    GetWorkQueue => WorkQueue: route(GET, "/queues/{name}", Reader).refuses(404);
-    AddWorkQueue => WorkQueue: route(PUT, "/queues/{name}", Writer).refuses(409)
-        .audited(|it| Some(("queue add", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    ChangeWorkQueue => WorkQueue: route(PATCH, "/queues/{name}", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("queue change", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    RemoveWorkQueue => WorkQueue: route(DELETE, "/queues/{name}", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("queue remove", it.name.clone())));
-    ListJobs => Jobs: route(GET, "/queues/{name}/jobs", Reader).refuses(404);
-    RetryJobs => ChangedJobs: route(POST, "/queues/{name}/retry", Writer).refuses(404).refuses(409)
+    ListWorkQueues => WorkQueues: route(GET, "/queues", Reads);
+    GetWorkQueue => WorkQueue: route(GET, "/queues/{name}", Reads).refuses(404);
+    ListJobs => Jobs: route(GET, "/queues/{name}/jobs", Reads).refuses(404);
+    RetryJobs => ChangedJobs: route(POST, "/queues/{name}/retry", Harmless).refuses(404).refuses(409)
         .audited(|it| Some(("queue retry", format!("{} {}", it.name, serde_json::json!(it.body)))));
-    PurgeJobs => ChangedJobs: route(POST, "/queues/{name}/purge", Writer).refuses(404).refuses(409)
-        .audited(|it| Some(("queue purge", format!("{} {}", it.name, serde_json::json!(it.body)))));
+
+    @planned
+    AddWorkQueue => WorkQueue: route(PUT, "/queues/{name}", Harmless).refuses(409)
+        .audited(|it: &Self| Some(("queue add", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    ChangeWorkQueue => WorkQueue: route(PATCH, "/queues/{name}", Harmless).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("queue change", format!("{} {}", it.name, serde_json::json!(it.body)))));
+    RemoveWorkQueue => WorkQueue: route(DELETE, "/queues/{name}", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("queue remove", it.name.clone())))
+        .consent(|it| Consent { force: it.force, dry_run: false });
+    PurgeJobs => ChangedJobs: route(POST, "/queues/{name}/purge", Costly).refuses(404).refuses(409)
+        .audited(|it: &Self| Some(("queue purge", format!("{} {}", it.name, serde_json::json!(it.body)))));
 }
 
 /// All work queues

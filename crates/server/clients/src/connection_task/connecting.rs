@@ -81,7 +81,10 @@ impl ClientContext {
     /// because it will drain its queue.
     fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
         let resumes = || !clean_start && self.replica.has_lasting_session(client_id);
-        match (self.serves(), self.memory.refuses_connects()) {
+        match (
+            self.serves() && !self.replica.read(quartet_broker::Broker::awaits_first_acl),
+            self.memory.refuses_connects(),
+        ) {
             (false, _) => Some(ConnectRefusal::NotServing),
             (true, true) if !resumes() => Some(ConnectRefusal::Memory),
             (true, _) => None,

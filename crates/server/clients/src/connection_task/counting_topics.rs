@@ -27,6 +27,7 @@ impl Task {
         Some(self.context.topics.lock().add(
             message.topic.as_str(),
             &message.payload,
+            message.retain,
             self.rights.tenant(),
             sample,
         ))

@@ -52,8 +52,7 @@ impl Client {
         let Some((principal, client_id)) = &self.names else { return Subject::new("", "") };
         let subject = subject_of(&principal.0, client_id, self.tenant);
         if self.groups.is_none() && list.has_groups() {
-            let groups =
-                |broker: &Broker| broker.registry().users().get(subject.user).map(|user| user.groups.clone());
+            let groups = |broker: &Broker| broker.registry().users().groups_in_force(subject.user).cloned();
             self.groups = Some(replica.read(groups).unwrap_or_default());
         }
         subject.in_groups(self.groups.as_ref().map_or(&[][..], UserGroups::names))
@@ -193,6 +192,15 @@ impl Task {
         let (grants, replica) = (self.connection.grants(), &self.context.replica);
         let cleared =
             access.authorize_delivery(packet, message, grants, || client.subject(&access.list, replica));
+        // A denied message of a stream or a work queue stays there.
+        if cleared.is_err()
+            && matches!(
+                packet,
+                ServerPacket::Publish { packet_id: Some(_), label: quartet_broker::Label::None, .. }
+            )
+        {
+            self.context.metrics.stored_messages_denied.inc();
+        }
         if matches!(cleared, Err(DeniedBy::Acl)) {
             self.context.metrics.denied(DeniedAction::Receive, 1);
         }

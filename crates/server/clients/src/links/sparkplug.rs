@@ -6,6 +6,15 @@ use quartet_link::sparkplug::topics;
 use quartet_packet::sparkplug::{SparkplugTopic, certificate_of};
 use quartet_packet::{RetainHandling, SubscriptionOptions, TopicFilter};
 
+/// What comes into force together with a link, and is not in the state yet.
+#[derive(Default)]
+pub struct Newcomers<'a> {
+    /// The names of tenants.
+    pub tenants: Vec<&'a str>,
+    /// The new settings.
+    pub settings: Option<&'a quartet_broker::Settings>,
+}
+
 /// Returns the retained certificate for the Sparkplug birth topic `birth`. `None` if there is none, or if its edge node has sent a newer
 /// NBIRTH.
 #[must_use]
@@ -19,16 +28,26 @@ pub fn certificate(broker: &Broker, birth: &str) -> Option<MessageHandle> {
 
 /// Returns the topic filters that a link subscribes to, excluding those for Sparkplug birth certificates.
 #[must_use]
-pub fn subscriptions(broker: &Broker, plan: &LinkPlan) -> Vec<TopicFilter> {
-    plan.subscriptions(broker.cluster_version(), &|level| is_tenant(broker, level))
+pub fn subscriptions(broker: &Broker, plan: &LinkPlan, new: &Newcomers<'_>) -> Vec<TopicFilter> {
+    plan.subscriptions(broker.cluster_version(), &|level| {
+        is_tenant(broker, level) || new.tenants.contains(&level)
+    })
 }
 
 /// Returns a link's topic filters, including those for birth certificates if it decodes Sparkplug. Not for links that read from a stream.
 #[must_use]
-pub fn subscriptions_with_certificates(broker: &Broker, plan: &LinkPlan) -> Vec<TopicFilter> {
-    let filters = subscriptions(broker, plan);
-    if plan.shape.decodes && broker.settings().sparkplug_aware {
-        [topics::certificates(&filters, &|level| is_tenant(broker, level)), filters].concat()
+pub fn subscriptions_with_certificates(
+    broker: &Broker,
+    plan: &LinkPlan,
+    new: &Newcomers<'_>,
+) -> Vec<TopicFilter> {
+    let filters = subscriptions(broker, plan, new);
+    if plan.shape.decodes && new.settings.unwrap_or(broker.settings()).sparkplug_aware {
+        [
+            topics::certificates(&filters, &|level| is_tenant(broker, level) || new.tenants.contains(&level)),
+            filters,
+        ]
+        .concat()
     } else {
         filters
     }
@@ -46,12 +65,14 @@ pub(super) fn widening(broker: &Broker, link: &LinkView, plan: &LinkPlan) -> Opt
     if !plan.shape.decodes || plan.definition.from_stream.is_some() {
         return None;
     }
-    let (wanted, present) =
-        (subscriptions(broker, plan), broker.receivers().link_epochs(link.slot).pop()?.subscriptions);
+    let (wanted, present) = (
+        subscriptions(broker, plan, &Newcomers::default()),
+        broker.receivers().link_epochs(link.slot).pop()?.subscriptions,
+    );
     wanted.iter().find(|filter| present.iter().all(|other| other != filter.as_str()))?;
     let change = LinkChange::Define {
         definition: link.link.definition.clone(),
-        filters: subscriptions_with_certificates(broker, plan),
+        filters: subscriptions_with_certificates(broker, plan, &Newcomers::default()),
         // Do not send the retained messages again: the link received them when it first subscribed.
         options: SubscriptionOptions { retain_handling: RetainHandling::DoNotSend, ..plan.options() },
     };

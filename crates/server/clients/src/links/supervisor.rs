@@ -102,9 +102,9 @@ impl Supervisor {
     }
 
     fn start(&mut self, link: LinkView, status: &Status) -> Option<AbortOnDropHandle<Result<(), LinkLost>>> {
-        let (name, stream) = (link.name.as_str().to_owned(), stream_name(status.cluster_id, &link));
+        let (name, stream) = (link.first_name.as_str().to_owned(), stream_name(status.cluster_id, &link));
         let (context, running, progress) =
-            (Arc::clone(&self.context), Arc::clone(&self.running), self.running.begin(&name));
+            (Arc::clone(&self.context), Arc::clone(&self.running), self.running.begin(&link.name));
         let task = async move {
             let plan = LinkDefinition::from_json(&link.link.definition)
                 .and_then(|definition| LinkPlan::new(&name, definition));

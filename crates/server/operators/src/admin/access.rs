@@ -1,6 +1,9 @@
 //! Reads, tests and loads the ACL.
 
+pub(super) mod pitfalls;
+
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use quartet_acl::{OPERATOR_PREFIX, Problem};
 use quartet_admin::Perform;
@@ -8,12 +11,15 @@ use quartet_admin::access::{
     AccessChanges, AccessHistory, AccessList, Decision, EarlierAccessList, EarlierText, GetAccessList,
     GetEarlierAccessList, ListAccessHistory, LoadAccessList, NewAccessList, ReplaceAccessList, TestAccess,
 };
+use quartet_admin::plan::{Draft, Prepare};
+use quartet_broker::Intent;
 use quartet_broker::{AccessState, Capability, EarlierAccess, LogIndex, UserGroups};
 use quartet_replica::{AccessLoad, Replica};
 use tonic::Status;
 
 use super::clock::rfc3339;
 use super::decisions;
+use super::plan::{Prepared, shortened_list};
 use super::scan::in_turn;
 use super::service::{Service, refused};
 
@@ -28,6 +34,10 @@ pub(super) fn parse(text: &str) -> Result<quartet_acl::AccessList, Status> {
     quartet_acl::AccessList::parse_typed(text).map_err(|problems| {
         Status::invalid_argument(problems.iter().map(line).collect::<Vec<_>>().join("\n"))
     })
+}
+
+fn parse_or_none(text: &str) -> Result<quartet_acl::AccessList, Status> {
+    if text.is_empty() { Ok(quartet_acl::AccessList::default()) } else { parse(text) }
 }
 
 /// Rejects an ACL that the current cluster version does not support. This is checked early, so that a dry run reports it too, and `quartet
@@ -55,8 +65,8 @@ impl Perform<TestAccess> for Service {
     }
 }
 
-impl Perform<LoadAccessList> for Service {
-    async fn perform(&self, request: LoadAccessList) -> Result<AccessChanges, Status> {
+impl Prepare<LoadAccessList> for Service {
+    async fn prepare(&self, request: LoadAccessList) -> Prepared<'_, AccessChanges> {
         let NewAccessList { text, replaces } = request.body;
         let AccessState { list: old, loaded_at, .. } = in_force(self);
         if replaces.is_some_and(|seen| seen != loaded_at.0) {
@@ -67,14 +77,8 @@ impl Perform<LoadAccessList> for Service {
         let (changes, list) =
             in_turn(move || parse(&text).map(|list| (old.changes_to(&list), list))).await??;
         check_version(self.replica(), &list)?;
-        let loaded = match request.dry_run {
-            true => loaded_at.0,
-            false => {
-                self.perform(ReplaceAccessList { text: list.text().to_owned(), replaces: loaded_at.0 })
-                    .await?
-                    .loaded
-            }
-        };
+        let draft =
+            self.prepare(ReplaceAccessList { text: list.text().to_owned(), replaces: loaded_at.0 }).await?;
         let in_use = self.replica().read(|broker| broker.registry().users().groups_in_use());
         let in_use: HashSet<&str> = in_use.iter().flat_map(UserGroups::names).map(|name| &**name).collect();
         let empty_groups = list
@@ -84,21 +88,39 @@ impl Perform<LoadAccessList> for Service {
             .cloned()
             .collect();
         let (added, removed) = changes.keys().cloned().partition(|rule| changes[rule] > 0);
-        Ok(AccessChanges { added, removed, rules: list.len() as u64, loaded, empty_groups })
+        let preview =
+            AccessChanges { added, removed, rules: list.len() as u64, loaded: loaded_at.0, empty_groups };
+        Ok(Draft {
+            preview: Some(preview.clone()),
+            ..draft.map(move |new| AccessChanges { loaded: new.loaded, ..preview })
+        })
     }
 }
 
-impl Perform<ReplaceAccessList> for Service {
-    async fn perform(&self, request: ReplaceAccessList) -> Result<AccessList, Status> {
+impl Prepare<ReplaceAccessList> for Service {
+    async fn prepare(&self, request: ReplaceAccessList) -> Prepared<'_, AccessList> {
         let load =
             AccessLoad { text: request.text.into(), replaces: LogIndex(request.replaces), from_file: false };
-        self.replica().load_access(load).await.map_err(refused)?;
-        let list = in_force(self).list;
-        match list.is_loaded() {
-            true => tracing::info!(rules = list.len(), "an operator has loaded another ACL"),
-            false => tracing::info!("an operator has cleared the ACL"),
-        }
-        self.perform(GetAccessList {}).await
+        let (old, text) = (in_force(self).list, Arc::clone(&load.text));
+        // `load_access` refuses a text that cannot be read, and says why.
+        let read = move || parse_or_none(&text).ok().map(|list| (old.changes_to(&list), list));
+        let (changes, acl) = in_turn(read).await?.unzip();
+        let lines = changes
+            .into_iter()
+            .flatten()
+            .map(|(rule, count)| format!("{} {rule}", if count > 0 { '+' } else { '-' }));
+        let warnings = acl.iter().flat_map(|list| pitfalls::of(self.replica(), list)).collect();
+        let mut draft = Draft::new(shortened_list(lines), Intent { acl, ..Intent::default() }, async {
+            self.replica().load_access(load).await.map_err(refused)?;
+            let list = in_force(self).list;
+            match list.is_loaded() {
+                true => tracing::info!(rules = list.len(), "an operator has loaded another ACL"),
+                false => tracing::info!("an operator has cleared the ACL"),
+            }
+            self.perform(GetAccessList {}).await
+        });
+        draft.plan.warnings = warnings;
+        Ok(draft)
     }
 }
 

@@ -5,6 +5,8 @@ use quartet_admin::backlog::{
     self, Backlog, ChangeQueueRule, GetBacklog, Holder, ListQueueRules, QueueRules, RemoveQueueRule,
     RuleValues,
 };
+use quartet_admin::plan::{Draft, Prepare};
+use quartet_broker::Intent;
 use quartet_broker::{
     Broker, Capability, ClusterCommand, CollectorKind, MAX_QUEUE_RULES, QueueRule, Receiver, ReceiverKind,
     RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name,
@@ -15,6 +17,8 @@ use tonic::Status;
 
 use super::collectors::not_found;
 use super::links::no_such_link;
+use super::plan::{Prepared, differences};
+use super::resources::limits::spelled;
 use super::service::{Service, check_cluster_version, refused};
 use crate::backlog::{LONGEST, rule_name};
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
@@ -38,31 +42,52 @@ impl Perform<ListQueueRules> for Service {
     }
 }
 
-impl Perform<ChangeQueueRule> for Service {
-    async fn perform(&self, request: ChangeQueueRule) -> Result<backlog::QueueRule, Status> {
+impl Prepare<ChangeQueueRule> for Service {
+    async fn prepare(&self, request: ChangeQueueRule) -> Prepared<'_, backlog::QueueRule> {
         let holder = holder(request.holder, &request.name)?;
-        let change = |before: Option<QueueRule>| {
+        let change = move |before: Option<QueueRule>| {
             changed(before.unwrap_or_default(), &request.body).map_err(Status::invalid_argument)
         };
-        Ok(shown(&holder, self.set_rule(&holder, change).await?))
+        self.draft_rule(holder, change)
     }
 }
 
-impl Perform<RemoveQueueRule> for Service {
-    async fn perform(&self, request: RemoveQueueRule) -> Result<backlog::QueueRule, Status> {
+impl Prepare<RemoveQueueRule> for Service {
+    async fn prepare(&self, request: RemoveQueueRule) -> Prepared<'_, backlog::QueueRule> {
         let holder = holder(request.holder, &request.name)?;
-        let none = || {
+        let none = move || {
             Status::not_found(format!(
                 "{:?} has no limits of its own; see quartet backlog limits",
                 request.name
             ))
         };
-        let remove = |before: Option<QueueRule>| before.map(|_| QueueRule::default()).ok_or_else(none);
-        Ok(shown(&holder, self.set_rule(&holder, remove).await?))
+        let remove = move |before: Option<QueueRule>| before.map(|_| QueueRule::default()).ok_or_else(&none);
+        self.draft_rule(holder, remove)
     }
 }
 
 impl Service {
+    fn draft_rule<'a>(
+        &'a self,
+        holder: RuleHolder,
+        change: impl Fn(Option<QueueRule>) -> Result<QueueRule, Status> + Send + Sync + 'a,
+    ) -> Prepared<'a, backlog::QueueRule> {
+        self.check_serving()?;
+        check_cluster_version(self.replica(), Capability::Backlogs.since(), "limits of single queues")?;
+        let before = self.replica().read(|broker| {
+            check_link(broker, &holder).map(|()| broker.receivers().queue_rules().get(&holder))
+        })?;
+        let rule = change(before)?;
+        let [old, new] = [before.unwrap_or_default(), rule].map(|rule| spelled(&holder, rule));
+        let lines = differences(&format!("limits of {:?}", shown(&holder, rule).name), &old, &new);
+        let intent = Intent { queue_rules: vec![(holder.clone(), rule)], ..Intent::default() };
+        Ok(Draft::new(
+            lines,
+            intent,
+            async move { Ok(shown(&holder, self.set_rule(&holder, change).await?)) },
+        ))
+    }
+
     /// Replaces the queue limits of `holder` with the result of `change`, and waits until this node has applied that.
     async fn set_rule(
         &self,
@@ -70,8 +95,7 @@ impl Service {
         change: impl Fn(Option<QueueRule>) -> Result<QueueRule, Status>,
     ) -> Result<QueueRule, Status> {
         let replica = self.replica();
-        self.check_serving()?;
-        check_cluster_version(replica, Capability::Backlogs.since(), "limits of single queues")?;
+
         // The command is ignored if any queue rule has changed since the rules were read, so retry until it takes effect.
         let until_done = async {
             let mut proposed = None;

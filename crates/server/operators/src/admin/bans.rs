@@ -2,12 +2,14 @@
 
 use quartet_admin::Perform;
 use quartet_admin::bans::{AddBan, Ban, BanKind, Bans, ListBans, NewBan, RemoveBan};
+use quartet_admin::plan::Prepare;
 use quartet_admin::sessions::page_size;
 use quartet_broker::{BanTarget, MAX_BANS, RegistryChange};
 use tonic::Status;
 
 use super::actor::Actor;
 use super::clock::{Clock, rfc3339};
+use super::plan::Prepared;
 use super::registry::Reach;
 use super::service::{Service, refused};
 use super::user_fields::check_note;
@@ -34,8 +36,8 @@ impl Perform<ListBans> for Service {
     }
 }
 
-impl Perform<AddBan> for Service {
-    async fn perform(&self, request: AddBan) -> Result<Ban, Status> {
+impl Prepare<AddBan> for Service {
+    async fn prepare(&self, request: AddBan) -> Prepared<'_, Ban> {
         let (NewBan { kind, value, reason, until }, clock) = (request.body, self.clock());
         check_note("the reason", &reason).map_err(Status::invalid_argument)?;
         let ban = quartet_broker::Ban {
@@ -50,26 +52,24 @@ impl Perform<AddBan> for Service {
         let reason = (!answer.reason.is_empty()).then(|| format!(": {}", answer.reason));
         let subject: String = [in_words(&ban.target)].into_iter().chain(until).chain(reason).collect();
         let full = |_| refused(format!("there are {MAX_BANS} bans; lift some, or ban a range of addresses"));
-        self.change_registry("ban add", &subject, RegistryChange::Ban(Box::new(ban)), Reach::Withdraws, full)
-            .await?;
-        Ok(answer)
+        let (lines, change) = (vec![format!("+ ban of {subject}")], RegistryChange::Ban(Box::new(ban)));
+        Ok(self.draft_registry(lines, ("ban add", subject), change, Reach::Withdraws, full).map(|_| answer))
     }
 }
 
-impl Perform<RemoveBan> for Service {
-    async fn perform(&self, RemoveBan { kind, value }: RemoveBan) -> Result<Ban, Status> {
+impl Prepare<RemoveBan> for Service {
+    async fn prepare(&self, RemoveBan { kind, value }: RemoveBan) -> Prepared<'_, Ban> {
         let target = target(kind, &value)?;
         let subject = in_words(&target);
-        let missing = || Status::not_found(format!("there is no ban of {subject:?}; see quartet ban list"));
+        let missing = Status::not_found(format!("there is no ban of {subject:?}; see quartet ban list"));
         let ban = self
             .replica()
             .read(|broker| broker.registry().bans().get(&target).cloned())
-            .ok_or_else(missing)?;
-        self.change_registry("ban remove", &subject, RegistryChange::Unban(target), Reach::Grants, |_| {
-            missing()
-        })
-        .await?;
-        Ok(shown(&ban, self.clock()))
+            .ok_or_else(|| missing.clone())?;
+        let (lines, change) = (vec![format!("- ban of {subject}")], RegistryChange::Unban(target));
+        Ok(self
+            .draft_registry(lines, ("ban remove", subject), change, Reach::Grants, |_| missing)
+            .map(move |_| shown(&ban, self.clock())))
     }
 }
 

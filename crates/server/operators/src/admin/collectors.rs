@@ -1,6 +1,7 @@
 //! Code shared by the handlers of streams and work queues, together called collectors. They are added, changed and removed with the same
 //! log command as links.
 
+use quartet_broker::TenantEdit;
 use quartet_broker::{
     Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, MAX_COLLECTORS, Namespace,
     Receiver, WorkRules, link_client_id,
@@ -9,7 +10,9 @@ use quartet_packet::TopicFilter;
 use quartet_units::parse_span;
 use tonic::Status;
 
-use super::links::commit;
+use super::links::draft;
+use super::plan::{Prepared, differences};
+use super::resources::collectors::spelled;
 use super::service::{Service, check_cluster_version, refused, topic_filter};
 
 /// The maximum length in bytes of a filter or topic in the rules of a stream or work queue. Every checkpoint writes these rules.
@@ -17,7 +20,7 @@ pub(super) const LONGEST_TOPIC: usize = 1024;
 
 impl Service {
     /// Adds a stream or a work queue. Does nothing if it exists with the same rules, and fails if it exists with other rules.
-    pub(super) async fn add_collector(&self, name: &str, rules: CollectorRules) -> Result<(), Status> {
+    pub(super) fn add_collector(&self, name: &str, rules: CollectorRules) -> Prepared<'_, ()> {
         let (kind, word) = (rules.kind(), rules.kind().name());
         check_name(name, &rules)?;
         self.change_collector(kind, name, |broker| match broker.receivers().collector(kind, name) {
@@ -27,16 +30,15 @@ impl Service {
             Some(_) => Ok(LinkChange::Collect(rules)),
             None => check_room(broker, kind, name).map(|()| LinkChange::Collect(rules)),
         })
-        .await
     }
 
-    /// Commits the change to a stream or work queue that `plan` derives from the current state, and waits until this node has applied it.
-    pub(super) async fn change_collector(
+    /// Drafts the change to a stream or work queue that `plan` derives from the current state.
+    pub(super) fn change_collector(
         &self,
         kind: CollectorKind,
         name: &str,
         plan: impl FnOnce(&Broker) -> Result<LinkChange, Status>,
-    ) -> Result<(), Status> {
+    ) -> Prepared<'_, ()> {
         let (replica, link) = (self.replica(), kind.link(name));
         self.check_serving()?;
         check_cluster_version(replica, Capability::Collectors.since(), "streams and work queues")?;
@@ -47,16 +49,34 @@ impl Service {
             replica.read(|broker| super::tenants::referred_to(broker, tenant.0))?;
         }
         if let Ok(LinkChange::Collect(CollectorRules::Queue(rules))) = &change {
-            replica.read(|broker| check_dead_letters(broker, rules))?;
+            replica.read(|broker| check_dead_letters(broker, rules, &[]))?;
         }
-        commit(replica, &link, read_at, before.as_ref(), change?).await
+        let (change, old) =
+            (change?, replica.read(|broker| broker.receivers().collector(kind, name).map(Collector::rules)));
+        let new = if let LinkChange::Collect(rules) = &change { Some(rules) } else { None };
+        let [old, new] = [old.as_ref(), new].map(|rules| rules.map(spelled).unwrap_or_default());
+        Ok(draft(
+            replica,
+            differences(&format!("{} {name}", kind.name()), &old, &new),
+            link,
+            (read_at, before),
+            change,
+        ))
     }
 }
 
 /// Rejects a dead-letter topic inside a tenant unless the queue's filter is in the same tenant, because a dead letter reveals its job's
 /// topic and payload.
-fn check_dead_letters(broker: &Broker, rules: &WorkRules) -> Result<(), Status> {
-    let tenant_of = |text: &str| broker.registry().tenants().of_topic(text).map(|tenant| &tenant.name);
+pub(super) fn check_dead_letters(
+    broker: &Broker,
+    rules: &WorkRules,
+    new_tenants: &[TenantEdit],
+) -> Result<(), Status> {
+    let tenant_of = |text: &str| {
+        let first = text.split('/').nth(text.starts_with('$').into());
+        let new = || new_tenants.iter().map(|edit| &edit.name).find(|name| Some(&***name) == first);
+        broker.registry().tenants().of_topic(text).map(|tenant| &tenant.name).or_else(new)
+    };
     match rules.dead_letters.as_ref().and_then(|topic| tenant_of(topic.as_str())) {
         Some(name) if tenant_of(rules.filter.as_str()) != Some(name) => {
             Err(Status::invalid_argument(format!(

@@ -7,6 +7,7 @@ use quartet_admin::links::{
     ChangedLink, ClearRefused, Cleared, GetLink, KafkaPlace, ListRefused, RefusedMessage, RefusedMessages,
     Retried, RetryRefused, SkipMessages,
 };
+use quartet_admin::plan::Prepare;
 use quartet_broker::{
     Capability, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
 };
@@ -14,12 +15,13 @@ use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::message_json::MessageJson;
 use quartet_link::note;
-use quartet_replica::Replica;
 use serde_json::json;
 use tonic::Status;
 
-use super::links::{commit, find, look_up, no_such_link};
+use super::links::{draft, find, look_up, no_such_link};
+use super::plan::Prepared;
 use super::service::{Service, check_cluster_version, refused};
+use super::viewer::Viewer;
 use quartet_clients::links::session::TakenLink;
 
 /// The default number of dead letters on one page of the list.
@@ -54,20 +56,21 @@ impl Perform<ListRefused> for Service {
             page.handles
                 .extend(replica.read_items(request).await.map_err(refused)?.iter().map(|item| item.handle));
         }
-        let replica = replica.clone();
-        let messages = spawn_blocking(move || shown(&replica, &page.handles)).await.map_err(refused)?;
+        let viewer = Viewer::of_request(replica);
+        let messages = spawn_blocking(move || shown(&viewer, &page.handles)).await.map_err(refused)?;
         Ok(RefusedMessages { total: link.dead_letters, messages, next: page.next })
     }
 }
 
 /// Loads these dead letters and formats them for the list. One that was retried in the meantime is left out.
-fn shown(replica: &Replica, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
+fn shown(viewer: &Viewer, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
     let one = |handle: &MessageHandle| {
         let quartet_link::DeadLetter { position, time, refusal, message } =
-            quartet_link::DeadLetter::read(&*replica.message(*handle)?)?;
+            quartet_link::DeadLetter::read(&*viewer.replica.message(*handle)?)?;
+        let is_denied = viewer.is_denied(message.topic.as_str());
         let cut = str::from_utf8(&message.payload)
             .map_or(SHOWN_BYTES.min(message.payload.len()), |text| text.floor_char_boundary(SHOWN_BYTES));
-        let properties = if message.properties.as_bytes().len() > SHOWN_BYTES {
+        let properties = if is_denied || message.properties.as_bytes().len() > SHOWN_BYTES {
             Default::default()
         } else {
             message.properties.clone()
@@ -79,12 +82,13 @@ fn shown(replica: &Replica, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
             position,
             time: time.0,
             reason: json!(refusal.reason).as_str()?.to_owned(),
-            answer: refusal.answer,
+            // A target may quote the payload in its answer.
+            answer: if is_denied { "(hidden by the ACL)".to_owned() } else { refusal.answer },
             client_id: message.published_by.as_ref().and_then(|by| name(&by.client_id)),
             user: message.published_by.as_ref().and_then(|by| name(&by.user)),
             payload_bytes: message.payload.len() as u64,
             message: json!(MessageJson::from(&Message {
-                payload: message.payload.slice(..cut),
+                payload: message.payload.slice(..if is_denied { 0 } else { cut }),
                 properties,
                 ..message
             }))
@@ -110,17 +114,22 @@ impl Perform<RetryRefused> for Service {
     }
 }
 
-impl Perform<ClearRefused> for Service {
-    async fn perform(&self, ClearRefused { name }: ClearRefused) -> Result<Cleared, Status> {
+impl Prepare<ClearRefused> for Service {
+    async fn prepare(&self, ClearRefused { name }: ClearRefused) -> Prepared<'_, Cleared> {
         let (read_at, link, queue) = self.with_refused(&name)?;
-        commit(self.replica(), &dead_letter_queue_name(&name), read_at, queue.as_ref(), LinkChange::Remove)
-            .await?;
-        Ok(Cleared { dropped: link.dead_letters })
+        let draft = draft(
+            self.replica(),
+            Vec::new(),
+            dead_letter_queue_name(&name),
+            (read_at, queue),
+            LinkChange::Remove,
+        );
+        Ok(draft.map(move |()| Cleared { dropped: link.dead_letters }))
     }
 }
 
-impl Perform<SkipMessages> for Service {
-    async fn perform(&self, SkipMessages { name, count }: SkipMessages) -> Result<ChangedLink, Status> {
+impl Prepare<SkipMessages> for Service {
+    async fn prepare(&self, SkipMessages { name, count }: SkipMessages) -> Prepared<'_, ChangedLink> {
         let (read_at, link, _) = self.with_refused(&name)?;
         check_cluster_version(self.replica(), Capability::Relay.since(), "skipped messages")?;
         let (count, mut here) = (count.unwrap_or(1), link.queued + link.inflight);
@@ -153,7 +162,14 @@ impl Perform<SkipMessages> for Service {
                 quartet_units::words::count(here, "waiting message")
             )));
         }
-        commit(self.replica(), &name, read_at, Some(&link), change).await?;
-        Ok(ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false })
+        let draft = draft(
+            self.replica(),
+            vec![format!("~ link {name}: it skips {count}")],
+            name.clone(),
+            (read_at, Some(link)),
+            change,
+        );
+        Ok(draft
+            .map(move |()| ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false }))
     }
 }

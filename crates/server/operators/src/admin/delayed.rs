@@ -1,16 +1,21 @@
 //! Lists and cancels delayed messages.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quartet_admin::Perform;
 use quartet_admin::delayed::{
     AT_ONCE, CancelDelayed, Cancelled, DelayedMessage, DelayedMessages, ListDelayed,
 };
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::sessions::page_size;
+use quartet_broker::Owner;
 use quartet_broker::{Broker, ClusterCommand, Delay, Message, Timestamp};
+use quartet_broker::{Cause, Intent, MessageLoss};
 use quartet_packet::matches;
 use tonic::Status;
 
+use super::plan::Prepared;
 use super::scan::in_turn;
 use super::service::{Service, refused, topic_filter};
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
@@ -62,8 +67,8 @@ impl Perform<ListDelayed> for Service {
     }
 }
 
-impl Perform<CancelDelayed> for Service {
-    async fn perform(&self, CancelDelayed { body }: CancelDelayed) -> Result<Cancelled, Status> {
+impl Prepare<CancelDelayed> for Service {
+    async fn prepare(&self, CancelDelayed { body }: CancelDelayed) -> Prepared<'_, Cancelled> {
         let (replica, mut numbers) = (self.replica(), body.numbers);
         if numbers.len() > AT_ONCE {
             return Err(Status::invalid_argument(format!(
@@ -76,6 +81,19 @@ impl Perform<CancelDelayed> for Service {
         let waiting: Vec<_> = replica.read(|broker| {
             numbers.iter().filter_map(|number| broker.delayed().get(*number)).cloned().collect()
         });
+        let mut counts = BTreeMap::<_, u64>::new();
+        waiting.iter().for_each(|one| *counts.entry(one.owner()).or_default() += 1);
+        let deletions = counts
+            .into_iter()
+            .map(|(user, count)| MessageLoss::new(Owner::Delayed(user.into()), Cause::Deleted, count))
+            .collect();
+        Ok(Draft::new(Vec::new(), Intent { deletions, ..Intent::default() }, self.cancel(waiting)))
+    }
+}
+
+impl Service {
+    async fn cancel(&self, waiting: Vec<quartet_broker::DelayedMessage>) -> Result<Cancelled, Status> {
+        let replica = self.replica();
         if !waiting.is_empty() {
             let command = ClusterCommand::CancelDelayed(quartet_broker::CancelDelayed {
                 numbers: waiting.iter().map(|one| one.number).collect(),

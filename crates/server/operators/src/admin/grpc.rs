@@ -55,7 +55,8 @@ impl tonic::codegen::Service<http::Request<Body>> for Server {
 
 struct Call {
     service: Arc<Service>,
-    entry: Option<&'static Entry<Service>>,
+    /// The operation, and whether the call is a dry run of it.
+    entry: Option<(&'static Entry<Service>, bool)>,
 }
 
 impl ServerStreamingService<Bytes> for Call {
@@ -66,20 +67,20 @@ impl ServerStreamingService<Bytes> for Call {
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let (service, entry) = (Arc::clone(&self.service), self.entry);
         Box::pin(async move {
-            let Some(Entry { about, work: Work::Handler { grpc: perform, .. } }) = entry else {
+            let Some((Entry { about, work: Work::Handler { grpc: perform, .. } }, is_dry_run)) = entry else {
                 return Err(Status::unimplemented("this node has no such call"));
             };
             let (metadata, extensions, message) = request.into_parts();
             grpc::check_header(message.clone(), &service.cluster_id())?;
             let actor = actor(extensions.get(), &metadata);
-            let logged = about.logged.then(|| {
+            let logged = (about.logged && !is_dry_run).then(|| {
                 let what = call_in_words(&about.name, grpc::parameters(message.clone()).as_ref());
                 LoggedRequest::begin(who(extensions.get(), actor.as_ref()), what)
             });
             if actor.is_some() {
                 service.handle.replica.freshen().await;
             }
-            let answer = Actor::run(actor, perform(&service, message)).await;
+            let answer = Actor::run(actor, perform(&service, message, is_dry_run)).await;
             if let (Some(logged), Err(status)) = (logged, &answer) {
                 logged.failed(status);
             }

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quartet_admin::Perform;
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::sessions::page_size;
 use quartet_admin::work_queues::{ChangedJobs, Job, Jobs, ListJobs, PurgeJobs, RetryJobs};
+use quartet_broker::Intent;
 use quartet_broker::{
     Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobView, LinkChange,
     LinkView, LogIndex, Mark, Message, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
@@ -14,8 +16,10 @@ use tonic::Status;
 
 use super::collectors::not_found;
 use super::links::commit;
+use super::plan::Prepared;
 use super::scan::in_turn;
 use super::service::{Service, check_cluster_version, refused};
+use super::viewer::Viewer;
 use crate::stalls::{JobId, cut, key_of};
 
 /// The maximum number of job ids in one request. Each may cost a disk read.
@@ -68,7 +72,7 @@ impl Perform<ListJobs> for Service {
             (JobId::Listed(list, place), JobView { job, stage, attempts, holder, later_jobs: 0 })
         });
         let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
-        let replica = self.replica().clone();
+        let (replica, viewer) = (self.replica().clone(), Viewer::of_request(self.replica()));
         in_turn(move || {
             let (now, began, mut jobs) = (replica.time(), Instant::now(), Vec::new());
             for (at, (id, view)) in all.enumerate() {
@@ -77,7 +81,9 @@ impl Perform<ListJobs> for Service {
                 }
                 // A job that has ended meanwhile is left out.
                 jobs.extend(
-                    replica.message(view.job.handle).map(|message| shown(id, &view, &message, key, now)),
+                    replica
+                        .message(view.job.handle)
+                        .map(|message| shown(id, &view, &message, key, now, &viewer)),
                 );
             }
             Jobs { jobs, next: None }
@@ -89,7 +95,9 @@ impl Perform<ListJobs> for Service {
 impl Perform<RetryJobs> for Service {
     async fn perform(&self, RetryJobs { name, body }: RetryJobs) -> Result<ChangedJobs, Status> {
         match (body.ids.is_empty(), body.failed, body.in_doubt, body.all) {
-            (false, false, false, false) => self.change_named(&name, &body.ids, JobAction::Retry).await,
+            (false, false, false, false) => {
+                self.change_named(name, &body.ids, JobAction::Retry).await?.commit.await
+            }
             (true, true, false, false) => self.retry_list(&name, JobList::Failed).await,
             (true, false, true, false) => self.retry_list(&name, JobList::InDoubt).await,
             _ => {
@@ -99,14 +107,14 @@ impl Perform<RetryJobs> for Service {
     }
 }
 
-impl Perform<PurgeJobs> for Service {
-    async fn perform(&self, PurgeJobs { name, body }: PurgeJobs) -> Result<ChangedJobs, Status> {
+impl Prepare<PurgeJobs> for Service {
+    async fn prepare(&self, PurgeJobs { name, body }: PurgeJobs) -> Prepared<'_, ChangedJobs> {
         let change = match (body.ids.is_empty(), body.failed, body.in_doubt, body.all) {
             (false, false, false, false) => {
-                return self.change_named(&name, &body.ids, JobAction::Purge).await;
+                return self.change_named(name, &body.ids, JobAction::Purge).await;
             }
             (true, true, false, false) => JobChange::PurgeFailed,
-            (true, false, true, false) => return self.purge_in_doubt(&name).await,
+            (true, false, true, false) => return self.purge_in_doubt(name),
             (true, false, false, true) => JobChange::PurgeAll,
             _ => {
                 return Err(Status::invalid_argument(
@@ -114,14 +122,17 @@ impl Perform<PurgeJobs> for Service {
                 ));
             }
         };
-        let removed = |broker: &Broker| {
-            let session = link_client_id(&CollectorKind::Queue.link(&name))
-                .and_then(|id| broker.inspect().session(id.as_str()));
-            session.map_or(0, |session| session.undelivered.of(Undelivered::Removed))
-        };
-        let (seen, before) = (self.see(&name)?, self.replica().read(removed));
-        self.change_jobs(&name, seen, change).await?;
-        Ok(ChangedJobs { jobs: self.replica().read(removed).saturating_sub(before), left: 0 })
+        let seen = self.see(&name)?;
+        Ok(Draft::new(Vec::new(), intent(&name, [change.clone()]), async move {
+            let removed = |broker: &Broker| {
+                let session = link_client_id(&CollectorKind::Queue.link(&name))
+                    .and_then(|id| broker.inspect().session(id.as_str()));
+                session.map_or(0, |session| session.undelivered.of(Undelivered::Removed))
+            };
+            let before = self.replica().read(removed);
+            self.change_jobs(&name, seen, change).await?;
+            Ok(ChangedJobs { jobs: self.replica().read(removed).saturating_sub(before), left: 0 })
+        }))
     }
 }
 
@@ -153,12 +164,14 @@ impl Service {
     }
 
     /// Deletes all in-doubt jobs of a queue. If there are none it proposes nothing, because the cluster may be too old to know the command.
-    async fn purge_in_doubt(&self, name: &str) -> Result<ChangedJobs, Status> {
-        let (seen, (_, jobs)) = (self.see(name)?, self.extent(name, JobList::InDoubt)?);
-        if jobs > 0 {
-            self.change_jobs(name, seen, JobChange::PurgeInDoubt).await?;
-        }
-        Ok(ChangedJobs { jobs, left: 0 })
+    fn purge_in_doubt(&self, name: String) -> Prepared<'_, ChangedJobs> {
+        let (seen, (_, jobs)) = (self.see(&name)?, self.extent(&name, JobList::InDoubt)?);
+        Ok(Draft::new(Vec::new(), intent(&name, [JobChange::PurgeInDoubt]), async move {
+            if jobs > 0 {
+                self.change_jobs(&name, seen, JobChange::PurgeInDoubt).await?;
+            }
+            Ok(ChangedJobs { jobs, left: 0 })
+        }))
     }
 
     /// Reads up to `most` failed or in-doubt jobs whose positions in `list` are within `places`.
@@ -201,17 +214,18 @@ impl Service {
     /// Retries or deletes the jobs with these ids. Changes nothing if one of them is missing, or is held by a connected worker.
     async fn change_named(
         &self,
-        name: &str,
+        queue: String,
         ids: &[String],
         action: JobAction,
-    ) -> Result<ChangedJobs, Status> {
+    ) -> Prepared<'_, ChangedJobs> {
+        let name = queue.as_str();
         if ids.len() > MAXIMUM_IDS {
             return Err(Status::invalid_argument(format!(
                 "one request names {MAXIMUM_IDS} jobs at most; send several"
             )));
         }
         let ids = ids.iter().map(|id| job_id(id)).collect::<Result<BTreeSet<_>, _>>()?;
-        let (mut seen, mut listed, mut numbers) = (self.see(name)?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (seen, mut listed, mut numbers) = (self.see(name)?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
         let current = self.replica().read(|broker| {
             broker.inspect().current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS)
         });
@@ -243,12 +257,25 @@ impl Service {
                 }
             }
         }
-        for (list, jobs) in listed {
-            self.change_jobs(name, seen, change_of(list, action, jobs)).await?;
+        let listed = listed.into_iter().map(|(list, jobs)| change_of(list, action, jobs));
+        let changes = Vec::from_iter(
+            listed.chain((!numbers.is_empty()).then_some(JobChange::Current(action, numbers))),
+        );
+        Ok(Draft::new(Vec::new(), intent(name, changes.clone()), async move {
+            self.commit_named(&queue, seen, &ids, changes).await
+        }))
+    }
+
+    async fn commit_named(
+        &self,
+        name: &str,
+        mut seen: Seen,
+        ids: &BTreeSet<JobId>,
+        changes: Vec<JobChange>,
+    ) -> Result<ChangedJobs, Status> {
+        for change in changes {
+            self.change_jobs(name, seen, change).await?;
             seen = self.see(name)?;
-        }
-        if !numbers.is_empty() {
-            self.change_jobs(name, seen, JobChange::Current(action, numbers)).await?;
         }
         let left = self.of_queue(name, |queue| {
             let is_there = |id: &&JobId| matches!(**id, JobId::Listed(list, place) if queue.list(list).is_some_and(|listed| listed.has(place)));
@@ -261,6 +288,12 @@ impl Service {
         }
         Ok(ChangedJobs { jobs: ids.len() as u64, left: 0 })
     }
+}
+
+fn intent(queue: &str, changes: impl IntoIterator<Item = JobChange>) -> Intent {
+    let links =
+        changes.into_iter().map(|change| (CollectorKind::Queue.link(queue), LinkChange::Jobs(0, change)));
+    Intent { links: links.collect(), ..Intent::default() }
 }
 
 fn change_of(list: JobList, action: JobAction, jobs: Vec<(u64, Delivery)>) -> JobChange {
@@ -279,7 +312,7 @@ fn job_id(text: &str) -> Result<JobId, Status> {
     })
 }
 
-fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timestamp) -> Job {
+fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timestamp, viewer: &Viewer) -> Job {
     let (state, reason) = match view.stage {
         _ if matches!(id, JobId::Listed(JobList::InDoubt, _)) => ("in-doubt", None),
         Stage::Ready => ("ready", None),
@@ -300,6 +333,9 @@ fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timesta
         behind: view.later_jobs,
         age_milliseconds: now.0.saturating_sub(view.job.link_time.0),
         payload_bytes: message.payload.len() as u64,
-        payload: str::from_utf8(&message.payload).ok().map(cut),
+        payload: str::from_utf8(&message.payload)
+            .ok()
+            .filter(|_| !viewer.is_denied(message.topic.as_str()))
+            .map(cut),
     }
 }

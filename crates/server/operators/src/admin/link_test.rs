@@ -23,6 +23,7 @@ impl Perform<TestLink> for Service {
         let stored = link.as_ref().map(|link| link.link.definition.to_string());
         let definition =
             body.definition.as_ref().map(Value::to_string).or(stored).ok_or_else(|| no_such_link(&name))?;
+        let name = link.as_ref().map_or(name, |link| link.first_name.as_str().to_owned());
         let plan = LinkDefinition::from_json(&definition)
             .and_then(|read| LinkPlan::new(&name, read))
             .and_then(

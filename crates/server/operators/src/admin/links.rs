@@ -1,32 +1,37 @@
 //! The admin operations that show and change links (bridges to other systems).
 
+pub(super) mod definition;
+mod edits;
+
 use quartet_admin::links::{
     ChangeLink, ChangedLink, DismissLosses, GetLink, KafkaPlace, Link, LinkAction, LinkState, Links,
     LinksHere, ListLinks, PauseLink, PutLink, RemoveLink, ResumeLink,
 };
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::{Perform, everywhere};
+use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, ClusterCommand, LinkChange, LinkView, LogIndex, MAX_LINKS, QueueName, Receiver,
-    ReceiverKind, STARTS, Start, StreamRequest, link_client_id,
+    Broker, Capability, ClusterCommand, LinkChange, LinkView, LogIndex, QueueName, Receiver, ReceiverKind,
 };
-use quartet_connection::read_start;
+use quartet_clients::links::sparkplug::Newcomers;
+use quartet_link::LinkDefinition;
 use quartet_link::kafka::OffsetRange;
-use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_link_runner::RunnerState;
-use quartet_packet::{TopicFilter, Utf8String};
+use quartet_packet::Utf8String;
 use quartet_replica::Replica;
+use serde_json::Value;
 use tonic::Status;
 
 use super::collectors::has_rules;
-use super::service::{Service, check_cluster_version, refused, topic_filter};
+use super::plan::{Prepared, differences};
+use super::resources::links::spelled;
+use super::service::{Service, check_cluster_version, refused};
 use super::status::{milliseconds, node_name};
 use crate::backlog;
 use crate::handle::Handle;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
-use quartet_clients::links::sparkplug::{subscriptions, subscriptions_with_certificates};
 use quartet_clients::links::stream_name;
 use quartet_metrics::links::LinkReport;
-use quartet_units::words;
 
 impl Perform<LinksHere> for Service {
     async fn perform(&self, _: LinksHere) -> Result<Links, Status> {
@@ -52,28 +57,27 @@ impl Perform<GetLink> for Service {
     }
 }
 
-impl Perform<PutLink> for Service {
-    async fn perform(&self, PutLink { name, body }: PutLink) -> Result<ChangedLink, Status> {
+impl Prepare<PutLink> for Service {
+    async fn prepare(&self, PutLink { name, body }: PutLink) -> Prepared<'_, ChangedLink> {
         change(&self.handle, ChangeLink { definition: body, ..ChangeLink::new(name, LinkAction::Replace) })
-            .await
     }
 }
 
-impl Perform<RemoveLink> for Service {
-    async fn perform(&self, RemoveLink { name, force }: RemoveLink) -> Result<ChangedLink, Status> {
-        change(&self.handle, ChangeLink { force, ..ChangeLink::new(name, LinkAction::Remove) }).await
+impl Prepare<RemoveLink> for Service {
+    async fn prepare(&self, RemoveLink { name, force }: RemoveLink) -> Prepared<'_, ChangedLink> {
+        change(&self.handle, ChangeLink { force, ..ChangeLink::new(name, LinkAction::Remove) })
     }
 }
 
-impl Perform<PauseLink> for Service {
-    async fn perform(&self, request: PauseLink) -> Result<ChangedLink, Status> {
-        change(&self.handle, ChangeLink::new(request.name, LinkAction::Pause)).await
+impl Prepare<PauseLink> for Service {
+    async fn prepare(&self, request: PauseLink) -> Prepared<'_, ChangedLink> {
+        change(&self.handle, ChangeLink::new(request.name, LinkAction::Pause))
     }
 }
 
-impl Perform<ResumeLink> for Service {
-    async fn perform(&self, request: ResumeLink) -> Result<ChangedLink, Status> {
-        change(&self.handle, ChangeLink::new(request.name, LinkAction::Resume)).await
+impl Prepare<ResumeLink> for Service {
+    async fn prepare(&self, request: ResumeLink) -> Prepared<'_, ChangedLink> {
+        change(&self.handle, ChangeLink::new(request.name, LinkAction::Resume))
     }
 }
 
@@ -89,9 +93,9 @@ impl Perform<DismissLosses> for Service {
     }
 }
 
-impl Perform<ChangeLink> for Service {
-    async fn perform(&self, request: ChangeLink) -> Result<ChangedLink, Status> {
-        change(&self.handle, request).await
+impl Prepare<ChangeLink> for Service {
+    async fn prepare(&self, request: ChangeLink) -> Prepared<'_, ChangedLink> {
+        change(&self.handle, request)
     }
 }
 
@@ -140,36 +144,89 @@ fn list(handle: &Handle) -> Vec<Link> {
     handle.links.reports(&handle.replica).into_iter().map(link).collect()
 }
 
-/// Changes a link, and waits until that is applied here. Repeating a request changes nothing.
-async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Status> {
+/// Drafts a change of a link. Repeating a request changes nothing.
+fn change(handle: &Handle, request: ChangeLink) -> Prepared<'_, ChangedLink> {
+    let seen = look_up(handle, &request.name)?;
+    change_from(handle, request, seen)
+}
+
+fn change_from(
+    handle: &Handle,
+    request: ChangeLink,
+    (read_at, before): (LogIndex, Option<LinkView>),
+) -> Prepared<'_, ChangedLink> {
     let (replica, name) = (&handle.replica, request.name.as_str());
-    let (read_at, before) = look_up(handle, name)?;
     check_cluster_version(replica, Capability::Links.since(), "links")?;
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
         }
-        (LinkAction::Add | LinkAction::Replace, _) => define(replica, &request, before.as_ref())?,
+        (LinkAction::Add | LinkAction::Replace, _) => {
+            let plan = definition::checked_plan(replica, &request, before.as_ref())?;
+            replica.read(|broker| {
+                if let Some(stream) = &plan.definition.from_stream {
+                    super::streams::find(broker, stream).map_err(|status| refused(status.message()))?;
+                }
+                definition::check_first_name(broker, name)?;
+                definition::define(broker, &plan, before.as_ref(), &Newcomers::default())
+            })?
+        }
         (_, None) => return Err(no_such_link(name)),
         (LinkAction::Pause, _) => LinkChange::Pause,
         (LinkAction::Resume, _) => LinkChange::Resume,
-        (LinkAction::Remove, Some(view)) if view.queued + view.inflight > 0 && !request.force => {
-            let messages = words::count(view.queued + view.inflight, "waiting message");
-            return Err(refused(format!(
-                "the link has {messages}; to drop them, add --force (over HTTP: ?force=true)"
-            )));
-        }
-        (LinkAction::Remove, Some(view)) if view.dead_letters > 0 && !request.force => {
-            let messages = words::count(view.dead_letters, "refused message");
-            return Err(refused(format!(
-                "the link keeps {messages}; to drop them, add --force (over HTTP: ?force=true)"
-            )));
-        }
         (LinkAction::Remove, _) => LinkChange::Remove,
     };
-    let last_seen = find(handle, name);
-    commit(replica, name, read_at, before.as_ref(), change).await?;
-    Ok(ChangedLink { link: find(handle, name).or(last_seen).unwrap_or_default(), added: before.is_none() })
+    let (last_seen, added, [old, new]) =
+        (find(handle, name), before.is_none(), values(before.as_ref(), &change));
+    let mut draft = draft(
+        replica,
+        differences(&format!("link {name}"), &old, &new),
+        name.to_owned(),
+        (read_at, before),
+        change,
+    );
+    let dropped =
+        Vec::from_iter(old.as_object().into_iter().flatten().filter(|(field, _)| new[field].is_null()).map(
+            |(field, value)| {
+                if field == "headers" { field.clone() } else { format!("{field} = {value}") }
+            },
+        ));
+    if request.action() == LinkAction::Replace && !dropped.is_empty() {
+        draft.plan.warnings.push(format!(
+            "the new definition drops {}; quartet link change alters only what it names",
+            dropped.join(", ")
+        ));
+    }
+    Ok(draft.map(move |()| ChangedLink {
+        link: find(handle, &request.name).or(last_seen).unwrap_or_default(),
+        added,
+    }))
+}
+
+/// A link before and after a change, as `quartet export` spells it.
+fn values(before: Option<&LinkView>, change: &LinkChange) -> [Value; 2] {
+    let (old, is_paused) = before.map_or(("", false), |view| (&*view.link.definition, view.link.paused));
+    let after = match change {
+        LinkChange::Define { definition, .. } => (&**definition, is_paused),
+        LinkChange::Remove => ("", false),
+        _ => (old, *change == LinkChange::Pause),
+    };
+    [(old, is_paused), after].map(|(text, is_paused)| {
+        LinkDefinition::from_json(text).map_or(Value::Null, |read| spelled(read, is_paused, None))
+    })
+}
+
+/// Drafts one change of a link, a stream or a work queue, by its stored name.
+pub(super) fn draft(
+    replica: &Replica,
+    differences: Vec<String>,
+    name: String,
+    (read_at, before): (LogIndex, Option<LinkView>),
+    change: LinkChange,
+) -> Draft<'_, Intent, ()> {
+    Draft::new(differences, Intent::of_link(&name, change.clone()), async move {
+        commit(replica, &name, read_at, before.as_ref(), change).await
+    })
 }
 
 pub(super) fn find(handle: &Handle, name: &str) -> Option<Link> {
@@ -242,7 +299,8 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
         LinkChange::Define { definition, .. } => view.is_some_and(|view| view.link.definition == *definition),
         LinkChange::Pause => view.is_some_and(|view| view.link.paused),
         LinkChange::Resume => view.is_some_and(|view| !view.link.paused),
-        LinkChange::Remove | LinkChange::Rename(_) => view.is_none(),
+        LinkChange::Remove => view.is_none(),
+        LinkChange::Rename(new) => view.is_none() && broker.inspect().link(new).is_some(),
         LinkChange::Jobs(request, _) => broker
             .receivers()
             .work_queue(Receiver::of_link(name).name.as_str())
@@ -251,118 +309,5 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
             view.is_some_and(|view| broker.receivers().notes().get(view.slot, &note.key) == Some(&note.value))
         }
         LinkChange::Skip(until) => view.is_some_and(|view| view.link.marks.skipped == *until),
-    }
-}
-
-/// Validates a link's new definition, and that it may replace the previous one. A stream that the link reads need not exist yet.
-pub(super) fn checked_plan(
-    replica: &Replica,
-    request: &ChangeLink,
-    before: Option<&LinkView>,
-) -> Result<LinkPlan, Status> {
-    let name = request.name.as_str();
-    let read = |text: &str| {
-        LinkDefinition::from_json(text)
-            .and_then(|read| LinkPlan::new(name, read))
-            .map_err(|why| why.to_string())
-    };
-    let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
-    if let Some((option, since)) = plan.definition.new_option() {
-        check_cluster_version(replica, since, &format!("links with the option {option}"))?;
-    }
-    if plan.reads_tenant() {
-        check_cluster_version(replica, Capability::Tenants.since(), "links with fields of tenants")?;
-    }
-    let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
-    plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());
-    // Parse the definition again: `retire` added the old remote filters, which may have made it too long for the link's runner to read.
-    read(&plan.definition.to_json()).map_err(Status::invalid_argument)?;
-    if old.as_ref().is_none_or(|old| old.check_new().is_ok()) {
-        plan.check_new().map_err(|why| Status::invalid_argument(why.to_string()))?;
-    }
-    match old {
-        Some(old) if old.definition != plan.definition && request.action() == LinkAction::Add => {
-            return Err(refused(format!(
-                "the link {name} exists with another definition; change it with --replace"
-            )));
-        }
-        // The kind of target cannot change, because the waiting messages were queued for the handshakes of the old kind.
-        Some(old) if old.kind() != plan.kind() => {
-            return Err(refused(format!(
-                "the link {name} goes {}; for another kind of target, add another link",
-                old.kind()
-            )));
-        }
-        // A link that reads a stream must keep its filter and start. Changing them would read old messages again, or skip unread ones.
-        Some(old) if old.definition.reading() != plan.definition.reading() => {
-            return Err(refused(format!(
-                "the link {name} keeps its stream, its start and their filter; for others, add another link"
-            )));
-        }
-        Some(_) => {}
-        None => replica.read(|broker| check_room(broker, name))?,
-    }
-    if let Some(stream) = &plan.definition.from_stream
-        && let Start::Position(position) = start_of(&plan)?
-    {
-        let next = replica
-            .read(|broker| broker.receivers().stream(stream).map_or(1, |stream| stream.positions().end));
-        if position > next {
-            return Err(Status::invalid_argument(format!(
-                "since: the next position of {stream} is only {next}"
-            )));
-        }
-    }
-    Ok(plan)
-}
-
-fn start_of(plan: &LinkPlan) -> Result<Start, Status> {
-    let text = plan.definition.since.as_deref().unwrap_or("earliest");
-    read_start(text)
-        .ok_or_else(|| Status::invalid_argument(format!("since: {text:?} is no start; write {STARTS}")))
-}
-
-fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) -> Result<LinkChange, Status> {
-    let plan = checked_plan(replica, request, before)?;
-    Ok(LinkChange::Define {
-        definition: plan.definition.to_json().into(),
-        options: plan.options(),
-        filters: match &plan.definition.from_stream {
-            Some(stream) => vec![replica.read(|broker| stream_filter(broker, stream, &plan, before))?],
-            None => replica.read(|broker| subscriptions_with_certificates(broker, &plan)),
-        },
-    })
-}
-
-/// The filter with which a link reads a stream.
-fn stream_filter(
-    broker: &Broker,
-    name: &str,
-    plan: &LinkPlan,
-    before: Option<&LinkView>,
-) -> Result<TopicFilter, Status> {
-    super::streams::find(broker, name).map_err(|status| refused(status.message()))?;
-    let start = start_of(plan)?;
-    // Keep the filter of the existing subscription, because a different filter would read the stream's old messages again.
-    let kept = before.and_then(|view| broker.receivers().link_epochs(view.slot).pop()?.subscriptions.pop());
-    let (start, new) = (Some(start), subscriptions(broker, plan));
-    let filter = kept
-        .as_deref()
-        .and_then(StreamRequest::parse)
-        .map_or(new.first().map_or("#", TopicFilter::as_str), |kept| kept.filter);
-    topic_filter(&StreamRequest { name, start, notifies: false, filter }.text())
-}
-
-fn check_room(broker: &Broker, name: &str) -> Result<(), Status> {
-    if broker.receivers().link_count() >= MAX_LINKS {
-        return Err(refused(format!(
-            "a cluster has at most {MAX_LINKS} links; one link can have several filters"
-        )));
-    }
-    match link_client_id(name).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {
-        Some(id) => Err(refused(format!(
-            "a client has the session {id}; choose another name, or delete that session"
-        ))),
-        None => Ok(()),
     }
 }

@@ -9,8 +9,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use quartet_admin::plan::Draft;
 use quartet_admin::users::{AwaitEntry, Done};
 use quartet_admin::{Address, Perform};
+use quartet_broker::Intent;
+use quartet_broker::Switch;
 use quartet_broker::{
     AnnotationKey, Answer, AuditAction, BanTarget, Broker, Capability, ChangeRegistry, Changed,
     ClusterCommand, CookieId, LogIndex, NodeId, RegistryChange, Unchanged,
@@ -35,6 +38,9 @@ const LONGEST: Duration = Duration::from_secs(27);
 const COURTESY: Duration = Duration::from_secs(1);
 
 const POLL: Duration = Duration::from_millis(10);
+
+/// Annotations to set, or to delete.
+pub(super) type Annotations = Vec<(AnnotationKey, Option<Box<str>>)>;
 
 /// Whether a change grants or revokes access. This decides how long it waits for the other nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,13 +73,38 @@ impl Service {
         reach: Reach,
         explain: impl FnOnce(Unchanged) -> Status,
     ) -> Result<Changed, Status> {
+        self.commit_everywhere(self.deed(action, subject), change, reach, explain).await
+    }
+
+    pub(super) async fn commit_everywhere(
+        &self,
+        deed: Option<Box<AuditAction>>,
+        change: RegistryChange,
+        reach: Reach,
+        explain: impl FnOnce(Unchanged) -> Status,
+    ) -> Result<Changed, Status> {
         let deadline = Instant::now() + LONGEST;
         let bans_addresses =
             matches!(&change, RegistryChange::Ban(ban) if matches!(ban.target, BanTarget::Address(_)));
-        let Answer { index, outcome } = self.commit(self.deed(action, subject), change).await?;
+        let Answer { index, outcome } = self.commit(deed, change).await?;
         let changed = outcome.map_err(explain)?;
         self.confirm(index, reach, bans_addresses, deadline).await?;
         Ok(changed)
+    }
+
+    /// Drafts a call of [`Self::change_registry`].
+    pub(super) fn draft_registry<'a>(
+        &'a self,
+        differences: Vec<String>,
+        (action, subject): quartet_admin::Audited,
+        change: RegistryChange,
+        reach: Reach,
+        explain: impl FnOnce(Unchanged) -> Status + Send + 'a,
+    ) -> Draft<'a, Intent, Changed> {
+        let intent = self.replica().read(|broker| Intent::of_registry(broker, &change));
+        Draft::new(differences, intent, async move {
+            self.change_registry(action, &subject, change, reach, explain).await
+        })
     }
 
     /// Invalidates a sign-in cookie on all nodes.
@@ -92,7 +123,20 @@ impl Service {
         if keys.is_empty() {
             return Ok(());
         }
-        let answer = self.commit(None, RegistryChange::Annotate(keys, text.map(Box::from))).await?;
+        self.commit_annotations(RegistryChange::Annotate(keys, text.map(Box::from))).await
+    }
+
+    /// Sets or deletes annotations with different texts. Needs cluster version 7, unless there are none.
+    pub(super) async fn annotate_each(&self, annotations: Annotations) -> Result<(), Status> {
+        if annotations.is_empty() {
+            return Ok(());
+        }
+        self.commit_annotations(RegistryChange::Switch(Box::new(Switch { annotations, ..Switch::default() })))
+            .await
+    }
+
+    async fn commit_annotations(&self, change: RegistryChange) -> Result<(), Status> {
+        let answer = self.commit(None, change).await?;
         answer.outcome.map(drop).map_err(|_| refused("the cluster has no room to note who has made this change; use fewer owners in the files of quartet apply"))
     }
 

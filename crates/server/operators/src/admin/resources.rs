@@ -2,46 +2,44 @@
 //! module that implements [`ResourceKind`].
 //!
 //! ```text
-//!   the file's value ─► the handler's own checks ─► spelled as in an export ─► equal to the present one? ─► its operation
+//!   the file's value ─► the handler's own checks ─► spelled as in an export ─► equal to the present one? ─► the switch, or its operation
 //! ```
 
 mod acl;
 mod applied_file;
-mod collectors;
-mod limits;
-mod links;
+pub(super) mod collectors;
+mod compare;
+pub(super) mod declared_secrets;
+pub(super) mod limits;
+pub(super) mod links;
+mod owners;
 mod settings;
-mod stakes;
-mod tenants;
-mod users;
+mod stage;
+mod switch;
+pub(super) mod tenants;
+pub(super) mod users;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quartet_acl::AccessList;
 use quartet_admin::Perform;
+use quartet_admin::plan::objection;
 use quartet_admin::resources::{
-    Applied, ApplyResources, CompareResources, Comparisons, Difference, Kind, ListResources, Resource,
-    Resources,
+    Applied, ApplyResources, Difference, Kind, ListResources, Resource, Resources,
 };
-use quartet_broker::{
-    AnnotationKey, Broker, Capability, CollectorKind, MAX_EDITS, Page, RegistryChange, Settings,
-};
+use quartet_broker::{AnnotationKey, Broker, Capability, CollectorKind, Page, RegistryChange, Settings};
 use quartet_replica::Replica;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tonic::{Code, Status};
 
-use super::scan::in_turn;
+use super::registry::Annotations;
 use super::service::{Service, check_cluster_version, refused};
-use stakes::Stakes;
+use switch::Together;
 
 /// How long `quartet apply` waits for a newly formed cluster to reach the newest cluster version, after it has begun to serve.
 const FIRST_UPGRADE: Duration = Duration::from_secs(10);
-
-/// The maximum number of owners (`quartet apply` files) of one resource. Every node keeps their names in memory.
-const MOST_OWNERS: usize = 32;
 
 /// How `quartet apply` reads, compares and changes one kind of resource. Values are JSON in the form of an export, and null means that the
 /// resource does not exist.
@@ -51,7 +49,7 @@ trait ResourceKind: Send + Sync {
 
     fn present(&self, broker: &Broker, name: &str) -> Value;
 
-    /// Returns the value that the resource would have after the change, and a description of what the change would destroy, if anything.
+    /// Returns the value that the resource would have after the change, and why that needs force even if it costs no message.
     fn wanted(
         &self,
         outlook: &mut Outlook,
@@ -60,7 +58,12 @@ trait ResourceKind: Send + Sync {
     ) -> Result<(Value, Option<String>), Status>;
 
     /// Runs the checks that are cheaper for all resources of a request together. Returns the error messages by resource name.
-    fn obstacles(&self, _replica: &Replica, _resources: &[Resource]) -> BTreeMap<String, String> {
+    fn obstacles(
+        &self,
+        _replica: &Replica,
+        _resources: &[Resource],
+        _owner: &str,
+    ) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
 
@@ -72,7 +75,10 @@ trait ResourceKind: Send + Sync {
         usize::MAX
     }
 
-    /// Applies `changes` to the cluster, and returns warnings for the operator.
+    /// Adds a change to those that are planned or made together. `after` is the value that `wanted` has returned.
+    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status>;
+
+    /// Applies `changes` to the cluster one by one, and returns warnings for the operator.
     fn make<'a>(
         &'a self,
         service: &'a Service,
@@ -81,12 +87,16 @@ trait ResourceKind: Send + Sync {
     ) -> BoxFuture<'a, Result<Vec<String>, Status>>;
 }
 
-/// The cluster's expected state when a resource is applied, including the file's earlier changes to the settings and the ACL.
+/// The cluster's expected state when a resource is applied, including the file's earlier changes.
 struct Outlook {
     replica: Replica,
     settings: Settings,
-    acl: AccessList,
-    stakes: Stakes,
+
+    /// See [`CompareResources::pruned`].
+    pruned: BTreeMap<String, u64>,
+    warnings: Vec<String>,
+    /// What to note once the compared resources are applied.
+    notes: Annotations,
 }
 
 fn rules_of(kind: Kind) -> Box<dyn ResourceKind> {
@@ -109,77 +119,29 @@ impl Perform<ListResources> for Service {
         let listed = |name: String| {
             let value = Some(self.replica().read(|broker| rules.present(broker, &name)))
                 .filter(|value| !value.is_null())?;
-            let owners = owners(self.replica(), rules.origin(&name, &value));
+            let owners = owners::listed(self.replica(), rules.origin(&name, &value));
             Some((Resource { name, value }, owners))
         };
         Ok(Resources { resources: items.into_iter().filter_map(listed).collect(), next })
     }
 }
 
-impl Perform<CompareResources> for Service {
-    async fn perform(
-        &self,
-        CompareResources { kind, resources, earlier, owner }: CompareResources,
-    ) -> Result<Comparisons, Status> {
-        if resources.len() > MAX_EDITS {
-            return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} resources")));
-        }
-        self.check_current()?;
-        let replica = self.replica().clone();
-        in_turn(move || {
-            let (settings, acl) =
-                replica.read(|broker| (broker.settings().clone(), broker.access().list.clone()));
-            let (rules, mut outlook) = (
-                rules_of(kind),
-                Outlook { replica: replica.clone(), settings, acl, stakes: Stakes::default() },
-            );
-            for (kind, resource) in &earlier {
-                match kind {
-                    Kind::Acl => outlook.acl = acl::read(&resource.value)?,
-                    _ => outlook.settings = settings::changed(&outlook.settings, resource)?,
-                }
-            }
-            let mut obstacles = rules.obstacles(&replica, &resources);
-            let compare = |resource: &Resource| {
-                obstacles.remove(&resource.name).map_or(Ok(()), Err)?;
-                difference(&*rules, &mut outlook, resource, &owner)
-                    .map_err(|status| status.message().to_owned())
-            };
-            let results = resources.iter().map(compare).collect();
-            Ok(Comparisons { results, room: replica.read(|broker| rules.room(broker, &outlook.settings)) })
-        })
-        .await?
-    }
-}
-
 impl Perform<ApplyResources> for Service {
-    async fn perform(
-        &self,
-        ApplyResources { kind, resources, owner, force }: ApplyResources,
-    ) -> Result<Applied, Status> {
-        self.check_appliable(&owner).await?;
-        // Commit an empty change to bring this node up to date: the previous request may have been handled by another node, or by the
-        // leader.
-        self.commit(None, RegistryChange::Annotate(Vec::new(), None)).await?;
-        let compared = self
-            .perform(CompareResources {
-                kind,
-                resources: resources.clone(),
-                earlier: Vec::new(),
-                owner: owner.clone(),
-            })
-            .await?;
-        let (rules, mut changes) = (rules_of(kind), Vec::new());
-        for (resource, result) in resources.into_iter().zip(compared.results) {
-            let fault = |why| refused(format!("{} {:?}: {why}", kind.section(), resource.name));
-            match result.map_err(fault)? {
-                Some(Difference { loss: Some(loss), .. }) if !force => {
-                    return Err(fault(format!("{loss}; that needs --force")));
-                }
-                Some(difference) => changes.push((resource, difference)),
-                None => {}
-            }
+    async fn perform(&self, request: ApplyResources) -> Result<Applied, Status> {
+        let (kind, owner, force, rules) =
+            (request.kind, request.owner.clone(), request.force, rules_of(request.kind));
+        self.catch_up(&owner).await?;
+        let compare::Changes { mut changes, before, after } = self.changes_of(request).await?;
+        if !force
+            && let Some(why) = objection(
+                &self
+                    .losses_of(compare::results(kind, changes.iter().map(|(one, change)| (one, change))))
+                    .await?,
+            )
+        {
+            return Err(refused(format!("{}: {why}. That needs --force", kind.section())));
         }
+        self.annotate_each(before).await?;
         let mut shared = BTreeMap::<_, Vec<_>>::new();
         for (resource, Difference { before, owners, .. }) in &changes {
             if let Some(owners) = owners {
@@ -190,7 +152,8 @@ impl Perform<ApplyResources> for Service {
             self.annotate(keys, Some(&owners)).await?;
         }
         changes.retain(|(_, change)| change.before != change.after);
-        Ok(Applied { warnings: self.make(&*rules, &changes, &owner, force).await? })
+        let warnings = self.make(&*rules, &changes, &owner, force).await?;
+        self.annotate_each(after).await.map(|()| Applied { warnings })
     }
 }
 
@@ -232,6 +195,12 @@ impl Service {
         self.check_serving().map_err(|why| Status::unavailable(why.message()))
     }
 
+    /// Commits an empty change to bring this node up to date: the previous request may have been handled by another node, or by the leader.
+    async fn catch_up(&self, owner: &str) -> Result<(), Status> {
+        self.check_appliable(owner).await?;
+        self.commit(None, RegistryChange::Annotate(Vec::new(), None)).await.map(drop)
+    }
+
     async fn check_appliable(&self, owner: &str) -> Result<(), Status> {
         self.check_current()?;
         let deadline = Instant::now() + FIRST_UPGRADE;
@@ -242,42 +211,6 @@ impl Service {
         quartet_link::check_name("file's owner", owner)
             .map_err(|why| Status::invalid_argument(why.to_string()))
     }
-}
-
-/// Compares a resource in the file of `owner` with the cluster. Returns `None` if nothing changes. A file that declares a resource created
-/// by another file becomes a co-owner, and only the last owner's removal deletes the resource.
-fn difference(
-    rules: &dyn ResourceKind,
-    outlook: &mut Outlook,
-    resource: &Resource,
-    owner: &str,
-) -> Result<Option<Difference>, Status> {
-    let before = outlook.replica.read(|broker| rules.present(broker, &resource.name));
-    let all = owners(&outlook.replica, rules.origin(&resource.name, &before).filter(|_| !before.is_null()));
-    let others = Vec::from_iter(all.iter().filter(|one| *one != owner).cloned());
-    let is_owner = others.len() < all.len();
-    if resource.value.is_null() && all != [owner] {
-        return Ok(is_owner.then(|| Difference {
-            after: before.clone(),
-            before,
-            loss: None,
-            owners: Some(others),
-        }));
-    }
-    if others.len() >= MOST_OWNERS {
-        return Err(refused(format!(
-            "the files of {MOST_OWNERS} other owners name it; keep it in one of them"
-        )));
-    }
-    let owners = (!is_owner && !others.is_empty()).then(|| [others, vec![owner.to_owned()]].concat());
-    let (after, loss) = rules.wanted(outlook, resource, &before)?;
-    Ok((before != after || owners.is_some()).then_some(Difference { before, after, loss, owners }))
-}
-
-fn owners(replica: &Replica, origin: Option<AnnotationKey>) -> Vec<String> {
-    replica
-        .read(|broker| Some(broker.registry().annotation(&origin?)?.split(' ').map(str::to_owned).collect()))
-        .unwrap_or_default()
 }
 
 fn fields<T: DeserializeOwned>(value: &Value) -> Result<T, Status> {

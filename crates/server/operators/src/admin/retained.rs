@@ -2,16 +2,19 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_admin::Perform;
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::retained::{
     GetRetained, ListRetained, Publisher, RemoveRetained, Removed, Retained, RetainedMessage, RetainedSummary,
 };
 use quartet_admin::sessions::page_size;
 use quartet_broker::{Broker, Message};
+use quartet_broker::{Cause, Intent, Loser, MessageLoss};
 use quartet_link::message_json::MessageJson;
 use quartet_packet::Topic;
 use tonic::Status;
 
 use super::clock::rfc3339;
+use super::plan::Prepared;
 use super::scan;
 use super::service::{Service, refused, topic_filter, topic_name};
 use super::viewer::Viewer;
@@ -39,7 +42,7 @@ pub(super) fn summary(viewer: &Viewer, topic: &Topic, detail: Detail) -> Option<
     let message = is_read.then(|| viewer.replica.message(retained.handle)).flatten();
     let start = message
         .as_ref()
-        .filter(|_| detail == Detail::Value)
+        .filter(|_| detail == Detail::Value && !viewer.is_denied(topic.as_str()))
         .and_then(|message| message.payload.chunks(LISTED_BYTES).next());
     let is_visible = viewer.may_see(topic.as_str());
     Some(RetainedSummary {
@@ -87,7 +90,13 @@ impl Perform<ListRetained> for Service {
 impl Perform<GetRetained> for Service {
     async fn perform(&self, GetRetained { topic }: GetRetained) -> Result<RetainedMessage, Status> {
         let (replica, asked) = (self.replica().clone(), topic_name(&topic)?);
-        let is_visible = Viewer::of_request(&replica).may_see(&topic);
+        let viewer = Viewer::of_request(&replica);
+        if viewer.is_denied(&topic) {
+            return Err(Status::permission_denied(format!(
+                "the ACL denies {topic:?} to you; quartet acl test names the rule"
+            )));
+        }
+        let is_visible = viewer.may_see(&topic);
         let read = move || {
             let retained = replica.read(|broker| broker.retained(&asked).cloned())?;
             let whole = replica.message(retained.handle)?;
@@ -109,8 +118,8 @@ impl Perform<GetRetained> for Service {
 
 /// The log command names each message to remove, because a filter could match a million messages in one entry. So a removal is not atomic:
 /// messages that are published in the meantime stay.
-impl Perform<RemoveRetained> for Service {
-    async fn perform(&self, request: RemoveRetained) -> Result<Removed, Status> {
+impl Prepare<RemoveRetained> for Service {
+    async fn prepare(&self, request: RemoveRetained) -> Prepared<'_, Removed> {
         let RemoveRetained { filter, from, limit } = request;
         // The cluster generates `$SYS` messages from its state. A removed one would be missing until its value changes.
         if filter == "$SYS" || filter.starts_with("$SYS/") {
@@ -126,10 +135,18 @@ impl Perform<RemoveRetained> for Service {
         let messages: Vec<_> =
             page.items.into_iter().map(|message| (message.topic, message.number)).collect();
         let removed = messages.len() as u64;
-        if removed > 0 {
-            self.replica().remove_retained(messages).await.map_err(refused)?;
-            tracing::info!(filter, removed, "an operator has removed retained messages");
-        }
-        Ok(Removed { removed, next: page.next })
+        let intent = Intent {
+            deletions: vec![MessageLoss::new(Loser::Retained, Cause::Deleted, removed)],
+            ..Intent::default()
+        };
+        let preview = Some(Removed { removed: 0, next: page.next.clone() });
+        let draft = Draft::new(Vec::new(), intent, async move {
+            if removed > 0 {
+                self.replica().remove_retained(messages).await.map_err(refused)?;
+                tracing::info!(filter, removed, "an operator has removed retained messages");
+            }
+            Ok(Removed { removed, next: page.next })
+        });
+        Ok(Draft { preview, ..draft })
     }
 }

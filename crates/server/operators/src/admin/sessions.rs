@@ -2,10 +2,12 @@
 
 use quartet_admin::Perform;
 use quartet_admin::access::{Action, Decision, TestAccess};
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::sessions::{
     EndSession, Ended, FindSession, FoundSession, GetSession, ListClients, ListSessions, ListSubscriptions,
     Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
+use quartet_broker::Intent;
 use quartet_broker::{
     Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch, StreamRequest,
     SubscriptionSummary, Timestamp,
@@ -15,6 +17,7 @@ use quartet_replica::MemberStatus;
 use quartet_replica::Replica;
 use tonic::Status;
 
+use super::plan::Prepared;
 use super::service::{Service, refused, topic_name};
 use super::session::{kind, session, subscription, user};
 use super::status::node_name;
@@ -97,8 +100,8 @@ impl Perform<GetSession> for Service {
     }
 }
 
-impl Perform<EndSession> for Service {
-    async fn perform(&self, EndSession { client_id }: EndSession) -> Result<Ended, Status> {
+impl Prepare<EndSession> for Service {
+    async fn prepare(&self, EndSession { client_id }: EndSession) -> Prepared<'_, Ended> {
         if let Some(receiver) = self.replica().read(|broker| broker.receivers().receiver(&client_id))
             && let Some(command) = removal(&receiver)
         {
@@ -107,11 +110,19 @@ impl Perform<EndSession> for Service {
                 receiver.kind.name()
             )));
         }
-        let ended = self.replica().end_session(&client_id).await.map_err(refused)?;
-        if ended {
-            tracing::info!(client_id, "an operator has ended the session of this client");
-        }
-        Ok(Ended { ended })
+        let found = self.replica().read(|broker| broker.inspect().last_connect(&client_id));
+        let lines = found.map(|_| format!("- session {client_id:?}")).into_iter().collect();
+        Ok(Draft::new(
+            lines,
+            Intent { ended_sessions: [client_id.clone()].into(), ..Intent::default() },
+            async move {
+                let ended = self.replica().end_session(&client_id).await.map_err(refused)?;
+                if ended {
+                    tracing::info!(client_id, "an operator has ended the session of this client");
+                }
+                Ok(Ended { ended })
+            },
+        ))
     }
 }
 

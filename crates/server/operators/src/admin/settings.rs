@@ -6,15 +6,18 @@
 use std::time::Duration;
 
 use quartet_admin::Perform;
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::settings::{self as answers, ChangeSettings, GetSettings, Setting};
+use quartet_broker::Intent;
 use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
 use quartet_replica::{Replica, Role};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
+use super::plan::Prepared;
 use super::service::{Service, refused};
 use super::sparkplug::remove_certificates;
-use crate::backlog::lowering;
+
 use quartet_configuration::settings;
 
 /// The time after which a settings change is proposed again, because a proposal can be lost when the leader changes.
@@ -33,10 +36,30 @@ impl Perform<GetSettings> for Service {
     }
 }
 
-impl Perform<ChangeSettings> for Service {
-    async fn perform(&self, request: ChangeSettings) -> Result<answers::Settings, Status> {
-        let (now, before) = change(self.replica(), &self.changes, &request).await?;
-        Ok(answers::Settings { cluster_id: self.cluster_id(), settings: listed(&now, &before) })
+impl Prepare<ChangeSettings> for Service {
+    async fn prepare(&self, request: ChangeSettings) -> Prepared<'_, answers::Settings> {
+        let (alone, replica) = (self.changes.lock().await, self.replica());
+        if replica.status().role != Role::Leader {
+            return Err(Status::aborted("this node does not lead"));
+        }
+        let before = read(replica).await;
+        let wanted = settings::changed(&before, &request.assignments).map_err(refused)?;
+        settings::check_known(&wanted, replica.inspect(Broker::cluster_version).await).map_err(refused)?;
+        let settings = listed(&wanted, &before);
+        let lines = settings.iter().filter(|setting| setting.changed).map(|setting| {
+            let [before, after] =
+                [&setting.before, &setting.value].map(|value| value.as_deref().unwrap_or("never"));
+            format!("~ {}: {before} -> {after}", setting.key)
+        });
+        Ok(Draft::new(
+            lines.collect(),
+            Intent { settings: Some(wanted.clone()), ..Intent::default() },
+            async move {
+                let _alone = alone;
+                change(replica, &before, &wanted, commit(replica, &before, &wanted)).await?;
+                Ok(answers::Settings { cluster_id: self.cluster_id(), settings })
+            },
+        ))
     }
 }
 
@@ -66,49 +89,40 @@ async fn read(replica: &Replica) -> Settings {
     replica.inspect(|broker| broker.settings().clone()).await
 }
 
-/// Changes cluster settings, and returns the new and the old settings. Holds the lock `alone`, so that only one change runs at a time.
-///
-/// # Errors
-/// ABORTED if this node does not lead, FAILED_PRECONDITION with the faults of the request, one a line.
-async fn change(
+/// Runs `commit`, which changes the settings from `before` to `wanted`, with the work that a node does around such a change.
+pub(super) async fn change(
     replica: &Replica,
-    alone: &tokio::sync::Mutex<()>,
-    request: &ChangeSettings,
-) -> Result<(Settings, Settings), Status> {
-    let _alone = alone.lock().await;
-    if replica.status().role != Role::Leader {
-        return Err(Status::aborted("this node does not lead"));
-    }
-    let before = read(replica).await;
-    let wanted = settings::changed(&before, &request.assignments).map_err(refused)?;
-    settings::check_known(&wanted, replica.inspect(Broker::cluster_version).await).map_err(refused)?;
-    if let Some(loss) = replica.read(|broker| lowering::loss(broker, &wanted)) {
-        if !request.force {
-            return Err(refused(format!(
-                "{loss}; nothing is changed. Let the receivers catch up first, or accept the loss with --force (over HTTP: force=true)"
-            )));
-        }
-        tracing::warn!("settings: an operator has accepted that {loss}");
-    }
+    before: &Settings,
+    wanted: &Settings,
+    commit: impl Future<Output = Result<(), Status>>,
+) -> Result<(), Status> {
     // Remove stale Sparkplug certificates (retained copies of birth messages), which an earlier release or an interrupted change may have
     // left.
     if wanted.sparkplug_aware && !before.sparkplug_aware {
         remove_certificates(replica).await?;
     }
-    if timeout(MAXIMUM_WAIT, propose(replica, &wanted)).await.is_err() {
-        return Err(refused(format!(
-            "the change was not committed within {} s and may still come: see quartet cluster status, then quartet \
-             settings",
-            MAXIMUM_WAIT.as_secs()
-        )));
-    }
-    for setting in listed(&wanted, &before).into_iter().filter(|setting| setting.changed) {
+    commit.await?;
+    for setting in listed(wanted, before).into_iter().filter(|setting| setting.changed) {
         tracing::info!("settings: {} = {}", setting.key, setting.value.as_deref().unwrap_or("never"));
     }
     if before.sparkplug_aware && !wanted.sparkplug_aware {
         remove_certificates(replica).await?;
     }
-    Ok((wanted, before))
+    Ok(())
+}
+
+async fn commit(replica: &Replica, before: &Settings, wanted: &Settings) -> Result<(), Status> {
+    if ![before, wanted].contains(&&read(replica).await) {
+        return Err(refused(
+            "another operator has changed the settings at the same time; look at them, and try again",
+        ));
+    }
+    timeout(MAXIMUM_WAIT, propose(replica, wanted)).await.map_err(|_| {
+        refused(format!(
+            "the change was not committed within {} s and may still come: see quartet cluster status, then quartet settings",
+            MAXIMUM_WAIT.as_secs()
+        ))
+    })
 }
 
 /// Proposes the settings until they are applied here.

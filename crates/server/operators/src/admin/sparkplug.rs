@@ -87,6 +87,14 @@ pub(super) async fn remove_certificates(replica: &Replica) -> Result<(), Status>
     Ok(())
 }
 
+/// Counts what [`remove_certificates`] would remove. Blocks.
+pub(super) fn count_certificates(replica: &Replica) -> u64 {
+    let Ok(filter) = topic_filter("$sparkplug/#") else { return 0 };
+    let page = |from: &str| replica.read(|broker| broker.inspect().retained_page(&filter, from, PAGE));
+    let pages = std::iter::successors(Some(page("")), |last| last.next.as_deref().map(page));
+    pages.flat_map(|page| page.items).filter(|item| is_own(replica, &item.topic)).count() as u64
+}
+
 /// Whether the retained message on `topic` is a Sparkplug certificate that this cluster published. Clients, bridges and imports may have
 /// retained messages under `$sparkplug` too.
 fn is_own(replica: &Replica, topic: &Topic) -> bool {

@@ -1,6 +1,7 @@
 //! Shows and changes streams.
 
 use quartet_admin::Perform;
+use quartet_admin::plan::Prepare;
 use quartet_admin::streams::{
     AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamValues, Streams,
 };
@@ -13,8 +14,8 @@ use tonic::Status;
 
 use super::clock::Clock;
 use super::collectors::{collected_filter, not_found, seconds};
+use super::plan::Prepared;
 use super::service::{Service, refused};
-use quartet_units::words;
 
 const KIND: CollectorKind = CollectorKind::Stream;
 
@@ -36,20 +37,17 @@ impl Perform<GetStream> for Service {
     }
 }
 
-impl Perform<AddStream> for Service {
-    async fn perform(&self, AddStream { name, body }: AddStream) -> Result<Stream, Status> {
-        self.add_collector(&name, of_new(&body)?).await?;
-        self.perform(GetStream { name }).await
+impl Prepare<AddStream> for Service {
+    async fn prepare(&self, AddStream { name, body }: AddStream) -> Prepared<'_, Stream> {
+        Ok(self.add_collector(&name, of_new(&body)?)?.then(|()| self.perform(GetStream { name })))
     }
 }
 
-impl Perform<ChangeStream> for Service {
-    async fn perform(&self, ChangeStream { name, body }: ChangeStream) -> Result<Stream, Status> {
-        self.change_collector(KIND, &name, |broker| {
-            changed(find(broker, &name)?.rules.clone(), &body).map(LinkChange::Collect)
-        })
-        .await?;
-        self.perform(GetStream { name }).await
+impl Prepare<ChangeStream> for Service {
+    async fn prepare(&self, ChangeStream { name, body }: ChangeStream) -> Prepared<'_, Stream> {
+        let change =
+            |broker: &Broker| changed(find(broker, &name)?.rules.clone(), &body).map(LinkChange::Collect);
+        Ok(self.change_collector(KIND, &name, change)?.then(|()| self.perform(GetStream { name })))
     }
 }
 
@@ -59,23 +57,17 @@ pub(super) fn reading_link(broker: &Broker, is_meant: impl Fn(&str) -> bool) -> 
     broker.inspect().links().find(|view| LinkDefinition::from_json(&view.link.definition).is_ok_and(reads_it))
 }
 
-impl Perform<RemoveStream> for Service {
-    async fn perform(&self, RemoveStream { name, force }: RemoveStream) -> Result<Stream, Status> {
+impl Prepare<RemoveStream> for Service {
+    async fn prepare(&self, RemoveStream { name, force: _ }: RemoveStream) -> Prepared<'_, Stream> {
         let last_seen = self.perform(GetStream { name: name.clone() }).await?;
         let plan = |broker: &Broker| match reading_link(broker, |stream| stream == name) {
             Some(view) => Err(refused(format!(
                 "the link {} reads this stream, and would get nothing more; remove it first",
                 view.name
             ))),
-            None if last_seen.messages > 0 && !force => {
-                let messages = words::count(last_seen.messages, "message");
-                Err(refused(format!(
-                    "the stream has {messages}; to delete them, add --force (over HTTP: ?force=true)"
-                )))
-            }
             None => Ok(LinkChange::Remove),
         };
-        self.change_collector(KIND, &name, plan).await.map(|()| last_seen)
+        Ok(self.change_collector(KIND, &name, plan)?.map(|()| last_seen))
     }
 }
 

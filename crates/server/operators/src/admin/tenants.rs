@@ -7,20 +7,23 @@ pub(super) mod new_names;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_admin::Perform;
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::tenants::{
     AddTenant, ChangeTenant, ChangedTenant, DisableTenant, EnableTenant, RemoveTenant, RemovedTenant,
     TenantFields,
 };
+use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, Expects, MAX_TENANTS, Quota, RegistryChange, RejectReason, Tenant, TenantEdit,
-    Unchanged,
+    Broker, Capability, Expects, MAX_TENANTS, RegistryChange, RejectReason, Tenant, TenantEdit, Unchanged,
 };
 use quartet_units::words;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
+use super::plan::{Prepared, differences};
 use super::registry::Reach;
+use super::resources::tenants::value_of;
 use super::scan::in_turn;
 use super::service::{Service, check_cluster_version, refused};
 use super::streams::reading_link;
@@ -31,8 +34,8 @@ const REMOVAL_WAIT: Duration = Duration::from_secs(2);
 
 const POLL: Duration = Duration::from_millis(10);
 
-impl Perform<AddTenant> for Service {
-    async fn perform(&self, AddTenant { body }: AddTenant) -> Result<ChangedTenant, Status> {
+impl Prepare<AddTenant> for Service {
+    async fn prepare(&self, AddTenant { body }: AddTenant) -> Prepared<'_, ChangedTenant> {
         let edit = TenantEdit { expects: Expects::Absent, ..fields::edit(&body)? };
         let (replica, name) = (self.replica().clone(), body.name);
         if let Some((_, why)) =
@@ -40,15 +43,15 @@ impl Perform<AddTenant> for Service {
         {
             return Err(refused(why));
         }
-        self.edit_tenant("tenant add", edit).await
+        self.edit_tenant("tenant add", edit)
     }
 }
 
-impl Perform<ChangeTenant> for Service {
-    async fn perform(
+impl Prepare<ChangeTenant> for Service {
+    async fn prepare(
         &self,
-        ChangeTenant { name, force, body }: ChangeTenant,
-    ) -> Result<ChangedTenant, Status> {
+        ChangeTenant { name, force: _, body }: ChangeTenant,
+    ) -> Prepared<'_, ChangedTenant> {
         if !body.name.is_empty() && body.name != name {
             return Err(Status::invalid_argument(
                 "a tenant keeps its name, which is a part of all its topics",
@@ -56,27 +59,25 @@ impl Perform<ChangeTenant> for Service {
         }
         self.replica().read(|broker| named(broker, &name))?;
         let edit = TenantEdit { expects: Expects::Present, ..fields::edit(&TenantFields { name, ..body })? };
-        if let Some(loss) = self.replica().read(|broker| loss_by(broker, &edit)).filter(|_| !force) {
-            return Err(refused(format!("{loss}; that needs --force")));
-        }
-        self.edit_tenant("tenant change", edit).await
+
+        self.edit_tenant("tenant change", edit)
     }
 }
 
-impl Perform<DisableTenant> for Service {
-    async fn perform(&self, DisableTenant { name }: DisableTenant) -> Result<ChangedTenant, Status> {
-        self.edit_tenant("tenant disable", set_disabled(name, true)).await
+impl Prepare<DisableTenant> for Service {
+    async fn prepare(&self, DisableTenant { name }: DisableTenant) -> Prepared<'_, ChangedTenant> {
+        self.edit_tenant("tenant disable", set_disabled(name, true))
     }
 }
 
-impl Perform<EnableTenant> for Service {
-    async fn perform(&self, EnableTenant { name }: EnableTenant) -> Result<ChangedTenant, Status> {
-        self.edit_tenant("tenant enable", set_disabled(name, false)).await
+impl Prepare<EnableTenant> for Service {
+    async fn prepare(&self, EnableTenant { name }: EnableTenant) -> Prepared<'_, ChangedTenant> {
+        self.edit_tenant("tenant enable", set_disabled(name, false))
     }
 }
 
-impl Perform<RemoveTenant> for Service {
-    async fn perform(&self, RemoveTenant { name, force }: RemoveTenant) -> Result<RemovedTenant, Status> {
+impl Prepare<RemoveTenant> for Service {
+    async fn prepare(&self, RemoveTenant { name, force }: RemoveTenant) -> Prepared<'_, RemovedTenant> {
         let replica = self.replica();
         self.check_serving()?;
         let tenant = replica.read(|broker| named(broker, &name))?;
@@ -88,30 +89,46 @@ impl Perform<RemoveTenant> for Service {
                 link.name
             )));
         }
-        let has = || replica.read(|broker| contents(broker, &tenant));
-        let (deleted, change) = (has(), RegistryChange::RemoveTenant { id: tenant.id, deletes: force });
-        let explain = |Unchanged { why, .. }| match why == RejectReason::InUse {
+        let (deleted, change) = (
+            replica.read(|broker| contents(broker, &tenant, 0)),
+            RegistryChange::RemoveTenant { id: tenant.id, deletes: force },
+        );
+        let lines = vec![[&[format!("- tenant {name}")], &deleted[..]].concat().join(", ")];
+        let (id, audited) = (tenant.id, ("tenant remove", name.clone()));
+        let explain = move |Unchanged { why, .. }| match why == RejectReason::InUse {
             true => refused(format!(
                 "removing {name} deletes {}; add --force for that, or keep them with quartet tenant disable",
-                has().join(", ")
+                replica.read(|broker| contents(broker, &tenant, 0)).join(", ")
             )),
             false => missing(&name),
         };
-        self.change_registry("tenant remove", &name, change, Reach::Withdraws, explain).await?;
-        let gone = async {
-            while replica.read(|broker| broker.registry().tenants().get(tenant.id).is_some()) {
-                sleep(POLL).await;
-            }
-        };
-        Ok(RemovedTenant { deleted, finished: timeout(REMOVAL_WAIT, gone).await.is_ok() })
+        Ok(self.draft_registry(lines, audited, change, Reach::Withdraws, explain).then(move |_| async move {
+            let gone = async {
+                while replica.read(|broker| broker.registry().tenants().get(id).is_some()) {
+                    sleep(POLL).await;
+                }
+            };
+            Ok(RemovedTenant { deleted, finished: timeout(REMOVAL_WAIT, gone).await.is_ok() })
+        }))
     }
 }
 
 impl Service {
-    async fn edit_tenant(&self, action: &str, edit: TenantEdit) -> Result<ChangedTenant, Status> {
+    fn edit_tenant(&self, action: &'static str, edit: TenantEdit) -> Prepared<'_, ChangedTenant> {
+        check_cluster_version(self.replica(), Capability::Tenants.since(), "tenants")?;
         let name = edit.name.clone();
-        let warnings = self.edit_tenants(action, vec![edit]).await?;
-        Ok(ChangedTenant { tenant: self.tenant(&name)?, warnings })
+        let (before, after) = match (self.replica().read(|broker| named(broker, &name)), edit.expects) {
+            (Err(missing), Expects::Present) => return Err(missing),
+            (Err(_), _) => (Value::Null, json!({})),
+            (Ok(tenant), _) => {
+                (value_of(&tenant), value_of(&edit.clone().applied_to(Tenant::clone(&tenant))))
+            }
+        };
+        let intent = Intent { tenants: vec![edit.clone()], ..Intent::default() };
+        Ok(Draft::new(differences(&format!("tenant {name}"), &before, &after), intent, async move {
+            let warnings = self.edit_tenants(action, vec![edit]).await?;
+            Ok(ChangedTenant { tenant: self.tenant(&name)?, warnings })
+        }))
     }
 
     /// Commits all tenant edits in one log entry, and returns warnings for the operator.
@@ -168,9 +185,13 @@ pub(super) fn referred_to(broker: &Broker, name: &str) -> Result<Arc<Tenant>, St
         .map_err(|_| refused(format!("there is no tenant {name:?}; add it with quartet tenant add")))
 }
 
-/// Lists what removing the tenant would delete, as texts such as "3 users".
-pub(super) fn contents(broker: &Broker, tenant: &Tenant) -> Vec<String> {
-    let used = broker.tenant_use(tenant);
+/// Lists what removing the tenant would delete, as texts such as "3 users". `pruned` of its users, streams and work queues are
+/// removed before.
+pub(super) fn contents(broker: &Broker, tenant: &Tenant, pruned: u64) -> Vec<String> {
+    let mut used = broker.tenant_use(tenant);
+    if pruned == used.users + used.streams + used.queues {
+        (used.users, used.streams, used.queues) = (0, 0, 0);
+    }
     let tokens = broker.registry().tokens().filter(|token| token.tenant == Some(tenant.id)).count() as u64;
     let all = [
         (used.users, "user"),
@@ -183,16 +204,6 @@ pub(super) fn contents(broker: &Broker, tenant: &Tenant) -> Vec<String> {
         (used.retained_messages, "retained message"),
     ];
     all.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| words::count(count, what)).collect()
-}
-
-/// Returns a warning if `edit` lowers the tenant's quota of stored bytes below its usage, which would drop messages.
-pub(super) fn loss_by(broker: &Broker, edit: &TenantEdit) -> Option<String> {
-    let tenant = broker.registry().tenants().named(&edit.name)?;
-    let quota = edit.quotas.iter().find(|(quota, _)| *quota == Quota::StoredBytes)?.1?;
-    let used = broker.tenant_use(tenant).stored_bytes;
-    (quota < used.min(tenant.quota(Quota::StoredBytes).unwrap_or(u64::MAX))).then(|| {
-        format!("{} stores {}, so its queues and streams would drop messages", edit.name, words::size(used))
-    })
 }
 
 fn set_disabled(name: String, is_disabled: bool) -> TenantEdit {

@@ -15,12 +15,9 @@ use super::retained::{Detail, summary};
 use super::scan::{LONGEST, in_turn};
 use super::service::{Service, topic_filter};
 use super::sessions::check_search;
-use super::traffic::{check_prefix, summed};
+use super::traffic::{check_prefix, is_current, summed};
 use super::viewer::Viewer;
 use walk::{sort_key, walk};
-
-/// A node records a message before the cluster retains it, and by its own clock. Within this many milliseconds their order is unknown.
-const ORDER_UNKNOWN: u64 = 1000;
 
 impl Perform<ListTopicTree> for Service {
     async fn perform(&self, request: ListTopicTree) -> Result<TopicTree, Status> {
@@ -69,11 +66,7 @@ impl Perform<ListTopicTree> for Service {
 fn entry(branch: Branch, viewer: &Viewer) -> TreeEntry {
     match Topic::try_from(branch.path.as_str()).ok().filter(|_| viewer.may_see(&branch.path)) {
         Some(topic) => {
-            // Leave out a last value that a retained message has outdated: a will, a link's message, or one that a stopped node has forgotten.
-            let set_at = viewer.replica.read(|broker| broker.retained(&topic)?.date());
-            let age = set_at.map(|at| viewer.replica.date().0.saturating_sub(at.0));
-            let last =
-                branch.last.filter(|last| age.is_none_or(|age| last.milliseconds_ago <= age + ORDER_UNKNOWN));
+            let last = branch.last.filter(|last| is_current(&viewer.replica, &branch.path, last));
             TreeEntry { branch: Branch { last, ..branch }, retained: summary(viewer, &topic, Detail::Value) }
         }
         None => TreeEntry { branch: Branch { last: None, ..branch }, retained: None },

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use quartet_admin::Perform;
+use quartet_admin::traffic::LastValue;
 use quartet_admin::traffic::{
     BRANCHES, Branch, GetRates, ListTopics, RateSample, Rates, RatesHere, Topics, TopicsHere,
 };
+use quartet_replica::Replica;
 use tonic::Status;
 
 use super::Service;
@@ -23,6 +25,19 @@ pub(super) fn check_prefix(prefix: &str) -> Result<(), Status> {
     Ok(())
 }
 
+/// A node records a message before the cluster retains it, and by its own clock. Within this many milliseconds their order is unknown.
+const ORDER_UNKNOWN: u64 = 1000;
+
+/// Whether the last value that a node has seen on a topic may be shown. A retained one may have been deleted. And a newer retained message
+/// outdates it: a will, a link's message, or one that a stopped node has forgotten.
+pub(super) fn is_current(replica: &Replica, topic: &str, last: &LastValue) -> bool {
+    match replica.read(|broker| Some(broker.retained(&topic.try_into().ok()?)?.date())) {
+        Some(set_at) => set_at
+            .is_none_or(|at| last.milliseconds_ago <= replica.date().0.saturating_sub(at.0) + ORDER_UNKNOWN),
+        None => !last.retain || last.payload_bytes == 0 || last.not_published.is_some(),
+    }
+}
+
 impl Perform<ListTopics> for Service {
     async fn perform(&self, ListTopics { prefix }: ListTopics) -> Result<Topics, Status> {
         check_prefix(&prefix)?;
@@ -30,7 +45,8 @@ impl Perform<ListTopics> for Service {
         let mut topics = joined(answers.map(|(name, answer)| answer.ok_or(name)));
         let viewer = Viewer::of_request(self.replica());
         for Branch { path, last, .. } in topics.branches.iter_mut().chain(&mut topics.busiest) {
-            if let Some(last) = last.as_mut().filter(|_| !viewer.may_receive(path)) {
+            last.take_if(|last| last.retain && !is_current(self.replica(), path, last));
+            if let Some(last) = last.as_mut().filter(|_| !viewer.may_receive(path) || !viewer.may_see(path)) {
                 last.text = None;
             }
         }

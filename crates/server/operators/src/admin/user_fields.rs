@@ -125,7 +125,12 @@ pub(super) fn hash(fields: &UserFields, beside: Option<&ScramKeys>) -> Result<Op
 
 /// Converts validated `fields`, and the `hash` of their secret, to a `UserEdit`.
 pub(super) fn edit(fields: &UserFields, hash: Option<SecretHash>, clock: Clock) -> Result<UserEdit, String> {
-    let secret = hash.map(if fields.keep_secret { SecretEdit::IfNone } else { SecretEdit::Replace });
+    let old_until = fields.keep_old.as_deref().map(|until| clock.read_end(until)).transpose()?;
+    let secret = hash.map(|hash| match old_until {
+        _ if fields.keep_secret => SecretEdit::IfNone(hash),
+        Some(until) => SecretEdit::Rotate(hash, until),
+        None => SecretEdit::Replace(hash),
+    });
     Ok(UserEdit {
         name: fields.name.as_str().into(),
         secret: secret.or((fields.no_secret && !fields.keep_secret).then_some(SecretEdit::EndAll)),

@@ -8,7 +8,7 @@ mod scope;
 
 use std::slice::{from_mut, from_ref};
 
-use quartet_admin::Perform;
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::users::{
     AddUser, ChangeUser, ChangedUser, DisableUser, EnableUser, EndSecret, NewSecret, RemoveUser, SetSecret,
     UserFields, WhichSecret,
@@ -19,7 +19,11 @@ use quartet_broker::{
 };
 use tonic::Status;
 
+use super::clock::Clock;
+use super::plan::{Prepared, differences, shortened_list};
 use super::registry::Reach;
+use super::resources::declared_secrets;
+use super::resources::users::spelled;
 use super::service::{Service, refused};
 use super::user_fields;
 use quartet_authentication::scram_keys::ScramKeys;
@@ -28,8 +32,8 @@ use quartet_units::words;
 
 pub use import::MAXIMUM_SLOW;
 
-impl Perform<AddUser> for Service {
-    async fn perform(&self, AddUser { body: mut fields }: AddUser) -> Result<ChangedUser, Status> {
+impl Prepare<AddUser> for Service {
+    async fn prepare(&self, AddUser { body: mut fields }: AddUser) -> Prepared<'_, ChangedUser> {
         user_fields::check(&fields).map_err(Status::invalid_argument)?;
         self.clock().read_future_end(fields.until.as_deref()).map_err(Status::invalid_argument)?;
         self.check_heirs(from_ref(&fields)).await?;
@@ -42,14 +46,17 @@ impl Perform<AddUser> for Service {
         } else {
             Reach::Withdraws
         };
-        self.edit_users("user add", &subject, vec![edit], reach).await?;
-        self.end_sessions_after(moves).await?;
-        Ok(ChangedUser { user: self.user(&fields.name), secret, warnings: first.into_iter().collect() })
+        let draft = self.with_moves(self.edit_users("user add", &subject, vec![edit], reach)?, moves).await;
+        Ok(draft.map(move |_| ChangedUser {
+            user: self.user(&fields.name),
+            secret,
+            warnings: first.into_iter().collect(),
+        }))
     }
 }
 
-impl Perform<ChangeUser> for Service {
-    async fn perform(&self, ChangeUser { name, body }: ChangeUser) -> Result<ChangedUser, Status> {
+impl Prepare<ChangeUser> for Service {
+    async fn prepare(&self, ChangeUser { name, body }: ChangeUser) -> Prepared<'_, ChangedUser> {
         if !body.name.is_empty() && body.name != name {
             return Err(Status::invalid_argument("a user keeps its name; add another, and remove this one"));
         }
@@ -57,47 +64,47 @@ impl Perform<ChangeUser> for Service {
         user_fields::check_values(&fields).map_err(Status::invalid_argument)?;
         let mut edit = self.edit_of(&fields).await?;
         let moves = self.assign_tenants(from_ref(&fields), from_mut(&mut edit)).await?;
-        let changed =
-            self.edit_user("user change", &user_fields::in_words(&fields), edit, Reach::Withdraws).await?;
-        self.end_sessions_after(moves).await?;
-        Ok(ChangedUser { user: self.user(&fields.name), ..changed })
+        let draft = self.edit_user("user change", &user_fields::in_words(&fields), edit, Reach::Withdraws)?;
+        Ok(self
+            .with_moves(draft, moves)
+            .await
+            .map(move |changed| ChangedUser { user: self.user(&fields.name), ..changed }))
     }
 }
 
-impl Perform<DisableUser> for Service {
-    async fn perform(&self, DisableUser { name }: DisableUser) -> Result<ChangedUser, Status> {
+impl Prepare<DisableUser> for Service {
+    async fn prepare(&self, DisableUser { name }: DisableUser) -> Prepared<'_, ChangedUser> {
         self.edit_user(
             "user disable",
             &name,
             UserEdit { is_disabled: Some(true), ..of(&name) },
             Reach::Withdraws,
         )
-        .await
     }
 }
 
-impl Perform<EnableUser> for Service {
-    async fn perform(&self, EnableUser { name }: EnableUser) -> Result<ChangedUser, Status> {
-        let mut changed = self
-            .edit_user(
-                "user enable",
-                &name,
-                UserEdit { is_disabled: Some(false), ..of(&name) },
-                Reach::Grants,
-            )
-            .await?;
-        if changed.user.as_ref().is_some_and(|user| user.ended) {
-            changed.warnings.push(
+impl Prepare<EnableUser> for Service {
+    async fn prepare(&self, EnableUser { name }: EnableUser) -> Prepared<'_, ChangedUser> {
+        let draft = self.edit_user(
+            "user enable",
+            &name,
+            UserEdit { is_disabled: Some(false), ..of(&name) },
+            Reach::Grants,
+        )?;
+        Ok(draft.map(|mut changed| {
+            if changed.user.as_ref().is_some_and(|user| user.ended) {
+                changed.warnings.push(
                 "its end date has come, so it is still refused; set another with quartet user change --until"
                     .to_owned(),
             );
-        }
-        Ok(changed)
+            }
+            changed
+        }))
     }
 }
 
-impl Perform<SetSecret> for Service {
-    async fn perform(&self, SetSecret { name, body }: SetSecret) -> Result<ChangedUser, Status> {
+impl Prepare<SetSecret> for Service {
+    async fn prepare(&self, SetSecret { name, body }: SetSecret) -> Prepared<'_, ChangedUser> {
         let NewSecret { password, secret, scram, keep_old_until, replace } = body;
         let mut fields = UserFields { name: name.clone(), password, secret, scram, ..UserFields::default() };
         user_fields::check_values(&fields).map_err(Status::invalid_argument)?;
@@ -119,8 +126,8 @@ impl Perform<SetSecret> for Service {
             expects: Expects::Present,
             ..of(&name)
         });
-        self.edit_users("user passwd", &subject, edits.collect(), Reach::Withdraws).await?;
-        Ok(ChangedUser { user: self.user(&name), secret, warnings: Vec::new() })
+        let draft = self.edit_users("user passwd", &subject, edits.collect(), Reach::Withdraws)?;
+        Ok(draft.map(move |_| ChangedUser { user: self.user(&name), secret, warnings: Vec::new() }))
     }
 }
 
@@ -144,26 +151,33 @@ fn rotation(
     }
 }
 
-impl Perform<EndSecret> for Service {
-    async fn perform(&self, EndSecret { name }: EndSecret) -> Result<ChangedUser, Status> {
+impl Prepare<EndSecret> for Service {
+    async fn prepare(&self, EndSecret { name }: EndSecret) -> Prepared<'_, ChangedUser> {
         let edit = UserEdit { secret: Some(SecretEdit::EndOld), ..of(&name) };
-        self.edit_user("user passwd --end-old", &name, edit, Reach::Withdraws).await
+        self.edit_user("user passwd --end-old", &name, edit, Reach::Withdraws)
     }
 }
 
-impl Perform<RemoveUser> for Service {
-    async fn perform(&self, RemoveUser { name }: RemoveUser) -> Result<ChangedUser, Status> {
+impl Prepare<RemoveUser> for Service {
+    async fn prepare(&self, RemoveUser { name }: RemoveUser) -> Prepared<'_, ChangedUser> {
         // Check a removal as if it enabled the user, because whoever removes a disabled user can add it again as enabled.
         let change = match self.check_scope(&[UserEdit { is_disabled: Some(false), ..of(&name) }])? {
             Some(scope) => RegistryChange::RemoveUserInScope(scope.tenant, name.as_str().into()),
             None => RegistryChange::RemoveUser(name.as_str().into()),
         };
         let has_other_source = self.has_other_source(&name);
-        let explain = |Unchanged { why, .. }| {
-            if why == RejectReason::OutOfScope { out_of_scope(&name) } else { missing(&name) }
+        let (lines, asked) =
+            (self.user(&name).map(|_| format!("- user {name:?}")).into_iter().collect(), name.clone());
+        let explain = move |Unchanged { why, .. }| {
+            if why == RejectReason::OutOfScope { out_of_scope(&asked) } else { missing(&asked) }
         };
-        self.change_registry("user remove", &name, change, Reach::Withdraws, explain).await?;
-        Ok(ChangedUser { user: None, secret: None, warnings: self.removal_warnings(&name, has_other_source) })
+        let draft =
+            self.draft_registry(lines, ("user remove", name.clone()), change, Reach::Withdraws, explain);
+        Ok(draft.map(move |_| ChangedUser {
+            user: None,
+            secret: None,
+            warnings: self.removal_warnings(&name, has_other_source),
+        }))
     }
 }
 
@@ -214,7 +228,9 @@ impl Service {
     }
 
     async fn edit_of(&self, fields: &UserFields) -> Result<UserEdit, Status> {
-        user_fields::edit(fields, self.hash(fields, None).await?, self.clock())
+        let present = self.replica().read(|broker| secrets_of(broker, &fields.name));
+        let beside = present.first().filter(|_| fields.keep_old.is_some()).and_then(secret::scram_keys);
+        user_fields::edit(fields, self.hash(fields, beside).await?, self.clock())
             .map_err(Status::invalid_argument)
     }
 
@@ -243,28 +259,32 @@ impl Service {
             .map_err(Status::internal)
     }
 
-    async fn edit_user(
+    fn edit_user(
         &self,
-        action: &str,
+        action: &'static str,
         subject: &str,
         edit: UserEdit,
         reach: Reach,
-    ) -> Result<ChangedUser, Status> {
+    ) -> Prepared<'_, ChangedUser> {
         let name = edit.name.clone();
-        self.edit_users(action, subject, vec![UserEdit { expects: Expects::Present, ..edit }], reach).await?;
-        Ok(ChangedUser { user: self.user(&name), secret: None, warnings: Vec::new() })
+        let draft =
+            self.edit_users(action, subject, vec![UserEdit { expects: Expects::Present, ..edit }], reach)?;
+        Ok(draft.map(move |_| ChangedUser { user: self.user(&name), secret: None, warnings: Vec::new() }))
     }
 
-    async fn edit_users(
+    fn edit_users(
         &self,
-        action: &str,
+        action: &'static str,
         subject: &str,
         edits: Vec<UserEdit>,
         reach: Reach,
-    ) -> Result<Changed, Status> {
+    ) -> Prepared<'_, Changed> {
         let scope = self.check_scope(&edits)?;
         let names: Vec<_> = edits.iter().map(|edit| edit.name.clone()).collect();
-        let explain = |Unchanged { why, edit }| {
+        let lines = shortened_list(
+            edits.iter().flat_map(|edit| self.replica().read(|broker| differences_of(broker, edit))),
+        );
+        let explain = move |Unchanged { why, edit }| {
             let name = names.get(edit as usize).map_or("", |name| name);
             match why {
                 RejectReason::Missing => missing(name),
@@ -286,11 +306,20 @@ impl Service {
                 }
             }
         };
+        let replaced = self.replica().read(|broker| declared_secrets::replaced_by(broker, &edits));
         let change = match scope {
             Some(scope) => RegistryChange::EditUsersInScope(scope.tenant, edits),
             None => RegistryChange::EditUsers(edits),
         };
-        self.change_registry(action, subject, change, reach, explain).await
+        let Draft { plan, intent, commit, .. } =
+            self.draft_registry(lines, (action, subject.to_owned()), change, reach, explain);
+        Ok(Draft::new(plan.differences, intent, async {
+            // A leaked secret has to end even if this note fails.
+            if let Err(status) = self.annotate_each(replaced).await {
+                tracing::warn!("quartet apply may bring a replaced secret back: {}", status.message());
+            }
+            commit.await
+        }))
     }
 
     /// Returns a warning if the cluster's first user is being added. Until then, listeners that allow anonymous clients ignore user names.
@@ -299,6 +328,25 @@ impl Service {
         (is_first && !self.handle.context.authentication.has_other_sources())
             .then(|| "this is the first user: from now on every user name is checked, also where anonymous clients are allowed".to_owned())
     }
+}
+
+/// Only the log decides whether the user exists, since this node may lag. So a mismatch is no error here.
+fn differences_of(broker: &Broker, edit: &UserEdit) -> Vec<String> {
+    let title = format!("user {:?}", edit.name);
+    let before = match (broker.registry().users().get(&edit.name), edit.expects) {
+        (None, Expects::Present) => return vec![format!("! {title} does not exist")],
+        (Some(_), Expects::Absent) => return vec![format!("! {title} exists already")],
+        (None, _) => return vec![format!("+ {title}")],
+        (Some(user), _) => &**user,
+    };
+    let after = edit.clone().applied_to(Some(before), broker.date());
+    let [old, new] = [before, &after]
+        .map(|user| spelled(user, broker.registry().tenants().name_of(user.tenant), Clock::of(broker)));
+    let secrets = before
+        .secrets(broker.date())
+        .ne(after.secrets(broker.date()))
+        .then(|| format!("~ {title}: its secrets change"));
+    differences(&title, &old, &new).into_iter().chain(secrets).collect()
 }
 
 /// The hashes of a user's currently valid secrets, the newer one first.

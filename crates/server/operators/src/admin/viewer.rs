@@ -1,5 +1,6 @@
 //! Decides which topics an operator may see: those that the ACL would deliver to the operator in the web console's Watch view.
 
+use quartet_acl::Decision;
 use quartet_admin::access::{Action, TestAccess};
 use quartet_admin::traffic::ViewerLogin;
 use quartet_broker::Delay;
@@ -35,9 +36,22 @@ impl Viewer {
 
     /// Whether the ACL lets the operator receive `topic`, taken literally.
     pub(super) fn may_receive(&self, topic: &str) -> bool {
-        let Some(ViewerLogin { user, client_id }) = self.login.clone() else { return true };
+        self.decide(topic).allowed
+    }
+
+    /// Whether the setting `hide_denied_payloads` hides the payloads of `topic`. Only a `deny` rule counts, since most ACLs name no
+    /// operator at all.
+    pub(super) fn is_denied(&self, topic: &str) -> bool {
+        self.replica.read(|broker| broker.settings().hide_denied_payloads)
+            && matches!(self.decide(topic), Decision { allowed: false, rule: Some(_) })
+    }
+
+    fn decide(&self, topic: &str) -> Decision {
+        let Some(ViewerLogin { user, client_id }) = self.login.clone() else {
+            return Decision { allowed: true, rule: None };
+        };
         let (list, action) = (self.replica.access().borrow().list.clone(), Action::Receive);
         decisions::ask(&self.replica, &list, &TestAccess { user, client_id, action, topic: topic.to_owned() })
-            .is_ok_and(|decision| decision.allowed)
+            .unwrap_or(Decision { allowed: false, rule: None })
     }
 }

@@ -1,6 +1,7 @@
 //! Shows and changes work queues.
 
 use quartet_admin::Perform;
+use quartet_admin::plan::Prepare;
 use quartet_admin::work_queues::{
     AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkQueues,
     WorkValues, Worker,
@@ -13,8 +14,9 @@ use quartet_replica::Replica;
 use tonic::Status;
 
 use super::collectors::{LONGEST_TOPIC, collected_filter, not_found, seconds};
+use super::plan::Prepared;
 use super::scan::in_turn;
-use super::service::{Service, refused, topic_name};
+use super::service::{Service, topic_name};
 use crate::stalls;
 use quartet_units::words;
 
@@ -51,8 +53,8 @@ impl Perform<GetWorkQueue> for Service {
     }
 }
 
-impl Perform<AddWorkQueue> for Service {
-    async fn perform(&self, AddWorkQueue { name, body }: AddWorkQueue) -> Result<WorkQueue, Status> {
+impl Prepare<AddWorkQueue> for Service {
+    async fn prepare(&self, AddWorkQueue { name, body }: AddWorkQueue) -> Prepared<'_, WorkQueue> {
         // The default of `one_in_doubt` depends on the cluster version. Use an existing queue's value, so that a request repeated after an
         // upgrade yields the same rules.
         let one_in_doubt = self.replica().read(|broker| {
@@ -63,40 +65,27 @@ impl Perform<AddWorkQueue> for Service {
                     queue.rules.one_in_doubt
                 })
         });
-        self.add_collector(&name, of_new(&body, one_in_doubt)?).await?;
-        self.perform(GetWorkQueue { name }).await
+        Ok(self
+            .add_collector(&name, of_new(&body, one_in_doubt)?)?
+            .then(|()| self.perform(GetWorkQueue { name })))
     }
 }
 
-impl Perform<ChangeWorkQueue> for Service {
-    async fn perform(&self, ChangeWorkQueue { name, body }: ChangeWorkQueue) -> Result<WorkQueue, Status> {
+impl Prepare<ChangeWorkQueue> for Service {
+    async fn prepare(&self, ChangeWorkQueue { name, body }: ChangeWorkQueue) -> Prepared<'_, WorkQueue> {
         let plan = |broker: &Broker| {
             let queue = broker.receivers().work_queue(&name).ok_or_else(|| not_found(KIND, &name))?;
             changed(queue.rules.clone(), &body, Capability::CommonGates.is_in(broker.cluster_version()))
                 .map(LinkChange::Collect)
         };
-        self.change_collector(KIND, &name, plan).await?;
-        self.perform(GetWorkQueue { name }).await
+        Ok(self.change_collector(KIND, &name, plan)?.then(|()| self.perform(GetWorkQueue { name })))
     }
 }
 
-impl Perform<RemoveWorkQueue> for Service {
-    async fn perform(&self, RemoveWorkQueue { name, force }: RemoveWorkQueue) -> Result<WorkQueue, Status> {
+impl Prepare<RemoveWorkQueue> for Service {
+    async fn prepare(&self, RemoveWorkQueue { name, force: _ }: RemoveWorkQueue) -> Prepared<'_, WorkQueue> {
         let last_seen = self.perform(GetWorkQueue { name: name.clone() }).await?;
-        if last_seen.waiting + last_seen.kept + last_seen.in_doubt > 0 && !force {
-            let jobs = [
-                (last_seen.waiting, "waiting job"),
-                (last_seen.kept, "failed job"),
-                (last_seen.in_doubt, "in-doubt job"),
-            ]
-            .into_iter()
-            .filter(|(count, _)| *count > 0);
-            let jobs = Vec::from_iter(jobs.map(|(count, what)| words::count(count, what))).join(" and ");
-            return Err(refused(format!(
-                "the queue has {jobs}; to drop them, add --force (over HTTP: ?force=true)"
-            )));
-        }
-        self.change_collector(KIND, &name, |_| Ok(LinkChange::Remove)).await.map(|()| last_seen)
+        Ok(self.change_collector(KIND, &name, |_| Ok(LinkChange::Remove))?.map(|()| last_seen))
     }
 }
 

@@ -36,13 +36,15 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
         .chain(at_limits(&statistics))
         .chain([without_room_for_keys(&statistics)])
         .filter(has_happened);
-    let of_node = qos0_dropped(handle).chain(rejections(handle)).filter(has_happened);
+    let of_node =
+        qos0_dropped(handle).chain(after_changes(handle)).chain(rejections(handle)).filter(has_happened);
     let mut readings: Vec<Reading> =
         of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)).collect();
     readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
     readings.extend(handle.replica.read(stuck_clients));
+    readings.extend(handle.replica.read(awaited_acl));
     readings.extend(
         queue_names(&handle.replica)
             .iter()
@@ -114,6 +116,31 @@ fn stuck_clients(broker: &Broker) -> Vec<Reading> {
         )
     };
     broker.inspect().stuck_clients().take(NAMED_STUCK).map(reading).collect()
+}
+
+/// Counts the stored messages that are dropped some time after the change that has caused it.
+fn after_changes(handle: &Handle) -> [(Words, u64); 2] {
+    let denied = (
+        "receiver_denied",
+        "stored messages dropped since their receiver has lost its right to them",
+        "see quartet audit; undoing the change of the ACL, group or token saves those that still wait",
+    );
+    let filtered = (
+        "link_changed",
+        "waiting messages that the new definition of their link leaves out",
+        "see quartet audit; undoing the change saves those that still wait",
+    );
+    [(denied, &handle.metrics.stored_messages_denied), (filtered, &handle.metrics.stored_messages_filtered)]
+        .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total.get()))
+}
+
+fn awaited_acl(broker: &Broker) -> Option<Reading> {
+    let cause = "all clients are refused, since the cluster waits for its first ACL";
+    let remedy =
+        "load one with quartet apply or quartet acl load; with Helm, see the log of the job quartet-apply";
+    broker
+        .awaits_first_acl()
+        .then(|| Reading::Position(Alarm::new(ClientsRefused, "wait_for_first_acl", cause, remedy), 0))
 }
 
 fn streams_giving_way(broker: &Broker) -> Vec<Reading> {

@@ -1,4 +1,4 @@
-//! Lists for operators which receivers and users store the most, and which would lose messages under lower limits.
+//! Lists for operators which receivers and users store the most.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -7,13 +7,9 @@ use core::cmp::Reverse;
 
 use crate::receivers::collectors::Collector;
 use crate::receivers::ledger::Ledger;
-use crate::receivers::ledger::largest::MAX_CANDIDATES;
-use crate::receivers::ledger::limits::LEFT_FOR_OTHERS;
-use crate::receivers::queue::rules::{QueueLimits, QueueRules};
-use crate::stores::user_usage::ANONYMOUS;
+use crate::receivers::queue::rules::QueueLimits;
 use crate::values::amount::{Amount, weight};
 use crate::values::receiver::{QueueName, Receiver};
-use crate::values::settings::WhenQueueFull;
 
 /// The receiver or user to which stored bytes are charged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,40 +97,5 @@ impl Ledger<'_> {
     #[must_use]
     pub fn delayed_of(&self, user: &str) -> u64 {
         self.store.delayed.of_user(user).messages
-    }
-
-    /// The receivers that exceed the limits in `rules` and would drop messages, each with the exceeded limit as (messages, bytes). Of the
-    /// ordinary queues, only the `max` largest are checked.
-    pub fn over_limits<'a>(
-        &'a self,
-        rules: &'a QueueRules,
-        max: usize,
-    ) -> impl Iterator<Item = (QueueName, (u64, u64))> + 'a {
-        let is_over = |used: Amount, (messages, bytes)| used.messages > messages || used.bytes > bytes;
-        self.longest().take(max).chain(self.beyond_queues(max)).filter_map(move |name| {
-            let limits = self.limits_by(rules, name);
-            let own = Some((limits.messages, limits.bytes)).filter(|own| {
-                limits.when_full == WhenQueueFull::DropOldest && is_over(self.size(name), *own)
-            });
-            let of_user = || {
-                let session = self
-                    .session(name)
-                    .filter(|session| session.user != ANONYMOUS && limits.when_full != WhenQueueFull::Keep)?;
-                let used = self.receivers.sessions.indexes().users().of(session.user).queued;
-                Some(self.user_limits_by(rules, &session.principal.0)).filter(|max| is_over(used, *max))
-            };
-            Some((name, own.or_else(of_user)?))
-        })
-    }
-
-    /// Estimates what a budget that is too low would delete: the maximum number of bytes, and the receivers that could lose them, largest
-    /// first. Returns `None` if everything fits or nothing can be evicted.
-    #[must_use]
-    pub fn at_risk(&self) -> Option<(u64, Vec<Holding>)> {
-        let (all, mut owners) = (self.usage(), self.largest(MAX_CANDIDATES));
-        let needed = all.used + owners.first()?.weight() / LEFT_FOR_OTHERS;
-        let missing = needed.saturating_sub(all.budget?).min(all.used);
-        owners.retain(|owner| owner.limits.when_full != WhenQueueFull::Keep);
-        (missing > 0 && !owners.is_empty()).then_some((missing, owners))
     }
 }

@@ -2,16 +2,19 @@
 
 use futures::future::BoxFuture;
 use quartet_acl::AccessList;
+use quartet_admin::access::ReplaceAccessList;
 use quartet_admin::access::{LoadAccessList, NewAccessList};
+use quartet_admin::audit_of;
 use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
 use quartet_broker::{AnnotationKey, Broker, Page};
 use serde_json::Value;
 use tonic::Status;
 
+use super::Together;
 use super::{Outlook, ResourceKind, fields, one_page};
 use crate::admin::Service;
-use crate::admin::access::{check_version, parse};
+use crate::admin::access::{check_version, parse, pitfalls};
 
 pub(super) struct Acl;
 
@@ -30,20 +33,26 @@ impl ResourceKind for Acl {
         resource: &Resource,
         before: &Value,
     ) -> Result<(Value, Option<String>), Status> {
-        let (Outlook { replica, acl: old, stakes, .. }, new) = (outlook, read(&resource.value)?);
+        let replica = &outlook.replica;
+        let (old, new) = (&replica.read(|broker| broker.access().list.clone()), read(&resource.value)?);
         if old.is_loaded() == new.is_loaded() && lines(old).eq(lines(&new)) {
             return Ok((before.clone(), None));
         }
         check_version(replica, &new)?;
-        let loss = match new.is_loaded() {
-            true => stakes.loss_by_acl(replica, old, &new),
-            false => Some("without an ACL, every client may do everything".to_owned()),
-        };
+        outlook.warnings.extend(pitfalls::of(replica, &new));
+        let loss = (!new.is_loaded()).then(|| "without an ACL, every client may do everything".to_owned());
         Ok((new.text().into(), loss))
     }
 
     fn origin(&self, _: &str, _: &Value) -> Option<AnnotationKey> {
         None
+    }
+
+    fn join(&self, together: &mut Together, _: &str, _: &Value, after: &Value) -> Result<(), Status> {
+        let list = read(after)?;
+        together.audited.extend(audit_of(&ReplaceAccessList { text: list.text().to_owned(), replaces: 0 }));
+        together.intent.acl = Some(list);
+        Ok(())
     }
 
     fn make<'a>(
@@ -68,7 +77,7 @@ impl ResourceKind for Acl {
     }
 }
 
-pub(super) fn read(value: &Value) -> Result<AccessList, Status> {
+fn read(value: &Value) -> Result<AccessList, Status> {
     parse(&fields::<String>(value)?)
 }
 

@@ -1,19 +1,22 @@
 //! Streams and work queues as resources of `quartet apply`.
 
 use futures::future::BoxFuture;
+use quartet_admin::audit_of;
 use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
 use quartet_admin::streams::{AddStream, ChangeStream, RemoveStream};
 use quartet_admin::work_queues::{AddWorkQueue, ChangeWorkQueue, RemoveWorkQueue, WorkValues};
+use quartet_broker::LinkChange;
 use quartet_broker::{
     AnnotationKey, AnnotationKind, Broker, CollectorKind, CollectorRules, MAX_COLLECTORS, Page, Settings,
     StreamRules,
 };
-use quartet_units::{ByteSize, Span, words};
+use quartet_units::{ByteSize, Span};
 use serde_json::{Value, json};
 use tonic::Status;
 
-use super::{Outlook, ResourceKind, deletes, fields, one_page, without_empty};
+use super::Together;
+use super::{Outlook, ResourceKind, fields, one_page, without_empty};
 use crate::admin::Service;
 use crate::admin::{collectors, streams, work_queues};
 
@@ -33,26 +36,14 @@ impl ResourceKind for CollectorKind {
         before: &Value,
     ) -> Result<(Value, Option<String>), Status> {
         if value.is_null() {
-            let loss = |broker: &Broker| match self {
-                Self::Stream => deletes(broker.receivers().stream(name)?.items.messages(), "message"),
-                Self::Queue => broker
-                    .inspect()
-                    .work_view(name)
-                    .and_then(|view| deletes(view.waiting + view.kept + view.in_doubt, "job")),
-            };
-            return Ok((Value::Null, outlook.replica.read(loss)));
+            return Ok((Value::Null, None));
         }
-        let rules = match self {
-            Self::Stream => streams::of_new(&fields(value)?)?,
-            Self::Queue => work_queues::of_new(&fields(value)?, true)?,
-        };
+        let rules = rules(*self, value)?;
         collectors::check_name(name, &rules)?;
-        let loss = outlook.replica.read(|broker| match &rules {
-            _ if before.is_null() => collectors::check_room(broker, *self, name).map(|()| None),
-            CollectorRules::Stream(rules) => Ok(cut_by(rules, broker, name)),
-            CollectorRules::Queue(_) => Ok(None),
-        })?;
-        Ok((spelled(&rules), loss))
+        if before.is_null() {
+            outlook.replica.read(|broker| collectors::check_room(broker, *self, name))?;
+        }
+        Ok((spelled(&rules), None))
     }
 
     fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
@@ -61,6 +52,27 @@ impl ResourceKind for CollectorKind {
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_COLLECTORS.saturating_sub(collectors::count(broker))
+    }
+
+    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+        let change =
+            if after.is_null() { LinkChange::Remove } else { LinkChange::Collect(rules(*self, after)?) };
+        if let LinkChange::Collect(CollectorRules::Queue(rules)) = &change {
+            together
+                .replica
+                .read(|broker| collectors::check_dead_letters(broker, rules, &together.intent.tenants))?;
+        }
+        together.intent.links.push((self.link(name), change));
+        let name = name.to_owned();
+        together.audited.extend(match (self, before, after) {
+            (Self::Stream, _, Value::Null) => audit_of(&RemoveStream { name, force: false }),
+            (Self::Stream, Value::Null, _) => audit_of(&AddStream { name, body: fields(after)? }),
+            (Self::Stream, ..) => audit_of(&ChangeStream { name, body: fields(after)? }),
+            (Self::Queue, _, Value::Null) => audit_of(&RemoveWorkQueue { name, force: false }),
+            (Self::Queue, Value::Null, _) => audit_of(&AddWorkQueue { name, body: fields(after)? }),
+            (Self::Queue, ..) => audit_of(&ChangeWorkQueue { name, body: complete(fields(after)?) }),
+        });
+        Ok(())
     }
 
     fn make<'a>(
@@ -115,16 +127,14 @@ fn complete(mut values: WorkValues) -> WorkValues {
     values
 }
 
-fn cut_by(rules: &StreamRules, broker: &Broker, name: &str) -> Option<String> {
-    let stream = broker.receivers().stream(name).filter(|stream| stream.items.messages() > 0)?;
-    let by_age = rules.keep < stream.rules.keep
-        && stream.first_time().is_some_and(|first| first.plus_seconds(rules.keep) <= broker.time());
-    let by_size = rules.maximum < stream.rules.maximum.min(stream.bytes());
-    (by_age || by_size)
-        .then(|| format!("it deletes the oldest of {}", words::count(stream.items.messages(), "message")))
+fn rules(kind: CollectorKind, value: &Value) -> Result<CollectorRules, Status> {
+    match kind {
+        CollectorKind::Stream => streams::of_new(&fields(value)?),
+        CollectorKind::Queue => work_queues::of_new(&fields(value)?, true),
+    }
 }
 
-fn spelled(rules: &CollectorRules) -> Value {
+pub(in crate::admin) fn spelled(rules: &CollectorRules) -> Value {
     let span = |seconds: u32, endless: &str| {
         if seconds == u32::MAX { endless.to_owned() } else { Span::seconds(seconds.into()).to_string() }
     };

@@ -1,19 +1,19 @@
 //! The queue limits of individual users, sessions, links and work queues, as resources of `quartet apply`.
 
 use futures::future::BoxFuture;
+use quartet_admin::audit_of;
+use quartet_admin::backlog::RuleValues;
 use quartet_admin::backlog::{ChangeQueueRule, Holder, RemoveQueueRule};
 use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
-use quartet_broker::{
-    AnnotationKey, Broker, MAX_QUEUE_RULES, Page, QueueRule, QueueRules, RuleHolder, Settings,
-};
+use quartet_broker::{AnnotationKey, Broker, MAX_QUEUE_RULES, Page, QueueRule, RuleHolder, Settings};
 use serde_json::{Value, json};
 use tonic::Status;
 
+use super::Together;
 use super::{Outlook, ResourceKind, fields, one_page, typed, without_empty};
 use crate::admin::Service;
 use crate::admin::backlog::{changed, holder, shown};
-use crate::backlog::lowering;
 
 impl ResourceKind for Holder {
     fn names(&self, broker: &Broker, _: &str) -> Page<String> {
@@ -31,34 +31,21 @@ impl ResourceKind for Holder {
 
     fn wanted(
         &self,
-        outlook: &mut Outlook,
+        _: &mut Outlook,
         Resource { name, value }: &Resource,
-        before: &Value,
+        _: &Value,
     ) -> Result<(Value, Option<String>), Status> {
         let (holder, none) = (holder(*self, name)?, QueueRule::default());
-        let (rule, after) = match fields::<Option<_>>(value)?
+        match fields::<Option<_>>(value)?
             .map(|values| changed(none, &values))
             .transpose()
             .map_err(Status::invalid_argument)?
         {
-            None => (none, Value::Null),
             Some(rule) if rule == none => {
-                return Err(Status::invalid_argument("it sets no limit; write one, or remove the section"));
+                Err(Status::invalid_argument("it sets no limit; write one, or remove the section"))
             }
-            Some(rule) => (rule, spelled(&holder, rule)),
-        };
-        if after == *before || outlook.replica.read(|broker| broker.ledger().largest(1).is_empty()) {
-            return Ok((after, None));
+            rule => Ok((rule.map(|rule| spelled(&holder, rule)).unwrap_or_default(), None)),
         }
-        let now = outlook.replica.read(|broker| broker.receivers().queue_rules().clone());
-        let rules = QueueRules::new(
-            now.changed_at,
-            now.iter().map(|(holder, rule)| (holder.clone(), *rule)).chain([(holder, rule)]),
-        );
-        Ok((
-            after,
-            outlook.replica.read(|broker| lowering::loss_by_limits(broker, &outlook.settings, &rules)),
-        ))
     }
 
     fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
@@ -67,6 +54,20 @@ impl ResourceKind for Holder {
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_QUEUE_RULES.saturating_sub(broker.receivers().queue_rules().iter().len())
+    }
+
+    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+        let rule = fields::<Option<_>>(after)?
+            .map(|values| changed(QueueRule::default(), &values))
+            .transpose()
+            .map_err(Status::invalid_argument)?;
+        together.intent.queue_rules.push((holder(*self, name)?, rule.unwrap_or_default()));
+        let (holder, name) = (*self, name.to_owned());
+        together.audited.extend(match rule {
+            None => audit_of(&RemoveQueueRule { holder, name }),
+            Some(_) => audit_of(&ChangeQueueRule { holder, name, body: values(before, after)? }),
+        });
+        Ok(())
     }
 
     fn make<'a>(
@@ -78,30 +79,28 @@ impl ResourceKind for Holder {
         Box::pin(async move {
             for (resource, Difference { before, after, .. }) in changes {
                 let (holder, name) = (*self, resource.name.clone());
-                let Some(wanted) = after.as_object() else {
-                    carry_out(service, RemoveQueueRule { holder, name }).await?;
-                    continue;
+                match after {
+                    Value::Null => carry_out(service, RemoveQueueRule { holder, name }).await?,
+                    _ => {
+                        carry_out(service, ChangeQueueRule { holder, name, body: values(before, after)? })
+                            .await?
+                    }
                 };
-                // `ChangeQueueRule` keeps the limits that it omits, so explicitly reset those that the file no longer sets.
-                let reset = before
-                    .as_object()
-                    .into_iter()
-                    .flatten()
-                    .map(|(field, _)| (field.clone(), "default".into()));
-                carry_out(
-                    service,
-                    ChangeQueueRule { holder, name, body: fields(&reset.chain(wanted.clone()).collect())? },
-                )
-                .await?;
             }
             Ok(Vec::new())
         })
     }
 }
 
-fn spelled(holder: &RuleHolder, rule: QueueRule) -> Value {
+pub(in crate::admin) fn spelled(holder: &RuleHolder, rule: QueueRule) -> Value {
     let values = shown(holder, rule).values;
     let mut all = json!(values);
     all["messages"] = values.messages.as_deref().map(typed).into();
     without_empty(all)
+}
+
+/// `ChangeQueueRule` keeps the limits that it omits, so this resets those that the file no longer sets.
+fn values(before: &Value, after: &Value) -> Result<RuleValues, Status> {
+    let reset = before.as_object().into_iter().flatten().map(|(field, _)| (field.clone(), "default".into()));
+    fields(&reset.chain(after.as_object().cloned().unwrap_or_default()).collect())
 }

@@ -5,20 +5,19 @@ use futures::future::BoxFuture;
 use quartet_admin::carry_out;
 use quartet_admin::links::{ChangeLink, LinkAction, PauseLink, PutLink, RemoveLink, ResumeLink};
 use quartet_admin::resources::{Difference, Resource, SECRET_FIELDS};
+use quartet_broker::LinkChange;
 use quartet_broker::{AnnotationKey, AnnotationKind, Broker, MAX_LINKS, Page, Settings};
+use quartet_clients::links::sparkplug::Newcomers;
 use quartet_link::LinkDefinition;
-use quartet_units::words;
 use serde_json::Value;
 use tonic::Status;
 
-use super::{Outlook, ResourceKind, deletes, fields, one_page};
+use super::Together;
+use super::{Outlook, ResourceKind, fields, one_page};
 use crate::admin::Service;
-use crate::admin::links::checked_plan;
+use crate::admin::links::definition::{check_first_name, checked_plan, define};
 
 const PAUSED: &str = "paused";
-
-/// The fields of a link's definition that can filter messages. Changing one may drop messages that are already queued.
-const CHOOSING: [&str; 4] = ["where", "each", "body", "decode"];
 
 pub(super) struct Links;
 
@@ -46,10 +45,7 @@ impl ResourceKind for Links {
     ) -> Result<(Value, Option<String>), Status> {
         let view = outlook.replica.read(|broker| broker.inspect().link(name));
         if value.is_null() {
-            return Ok((
-                Value::Null,
-                view.and_then(|view| deletes(view.queued + view.inflight + view.dead_letters, "message")),
-            ));
+            return Ok((Value::Null, None));
         }
         let is_paused = fields::<Option<bool>>(&value[PAUSED])?.unwrap_or(before[PAUSED] == true);
         let definition = fields::<LinkDefinition>(&definition(value))?.to_json();
@@ -59,12 +55,7 @@ impl ResourceKind for Links {
             is_paused,
             value.get(SECRET_FIELDS).cloned(),
         );
-        let choosing =
-            CHOOSING.into_iter().find(|field| !after[field].is_null() && after[field] != before[field]);
-        let loss = view.filter(|view| view.queued > 0).zip(choosing).map(|(view, field)| {
-            format!("the new {field} may leave out some of {}", words::count(view.queued, "waiting message"))
-        });
-        Ok((after, loss))
+        Ok((after, None))
     }
 
     fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
@@ -73,6 +64,41 @@ impl ResourceKind for Links {
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_LINKS.saturating_sub(broker.receivers().link_count())
+    }
+
+    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+        let Together { replica, intent, annotations, audited, .. } = together;
+        let mut changes = Vec::new();
+        if after.is_null() {
+            changes.push(("link remove", LinkChange::Remove));
+        } else if definition(before) != definition(after) {
+            let view = replica.read(|broker| broker.inspect().link(name));
+            let request = ChangeLink {
+                definition: definition(after).to_string(),
+                ..ChangeLink::new(name.to_owned(), LinkAction::Replace)
+            };
+            replica.read(|broker| check_first_name(broker, name))?;
+            let plan = checked_plan(replica, &request, view.as_ref())?;
+            let new = Newcomers {
+                tenants: intent.tenants.iter().map(|edit| &*edit.name).collect(),
+                settings: intent.settings.as_ref(),
+            };
+            changes.push(("link add", replica.read(|broker| define(broker, &plan, view.as_ref(), &new))?));
+        }
+        match (before[PAUSED] == true, after[PAUSED] == true) {
+            (false, true) => changes.push(("link pause", LinkChange::Pause)),
+            (true, false) if !after.is_null() => changes.push(("link resume", LinkChange::Resume)),
+            _ => {}
+        }
+        for (action, change) in changes {
+            audited.push((action, name.to_owned()));
+            intent.links.push((name.to_owned(), change));
+        }
+        annotations.push((
+            AnnotationKind::SecretFields.of(name),
+            after.get(SECRET_FIELDS).map(|list| list.to_string().into()),
+        ));
+        Ok(())
     }
 
     fn make<'a>(
@@ -117,7 +143,11 @@ fn definition(value: &Value) -> Value {
         .collect()
 }
 
-fn spelled(definition: LinkDefinition, is_paused: bool, secret_fields: Option<Value>) -> Value {
+pub(in crate::admin) fn spelled(
+    definition: LinkDefinition,
+    is_paused: bool,
+    secret_fields: Option<Value>,
+) -> Value {
     let mut all = LinkDefinition { retired_filters: Vec::new(), ..definition }.fields();
     all.extend(is_paused.then(|| (PAUSED.to_owned(), true.into())));
     all.extend(secret_fields.map(|list| (SECRET_FIELDS.to_owned(), list)));

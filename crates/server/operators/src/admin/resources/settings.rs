@@ -9,10 +9,10 @@ use quartet_configuration::settings;
 use serde_json::Value;
 use tonic::Status;
 
+use super::Together;
 use super::{Outlook, ResourceKind, one_page, typed};
 use crate::admin::Service;
 use crate::admin::service::refused;
-use crate::backlog::lowering;
 
 pub(super) struct ClusterSettings;
 
@@ -38,27 +38,25 @@ impl ResourceKind for ClusterSettings {
         _: &Value,
     ) -> Result<(Value, Option<String>), Status> {
         let wanted = changed(&outlook.settings, resource)?;
-        let loss = outlook.replica.read(|broker| {
-            let loss = |settings| {
-                lowering::loss(broker, settings)
-                    .or_else(|| lowering::loss_by_limits(broker, settings, broker.receivers().queue_rules()))
-            };
-            // Report a loss only if this setting causes it, and not an earlier setting in the file.
-            loss(&wanted).filter(|own| Some(own) != loss(&outlook.settings).as_ref())
-        });
-        let ends_births = outlook.settings.sparkplug_aware && !wanted.sparkplug_aware;
         let after =
             if resource.value.is_null() { Value::Null } else { value_of(&wanted, resource.name.trim()) };
         outlook.settings = wanted;
-        Ok((
-            after,
-            loss.or_else(|| ends_births.then(|| "it deletes the retained Sparkplug certificates".to_owned())),
-        ))
+        Ok((after, None))
     }
 
     /// The ownership key includes the value, so a file owns a setting only while it has the value that the file gave it.
     fn origin(&self, name: &str, value: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeSetting.of(&assignment(name, value)))
+    }
+
+    fn join(&self, together: &mut Together, name: &str, _: &Value, after: &Value) -> Result<(), Status> {
+        let (so_far, assignment) =
+            (together.intent.settings.as_ref().unwrap_or(&together.settings), assignment(name, after));
+        let wanted = settings::changed(so_far, std::slice::from_ref(&assignment)).map_err(refused)?;
+        settings::check_known(&wanted, together.replica.cluster_version()).map_err(refused)?;
+        together.intent.settings = Some(wanted);
+        together.audit_once("settings", " ", assignment);
+        Ok(())
     }
 
     fn make<'a>(

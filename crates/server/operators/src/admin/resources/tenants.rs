@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
 use quartet_admin::tenants::{RemoveTenant, TenantFields};
+use quartet_broker::Expects;
 use quartet_broker::{
     AnnotationKey, AnnotationKind, Broker, MAX_TENANTS, Page, Quota, Settings, TenantEdit, TenantState,
 };
@@ -13,6 +14,7 @@ use quartet_replica::Replica;
 use serde_json::{Value, json};
 use tonic::Status;
 
+use super::Together;
 use super::{Outlook, ResourceKind, fields, typed, without_empty};
 use crate::admin::{Service, tenants};
 
@@ -32,9 +34,7 @@ impl ResourceKind for Tenants {
     fn present(&self, broker: &Broker, name: &str) -> Value {
         let tenant =
             broker.registry().tenants().named(name).filter(|tenant| tenant.state != TenantState::Removing);
-        tenant.map_or(Value::Null, |tenant| {
-            spelled(tenant.quotas.clone(), &tenant.note, tenant.state == TenantState::Disabled)
-        })
+        tenant.map_or(Value::Null, |tenant| value_of(tenant))
     }
 
     fn wanted(
@@ -45,7 +45,11 @@ impl ResourceKind for Tenants {
     ) -> Result<(Value, Option<String>), Status> {
         if resource.value.is_null() {
             let has = |broker: &Broker| {
-                Some(tenants::contents(broker, broker.registry().tenants().named(&resource.name)?))
+                Some(tenants::contents(
+                    broker,
+                    broker.registry().tenants().named(&resource.name)?,
+                    outlook.pruned.get(&resource.name).copied().unwrap_or(0),
+                ))
             };
             let loss = outlook.replica.read(has).filter(|all| !all.is_empty());
             return Ok((Value::Null, loss.map(|all| format!("it deletes {}", all.join(", ")))));
@@ -54,10 +58,10 @@ impl ResourceKind for Tenants {
         let quotas = edit.quotas.iter().filter_map(|(quota, most)| Some((*quota, (*most)?))).collect();
         let is_disabled = edit.is_disabled.unwrap_or(before["disabled"] == true);
         let after = spelled(quotas, edit.note.as_deref().unwrap_or_default(), is_disabled);
-        Ok((after, outlook.replica.read(|broker| tenants::loss_by(broker, &edit))))
+        Ok((after, None))
     }
 
-    fn obstacles(&self, replica: &Replica, resources: &[Resource]) -> BTreeMap<String, String> {
+    fn obstacles(&self, replica: &Replica, resources: &[Resource], _: &str) -> BTreeMap<String, String> {
         let names =
             resources.iter().filter(|tenant| !tenant.value.is_null()).map(|tenant| tenant.name.clone());
         tenants::new_names::obstacles(replica, names.collect())
@@ -69,6 +73,30 @@ impl ResourceKind for Tenants {
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_TENANTS.saturating_sub(broker.registry().tenants().len())
+    }
+
+    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+        if after.is_null() {
+            together
+                .intent
+                .removed_tenants
+                .extend(together.replica.read(|broker| Some(broker.registry().tenants().named(name)?.id)));
+            return Ok(());
+        }
+        let (action, expects) = if before.is_null() {
+            ("tenant add", Expects::Absent)
+        } else {
+            ("tenant change", Expects::Present)
+        };
+        let is_disabled = (before["disabled"] != after["disabled"]).then(|| after["disabled"] == true);
+        let edit = TenantEdit {
+            expects,
+            is_disabled,
+            ..complete(&Resource { name: name.to_owned(), value: after.clone() }, before)?
+        };
+        together.audit_once(action, ", ", tenants::fields::in_words(&edit));
+        together.intent.tenants.push(edit);
+        Ok(())
     }
 
     fn make<'a>(
@@ -110,6 +138,10 @@ fn complete(Resource { name, value }: &Resource, before: &Value) -> Result<Tenan
         .filter(|quota| value[quota.name()].is_null() && !before[quota.name()].is_null());
     edit.quotas.extend(lifted.map(|quota| (quota, None)));
     Ok(edit)
+}
+
+pub(in crate::admin) fn value_of(tenant: &quartet_broker::Tenant) -> Value {
+    spelled(tenant.quotas.clone(), &tenant.note, tenant.state == TenantState::Disabled)
 }
 
 fn spelled(quotas: BTreeMap<Quota, u64>, note: &str, is_disabled: bool) -> Value {

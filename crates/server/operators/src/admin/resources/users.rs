@@ -1,17 +1,22 @@
 //! Users as resources of `quartet apply`. A user keeps its secret, and a disabled user stays disabled, unless the file says otherwise.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use futures::future::BoxFuture;
 use quartet_admin::carry_out;
+use quartet_admin::resources::UNFINISHED;
 use quartet_admin::resources::{Difference, GENERATED, Resource};
 use quartet_admin::users::{ImportUsers, UserBatch, UserFields};
 use quartet_authentication::secret;
 use quartet_broker::{AnnotationKey, AnnotationKind, Broker, Page, Settings, User};
+use quartet_broker::{Capability, SecretEdit, TenantId, UserEdit};
 use quartet_replica::Replica;
 use serde_json::{Value, json};
 use tonic::Status;
 
+use super::Together;
+use super::declared_secrets;
 use super::{Outlook, ResourceKind, deletes, fields, without_empty};
 use crate::admin::Service;
 use crate::admin::clock::Clock;
@@ -44,16 +49,12 @@ impl ResourceKind for Users {
         resource: &Resource,
         before: &Value,
     ) -> Result<(Value, Option<String>), Status> {
-        let (Outlook { replica, acl, stakes, .. }, name) = (outlook, resource.name.as_str());
-        let owner =
-            before["tenant"].as_str().map_or_else(|| name.to_owned(), |tenant| format!("{tenant}/{name}"));
-        let of_withdrawal =
-            || deletes(replica.read(|broker| broker.ledger().delayed_of(&owner)), "delayed message");
+        let (Outlook { replica, warnings, notes, .. }, name) = (outlook, resource.name.as_str());
         if resource.value.is_null() {
             let lets_in = (before["disabled"] == true && before["tenant"].is_null()).then(|| {
                 "it is disabled, and without it a certificate or a JWT of its name gets in".to_owned()
             });
-            return Ok((Value::Null, lets_in.or_else(of_withdrawal)));
+            return Ok((Value::Null, lets_in));
         }
         let given = complete(resource)?;
         replica.read(|broker| check_client_ids(broker, &given))?;
@@ -65,12 +66,30 @@ impl ResourceKind for Users {
             .applied_to(old.as_deref(), clock.wall);
         let mut after = spelled(&new, given.tenant.as_deref(), clock);
         let is_named = given.password.is_some() || given.secret.is_some() || given.hash.is_some();
-        let is_kept = given.keep_secret && !secrets.is_empty();
         let same = user_fields::same_secret(&given, &secrets);
-        if !is_kept && same.is_some() && same != secrets.first() {
-            return Err(refused(
-                "the file names the older of its two secrets, since quartet user passwd has set another; name the newer one",
+        let replaced = replica.read(|broker| declared_secrets::replaced(broker, name));
+        let is_current = same.is_some() && same == secrets.first();
+        let is_replaced = !is_current
+            && user_fields::same_secret(&UserFields { scram: false, ..given.clone() }, replaced.as_slice())
+                .is_some();
+        let is_kept = is_replaced || given.keep_secret && !secrets.is_empty();
+        if is_replaced && !given.keep_secret {
+            warnings.push(format!(
+                "the secret of {name:?} was replaced by hand, and stays so; give the file the new one"
             ));
+        } else if is_named
+            && !is_kept
+            && old.is_some()
+            && (replaced.is_some() || !is_current)
+            && Capability::Switches.is_in(replica.cluster_version())
+        {
+            notes.push((AnnotationKind::ReplacedSecret.of(name), None));
+        }
+        if !is_kept && same.is_some() && !is_current && given.keep_old.is_none() {
+            return Err(refused("the file names the older of its two secrets; name the newer one"));
+        }
+        if replica.read(|broker| broker.registry().users().switched(name).is_some()) {
+            after[UNFINISHED] = true.into();
         }
         if is_kept && resource.value[GENERATED].is_string() && same.is_none() {
             return Err(overtaken(name));
@@ -83,30 +102,29 @@ impl ResourceKind for Users {
             after["disabled"] = "by an operator".into();
         }
         if old.is_none() && !given.no_secret || is_named && !is_kept && same.is_none() {
+            let how = if given.keep_old.is_some() && !secrets.is_empty() { "second" } else { "new" };
             (after["secret"], after["no_secret"], after["scram"]) =
-                (if is_named { "new" } else { GENERATED }.into(), false.into(), given.scram.into());
+                (if is_named { how } else { GENERATED }.into(), false.into(), given.scram.into());
         }
-        let loss = old.and_then(|old| {
-            let is_withdrawn = old.revocation(clock.wall).is_none() && new.revocation(clock.wall).is_some();
-            is_withdrawn
-                .then(of_withdrawal)
-                .flatten()
-                .or_else(|| stakes.loss_by_groups(replica, acl, &old, &new))
-        });
         let after = without_empty(after);
         let of_move = || match after["tenant"].is_null() {
             true => Some("without its tenant it sees all tenants".to_owned()),
-            false => deletes(replica.read(|broker| broker.inspect().sessions_of(name).0), "session")
-                .or_else(of_withdrawal),
+            false => deletes(replica.read(|broker| broker.inspect().sessions_of(name).0), "session"),
         };
         let of_move = (before["tenant"] != after["tenant"]).then(of_move).flatten();
-        Ok((after, of_move.or(loss)))
+        Ok((after, of_move))
     }
 
-    fn obstacles(&self, replica: &Replica, resources: &[Resource]) -> BTreeMap<String, String> {
-        let asked =
-            resources.iter().filter(|user| !user.value.is_null() && user.value["keep_sessions"] != true);
-        replica.read(|broker| heirs::left_sessions(broker, asked.map(|user| user.name.clone()).collect()))
+    fn obstacles(&self, replica: &Replica, resources: &[Resource], owner: &str) -> BTreeMap<String, String> {
+        replica.read(|broker| {
+            // The rollback of a file takes back the users that it has pruned, with their sessions.
+            let takes_back =
+                |name| broker.registry().annotation(&AnnotationKind::PrunedUser.of(name)) == Some(owner);
+            let asked = resources.iter().filter(|user| {
+                !user.value.is_null() && user.value["keep_sessions"] != true && !takes_back(&user.name)
+            });
+            heirs::left_sessions(broker, asked.map(|user| user.name.clone()).collect())
+        })
     }
 
     fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
@@ -115,6 +133,14 @@ impl ResourceKind for Users {
 
     fn room(&self, broker: &Broker, settings: &Settings) -> usize {
         (settings.maximum_users as usize).saturating_sub(broker.registry().users().len())
+    }
+
+    fn join(&self, together: &mut Together, name: &str, _: &Value, after: &Value) -> Result<(), Status> {
+        let user = (!after.is_null())
+            .then(|| together.replica.read(|broker| next_user(broker, name, after)))
+            .transpose()?;
+        together.intent.users.insert(name.into(), user);
+        Ok(())
     }
 
     fn make<'a>(
@@ -126,9 +152,18 @@ impl ResourceKind for Users {
         Box::pin(async move {
             let (gone, staying): (Vec<_>, Vec<_>) =
                 changes.iter().map(|(user, _)| user).partition(|user| user.value.is_null());
-            let users = staying
+            let users = changes
                 .iter()
-                .map(|user| Ok(UserFields { end_sessions: force, ..complete(user)? }))
+                .filter(|(user, _)| !user.value.is_null())
+                .map(|(user, change)| {
+                    // `obstacles` has checked whose sessions a new user gets.
+                    let mut fields =
+                        UserFields { end_sessions: force, keep_sessions: true, ..complete(user)? };
+                    if change.after["secret"].is_null() {
+                        (fields.password, fields.secret, fields.hash) = (None, None, None);
+                    }
+                    Ok(fields)
+                })
                 .collect::<Result<_, Status>>()?;
             let imported = carry_out(service, ImportUsers { body: UserBatch { users } }).await?;
             if let Some(user) = staying
@@ -161,13 +196,43 @@ fn complete(Resource { name, value }: &Resource) -> Result<UserFields, Status> {
     user.client_ids.get_or_insert_default();
     user.only_own_client_ids.get_or_insert_default();
     user.note.get_or_insert_default();
-    if quartet_units::parse_span(user.until.get_or_insert_with(|| "never".to_owned())).is_ok() {
-        return Err(Status::invalid_argument(
-            "until: a span would begin anew with each run; write a date as 2027-03-31",
-        ));
+    user.until.get_or_insert_with(|| "never".to_owned());
+    for (field, end) in [("until", &user.until), ("keep_old", &user.keep_old)] {
+        let why = match end.as_deref() {
+            Some(end) if quartet_units::parse_span(end).is_ok() => {
+                "a span would begin anew with each run".to_owned()
+            }
+            Some(end) if Clock::now(None).read_end(end).is_err() => format!("{end:?} is no date"),
+            _ => continue,
+        };
+        return Err(Status::invalid_argument(format!("{field}: {why}; write a date as 2027-03-31")));
     }
     user_fields::check(&user).map_err(Status::invalid_argument)?;
     Ok(user)
+}
+
+/// A user as a forecast needs it, from the value after a difference.
+fn next_user(broker: &Broker, name: &str, after: &Value) -> Result<User, Status> {
+    let list = |field: &str| fields::<Option<Vec<Box<str>>>>(&after[field]).map(Option::unwrap_or_default);
+    // A tenant that the same file adds has no id yet.
+    let tenant = membership::tenant_id(broker, after["tenant"].as_str().unwrap_or_default())
+        .unwrap_or(Some(TenantId(NonZeroU32::MAX)));
+    let edit = UserEdit {
+        name: name.into(),
+        secret: (after["no_secret"] == true || after["secret"] == "new").then_some(SecretEdit::EndAll),
+        groups: Some(list("groups")?.into_iter().collect()),
+        is_disabled: Some(!after["disabled"].is_null()),
+        until: Some(
+            Clock::of(broker)
+                .read_end(after["until"].as_str().unwrap_or("never"))
+                .map_err(Status::invalid_argument)?,
+        ),
+        client_ids: Some(list("client_ids")?),
+        only_own_client_ids: Some(after["only_own_client_ids"] == true),
+        tenant: Some(tenant),
+        ..UserEdit::default()
+    };
+    Ok(edit.applied_to(broker.registry().users().get(name).map(|user| &**user), broker.date()))
 }
 
 fn overtaken(name: &str) -> Status {
@@ -196,7 +261,7 @@ fn check_client_ids(
     Ok(())
 }
 
-fn spelled(user: &User, tenant: Option<&str>, clock: Clock) -> Value {
+pub(in crate::admin) fn spelled(user: &User, tenant: Option<&str>, clock: Clock) -> Value {
     json!({
         "tenant": tenant,
         "groups": user.groups.names(),

@@ -55,7 +55,7 @@ pub(in crate::admin) fn spelled(quota: Quota, most: u64) -> String {
 }
 
 /// What an edit changes, for the audit trail.
-pub(super) fn in_words(edit: &TenantEdit) -> String {
+pub(in crate::admin) fn in_words(edit: &TenantEdit) -> String {
     let quotas = edit.quotas.iter().map(|(quota, most)| {
         format!(
             "; {} {}",

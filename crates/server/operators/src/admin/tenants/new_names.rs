@@ -83,7 +83,7 @@ fn each_delayed_topic(replica: &Replica, mut visit: impl FnMut(&str)) {
 
 /// Returns warnings about ACL rules and links that can access these new tenants' topics from outside, and about rules that already name the
 /// tenants.
-pub(super) fn warnings(replica: &Replica, names: &[Box<str>]) -> Vec<String> {
+pub(in crate::admin) fn warnings(replica: &Replica, names: &[Box<str>]) -> Vec<String> {
     let (acl, links) = replica.read(|broker| {
         (broker.access().list.clone(), Vec::from_iter(broker.inspect().collecting_all_tenants()))
     });

@@ -2,13 +2,15 @@
 
 use std::collections::HashSet;
 
-use quartet_admin::Perform;
+use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::users::{ImportUsers, ImportedUsers, UserFields};
+use quartet_broker::Intent;
 use quartet_broker::{Broker, MAX_EDITS, SecretEdit, SecretHash, User, UserEdit};
 use tonic::Status;
 
 use super::secrets_of;
 use crate::admin::actor::LONGEST_SUBJECT;
+use crate::admin::plan::Prepared;
 use crate::admin::registry::Reach;
 use crate::admin::scan::in_turn;
 use crate::admin::service::Service;
@@ -18,8 +20,8 @@ use quartet_authentication::secret;
 /// The maximum number of secrets in one request that need an expensive hash. That many take about two seconds on one core.
 pub const MAXIMUM_SLOW: usize = 100;
 
-impl Perform<ImportUsers> for Service {
-    async fn perform(&self, request: ImportUsers) -> Result<ImportedUsers, Status> {
+impl Prepare<ImportUsers> for Service {
+    async fn prepare(&self, request: ImportUsers) -> Prepared<'_, ImportedUsers> {
         let (users, clock) = (request.body.users, self.clock());
         if users.len() > MAX_EDITS
             || users.iter().filter(|fields| user_fields::is_slow(fields)).count() > MAXIMUM_SLOW
@@ -38,7 +40,13 @@ impl Perform<ImportUsers> for Service {
                 user_fields::check(fields)?;
                 // A user has two secrets during a rotation. Importing either of them leaves both unchanged.
                 let is_new = user_fields::same_secret(fields, present).is_none();
-                user_fields::edit(fields, if is_new { user_fields::hash(fields, None)? } else { None }, clock)
+                let beside =
+                    present.first().filter(|_| fields.keep_old.is_some()).and_then(secret::scram_keys);
+                user_fields::edit(
+                    fields,
+                    if is_new { user_fields::hash(fields, beside.as_ref())? } else { None },
+                    clock,
+                )
             };
             let edits = users.iter().enumerate().map(|(place, fields)| match names.insert(&fields.name) {
                 true => edit(fields, &present[place]).map_err(|fault| format!("users[{place}]: {fault}")),
@@ -50,12 +58,9 @@ impl Perform<ImportUsers> for Service {
         let moves = self.assign_tenants(&users, &mut edits).await?;
         let subject = match users.as_slice() {
             [] => {
-                return Ok(ImportedUsers {
-                    added: 0,
-                    kept: Vec::new(),
-                    without_secret: 0,
-                    warnings: Vec::new(),
-                });
+                let none =
+                    ImportedUsers { added: 0, kept: Vec::new(), without_secret: 0, warnings: Vec::new() };
+                return Ok(Draft::new(Vec::new(), Intent::default(), async { Ok(none) }));
             }
             [one] => user_fields::in_words(one),
             many => self.batch_in_words(many.len(), &edits),
@@ -65,27 +70,29 @@ impl Perform<ImportUsers> for Service {
             self.replica().read(|broker| edits.iter().all(|edit| grants(broker, edit))),
         );
         let reach = if all_new { Reach::Grants } else { Reach::Withdraws };
-        let changed = self.edit_users("user import", &subject, edits.clone(), reach).await?;
-        self.end_sessions_after(moves).await?;
-        let now: Vec<_> = self.replica().read(|broker| {
-            edits.iter().map(|edit| broker.registry().users().get(&edit.name).cloned()).collect()
-        });
-        let all = || {
-            users
-                .iter()
-                .zip(&edits)
-                .zip(&now)
-                .filter_map(|((fields, edit), user)| Some((fields, edit, user.as_deref()?)))
-        };
-        Ok(ImportedUsers {
-            added: changed.added.into(),
-            kept: all()
-                .filter(|(fields, edit, user)| has_kept(fields, edit, user))
-                .map(|(fields, ..)| fields.name.clone())
-                .collect(),
-            without_secret: all().filter(|(.., user)| user.secret.is_none()).count() as u64,
-            warnings: warnings.into_iter().collect(),
-        })
+        let draft =
+            self.with_moves(self.edit_users("user import", &subject, edits.clone(), reach)?, moves).await;
+        Ok(draft.map(move |changed| {
+            let now: Vec<_> = self.replica().read(|broker| {
+                edits.iter().map(|edit| broker.registry().users().get(&edit.name).cloned()).collect()
+            });
+            let all = || {
+                users
+                    .iter()
+                    .zip(&edits)
+                    .zip(&now)
+                    .filter_map(|((fields, edit), user)| Some((fields, edit, user.as_deref()?)))
+            };
+            ImportedUsers {
+                added: changed.added.into(),
+                kept: all()
+                    .filter(|(fields, edit, user)| has_kept(fields, edit, user))
+                    .map(|(fields, ..)| fields.name.clone())
+                    .collect(),
+                without_secret: all().filter(|(.., user)| user.secret.is_none()).count() as u64,
+                warnings: warnings.into_iter().collect(),
+            }
+        }))
     }
 }
 

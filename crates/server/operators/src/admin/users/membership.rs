@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use quartet_admin::plan::Draft;
 use quartet_admin::users::UserFields;
+use quartet_broker::Intent;
 use quartet_broker::{Broker, Expects, TenantId, UserEdit};
 use tonic::Status;
 
@@ -12,6 +14,7 @@ use crate::admin::{Service, tenants};
 
 /// The new tenant of each moved user, by user name. The user's sessions outside that tenant are left behind.
 #[must_use]
+#[derive(Clone)]
 pub(super) struct Moves(BTreeMap<String, Option<TenantId>>);
 
 /// Looks up a tenant's id by name. An empty name gives `None`, for no tenant.
@@ -62,13 +65,22 @@ impl Service {
         }
     }
 
-    /// Ends the sessions that moved users have left behind. Call this after the move is committed, when the clients can no longer reconnect
-    /// to them.
-    pub(super) async fn end_sessions_after(&self, moves: Moves) -> Result<(), Status> {
-        for (_, client_id) in self.left_behind(moves).await {
-            self.replica().end_session(&client_id).await.map_err(refused)?;
-        }
-        Ok(())
+    /// Lets a draft end the sessions that moved users leave behind. That follows the move, when the clients can no longer reconnect to them.
+    pub(super) async fn with_moves<'a, A: Send + 'a>(
+        &'a self,
+        mut draft: Draft<'a, Intent, A>,
+        moves: Moves,
+    ) -> Draft<'a, Intent, A> {
+        draft
+            .intent
+            .ended_sessions
+            .extend(self.left_behind(moves.clone()).await.into_iter().map(|(_, client_id)| client_id));
+        draft.then(move |answer| async move {
+            for (_, client_id) in self.left_behind(moves).await {
+                self.replica().end_session(&client_id).await.map_err(refused)?;
+            }
+            Ok(answer)
+        })
     }
 
     /// Returns the user name and client id of each session that is outside its user's new tenant.

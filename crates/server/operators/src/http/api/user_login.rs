@@ -131,6 +131,9 @@ async fn identify(
             "all listeners of this node need a client certificate, so a password is not enough",
         ));
     }
+    if node.replica.read(quartet_broker::Broker::awaits_first_acl) {
+        return Err(HttpRefusal::Unavailable("the cluster waits for its first ACL; try again later"));
+    }
     if !node.context.serves() {
         return Err(HttpRefusal::Unavailable(
             "this node has no leader, lags behind or stops; try again at any node",

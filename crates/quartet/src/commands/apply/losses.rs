@@ -1,0 +1,57 @@
+//! Asks what the changes of a file cost together, judged by the final state.
+
+use quartet_admin::backlog::Holder;
+use quartet_admin::plan::PlannedLoss;
+use quartet_admin::resources::{Kind, PlanResources, Resource};
+
+use super::plan::Change;
+use super::renames::Rename;
+use super::switch::{divide, pages};
+use crate::commands::any_member::AnyMember;
+
+/// The first request has what a switch carries. Users follow in ranges of names, each with the new ACL.
+pub(super) async fn count(
+    member: &mut AnyMember,
+    changes: &[Change],
+    renames: &[Rename],
+) -> anyhow::Result<Vec<PlannedLoss>> {
+    let (mut carried, mut users, mut rest) = (Vec::new(), Vec::new(), Vec::new());
+    for (change, is_carried) in changes.iter().zip(divide(changes).is_carried) {
+        let list = match change.entry.kind {
+            _ if is_carried => &mut carried,
+            Kind::User => &mut users,
+            _ => &mut rest,
+        };
+        list.extend(result(change, renames));
+    }
+    users.sort_by(|one, other| one.1.name.cmp(&other.1.name));
+    let acl = Vec::from_iter(carried.iter().filter(|(kind, _)| *kind == Kind::Acl).cloned());
+    let (mut ranges, mut first, mut losses) =
+        (pages(&users, usize::MAX).into_iter().peekable(), Some(String::new()), Vec::new());
+    while let Some(first_user) = first {
+        let changes =
+            [if first_user.is_empty() { &carried[..] } else { &acl }, ranges.next().unwrap_or_default()]
+                .concat();
+        first = ranges.peek().map(|next| next[0].1.name.clone());
+        losses.extend(
+            member.ask(PlanResources { changes, first_user, next_user: first.clone() }).await?.losses,
+        );
+    }
+    for page in pages(&rest, usize::MAX) {
+        losses.extend(
+            member.ask(PlanResources { changes: page.to_vec(), ..PlanResources::default() }).await?.losses,
+        );
+    }
+    Ok(losses)
+}
+
+/// A changed resource with its value afterwards, under the name that it has now.
+fn result(Change { entry, difference }: &Change, renames: &[Rename]) -> Option<(Kind, Resource)> {
+    let name = match (entry.kind, renames.iter().find(|rename| rename.new == entry.resource.name)) {
+        (Kind::Link, Some(_)) => return None,
+        (Kind::Limit(Holder::Link), Some(rename)) => &rename.old,
+        _ => &entry.resource.name,
+    };
+    (difference.before != difference.after)
+        .then(|| (entry.kind, Resource { name: name.clone(), value: difference.after.clone() }))
+}

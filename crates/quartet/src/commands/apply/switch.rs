@@ -1,0 +1,117 @@
+//! Puts all that traffic meets into force in one log entry. The records of users are written afterwards.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use anyhow::bail;
+use quartet_admin::resources::{
+    Attempt, Difference, Kind, NextRights, StageUsers, SwitchResources, UNFINISHED,
+};
+use quartet_broker::MAX_EDITS;
+use serde::Serialize;
+
+use super::plan::{BATCH_BYTES, Change, tenant_of};
+use crate::commands::any_member::AnyMember;
+
+/// The size of a switch. It holds the largest ACL and thousands of limits, and leaves room in a request for a page of users.
+const LARGEST: usize = 3 << 20;
+
+/// How often a switch is tried while other changes overtake it.
+const ATTEMPTS: u32 = 5;
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Which changes the switch carries. That is all but users and removed tenants, as far as they fit.
+pub(super) struct Division {
+    /// For each change.
+    pub(super) is_carried: Vec<bool>,
+    /// How many do not fit.
+    pub(super) left_over: usize,
+}
+
+pub(super) fn divide(changes: &[Change]) -> Division {
+    let collectors = changes.iter().filter(|change| change.entry.kind != Kind::User);
+    let needed: HashSet<_> = collectors
+        .filter_map(|Change { entry, .. }| tenant_of(entry.kind, &entry.resource.name, &entry.resource.value))
+        .collect();
+    let (mut bytes, mut tenants, mut left_over) = (0, needed.len(), 0);
+    let is_carried = |Change { entry, difference }: &Change| {
+        let is_tenant = entry.kind == Kind::Tenant;
+        if entry.kind == Kind::User || is_tenant && entry.resource.value.is_null() {
+            return false;
+        }
+        if is_tenant && !needed.contains(entry.resource.name.as_str()) {
+            tenants += 1;
+            if tenants > MAX_EDITS {
+                // A new tenant has no traffic yet.
+                left_over += usize::from(!difference.before.is_null());
+                return false;
+            }
+        }
+        bytes += size(&(entry.kind, &entry.resource));
+        left_over += usize::from(bytes > LARGEST);
+        bytes <= LARGEST
+    };
+    Division { is_carried: changes.iter().map(is_carried).collect(), left_over }
+}
+
+/// The rights to stage for a change, if it is a user's and changes them.
+pub(super) fn next_rights(
+    Change { entry, difference: Difference { before, after, .. } }: &Change,
+) -> Option<NextRights> {
+    let moves = before["tenant"] != after["tenant"];
+    // Until a new user is written, nothing would confine its groups to its tenant.
+    if entry.kind != Kind::User || before.is_null() && moves {
+        return None;
+    }
+    let is_barred = !before.is_null()
+        && (after.is_null() || moves || before["disabled"].is_null() && !after["disabled"].is_null());
+    (is_barred || before["groups"] != after["groups"] || after[UNFINISHED] == true).then(|| NextRights {
+        name: entry.resource.name.clone(),
+        groups: serde_json::from_value(after["groups"].clone()).unwrap_or_default(),
+        is_barred,
+    })
+}
+
+/// Stages the users, and switches. Returns warnings.
+pub(super) async fn make(
+    member: &mut AnyMember,
+    switch: SwitchResources,
+    users: &[NextRights],
+) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    'attempts: for attempt in 0..ATTEMPTS {
+        tokio::time::sleep(attempt * PAUSE).await;
+        for page in pages(users, MAX_EDITS) {
+            let Attempt::Made(staged) =
+                member.ask(StageUsers { run: switch.run.clone(), users: page.to_vec() }).await?
+            else {
+                continue 'attempts;
+            };
+            warnings.extend(staged.warnings);
+        }
+        if let Attempt::Made(switched) = member.ask(switch.clone()).await? {
+            return Ok([warnings, switched.warnings].concat());
+        }
+    }
+    bail!(
+        "another operator changes the same things, or messages have arrived for a link, stream or queue that the file removes"
+    )
+}
+
+/// Splits items into requests.
+pub(super) fn pages<T: Serialize>(items: &[T], most: usize) -> Vec<&[T]> {
+    let (mut count, mut bytes) = (0, 0);
+    let stays = |last: &T, _: &T| {
+        (count, bytes) = (count + 1, bytes + size(last));
+        let has_room = count < most && bytes < BATCH_BYTES;
+        if !has_room {
+            (count, bytes) = (0, 0);
+        }
+        has_room
+    };
+    items.chunk_by(stays).collect()
+}
+
+fn size(value: &impl Serialize) -> usize {
+    serde_json::to_vec(value).map_or(0, |json| json.len())
+}

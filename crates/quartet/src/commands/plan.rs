@@ -1,0 +1,99 @@
+//! `--dry-run` and `--force`, and how the plan of a change is printed.
+
+use std::fmt;
+use std::io::Write;
+
+use clap::Args;
+use quartet_admin::Operation;
+use quartet_admin::plan::{Consent, Outcome, Plan, Planned};
+
+use super::style::WARNING;
+use super::table::escaped;
+use super::target::Target;
+
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(crate) struct PlanFlags {
+    /// Only show what would change, and which stored messages that would cost
+    #[arg(long)]
+    pub(super) dry_run: bool,
+
+    /// Make the change even if it is refused for what it deletes
+    #[arg(long)]
+    pub(super) force: bool,
+}
+
+/// Ends a command after its dry run, with the exit code 0.
+#[derive(Debug)]
+pub(crate) struct DryRunEnded;
+
+impl fmt::Display for DryRunEnded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("nothing is changed")
+    }
+}
+
+impl std::error::Error for DryRunEnded {}
+
+impl PlanFlags {
+    pub(super) fn of<O>(self, request: O) -> Planned<O> {
+        Planned { request, consent: Consent { dry_run: self.dry_run, force: self.force } }
+    }
+
+    /// Sends a change, and prints its plan as [`Self::show`] does.
+    pub(super) async fn ask<O: Operation>(
+        self,
+        target: &Target,
+        request: O,
+        as_json: bool,
+    ) -> anyhow::Result<O::Answer> {
+        self.show(target.ask(self.of(request)).await?, as_json)
+    }
+
+    /// After a change, prints its warnings and returns its answer. After a dry run, prints the whole plan and returns [`DryRunEnded`].
+    pub(super) fn show<A>(self, Outcome { plan, answer }: Outcome<A>, as_json: bool) -> anyhow::Result<A> {
+        if self.dry_run && as_json {
+            writeln!(anstream::stdout(), "{:#}", serde_json::json!({ "plan": plan }))?;
+        } else {
+            self.print(&plan)?;
+            self.end_dry_run()?;
+        }
+        answer.filter(|_| !self.dry_run).ok_or_else(|| DryRunEnded.into())
+    }
+
+    /// Prints the plan of one of several requests.
+    pub(super) fn print(self, plan: &Plan) -> std::io::Result<()> {
+        if !self.dry_run {
+            plan.losses.iter().map(|loss| &loss.text).chain(&plan.warnings).for_each(|text| warn(text));
+            return Ok(());
+        }
+        plan.differences
+            .iter()
+            .cloned()
+            .chain(cautions(plan))
+            .try_for_each(|line| writeln!(anstream::stdout(), "{}", escaped(&line)))
+    }
+
+    pub(super) fn end_dry_run(self) -> anyhow::Result<()> {
+        if self.dry_run {
+            writeln!(anstream::stdout(), "{DryRunEnded}")?;
+            return Err(DryRunEnded.into());
+        }
+        Ok(())
+    }
+}
+
+/// The losses and warnings of a change that is not made yet.
+pub(super) fn cautions(plan: &Plan) -> impl Iterator<Item = String> {
+    let losses = plan
+        .losses
+        .iter()
+        .map(|loss| (if loss.needs_force { "needs --force" } else { "warning" }, &loss.text));
+    losses
+        .chain(plan.warnings.iter().map(|text| ("warning", text)))
+        .map(|(label, text)| format!("{label}: {text}"))
+}
+
+/// A closed stderr must not hide that the change was made, so its error is ignored.
+fn warn(text: &str) {
+    writeln!(anstream::stderr(), "{WARNING}warning: {}{WARNING:#}", escaped(text)).ok();
+}

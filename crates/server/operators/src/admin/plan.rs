@@ -1,0 +1,94 @@
+//! Makes the plan of a change: counts its losses, and decides which of them need force. Commands, routes, `quartet apply` and a node's ACL
+//! file all come here.
+
+mod differences;
+mod source;
+mod summary;
+
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use quartet_acl::AccessList;
+use quartet_admin::plan::{Draft, PlannedLoss, Planner, objection};
+use quartet_admin::{Effect, PLAN_TIME};
+use quartet_broker::{Cause, Intent};
+use quartet_host::thread::spawn_blocking;
+use quartet_replica::Replica;
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+use super::service::Service;
+pub(super) use differences::{differences, shortened_list};
+use source::NodeSource;
+use summary::Summary;
+
+/// How long messages are read for a change that locks a client out.
+const URGENT_TIME: Duration = Duration::from_millis(100);
+
+/// Each plan takes a thread. An urgent one does not wait for its turn.
+static TURNS: Semaphore = Semaphore::const_new(4);
+
+/// What the handler of an operation with a plan returns.
+pub(super) type Prepared<'a, A> = Result<Draft<'a, Intent, A>, Status>;
+
+impl Planner for Service {
+    type Intent = Intent;
+
+    fn losses(&self, intent: Intent, effect: Effect) -> BoxFuture<'_, Result<Vec<PlannedLoss>, Status>> {
+        Box::pin(losses(self.replica().clone(), intent, effect))
+    }
+
+    fn log(&self, losses: &[PlannedLoss]) {
+        losses.iter().for_each(|loss| tracing::warn!("an operator makes a change: {}", loss.text));
+        // A link cannot tell these from the messages that it filters on purpose.
+        let filtered = losses.iter().filter(|loss| loss.cause == summary::FILTERED);
+        self.handle.metrics.stored_messages_filtered.inc_by(filtered.map(|loss| loss.messages).sum());
+    }
+}
+
+/// Makes the plan of an edited ACL file, and logs its losses.
+///
+/// # Errors
+/// Says why the file is not to be loaded.
+pub async fn check_access_file(replica: Replica, list: AccessList) -> Result<(), String> {
+    // To refuse the first ACL would leave the cluster open.
+    let effect = if replica.access().borrow().list.is_loaded() { Effect::Costly } else { Effect::Urgent };
+    let losses = losses(replica, Intent { acl: Some(list), ..Intent::default() }, effect)
+        .await
+        .map_err(|status| status.message().to_owned())?;
+    if let Some(why) = objection(&losses) {
+        return Err(format!("{why}. To accept that, load the file with quartet acl load --force"));
+    }
+    losses.iter().for_each(|loss| tracing::warn!("the ACL file has changed: {}", loss.text));
+    Ok(())
+}
+
+async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
+    let until = Instant::now() + if effect == Effect::Urgent { URGENT_TIME } else { PLAN_TIME };
+    let turn = if effect == Effect::Urgent { None } else { TURNS.acquire().await.ok() };
+    let is_strict = replica.read(|broker| broker.settings().losses_need_force);
+    let count = move || {
+        let (_turn, mut summary) = (turn, Summary::default());
+        let source = NodeSource { replica, until };
+        source.certificates(&intent).into_iter().for_each(|loss| summary.add(loss));
+        intent.forecast(&source, |loss| summary.add(loss));
+        summary.losses(|cause| needs_force(cause, effect, is_strict))
+    };
+    spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Without the setting `losses_need_force`, only what earlier releases refused needs force.
+fn needs_force(cause: Cause, effect: Effect, is_strict: bool) -> bool {
+    match cause {
+        _ if effect == Effect::Urgent => false,
+        Cause::Removed | Cause::OverBudget => true,
+        Cause::Deleted
+        | Cause::Trimmed
+        | Cause::Denied
+        | Cause::Filtered
+        | Cause::PublisherDenied
+        | Cause::OverLimit => is_strict || effect == Effect::CostlyStep,
+        Cause::Disconnected | Cause::Characters | Cause::Unchecked | Cause::Skipped => is_strict,
+        Cause::SetAside | Cause::Withheld | Cause::NotResent => false,
+    }
+}

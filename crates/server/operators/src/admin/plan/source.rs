@@ -1,0 +1,84 @@
+//! Gives a forecast this node's state, its disk, and the expressions of links. All of it blocks.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use quartet_broker::{
+    Broker, Cause, Delivery, ForecastSource, Intent, Loser, Message, MessageHandle, MessageLoss,
+    RefillRequest,
+};
+use quartet_link::{LinkDefinition, LinkPlan, Record};
+use quartet_replica::Replica;
+
+use crate::admin::sparkplug::count_certificates;
+
+pub(super) struct NodeSource {
+    pub(super) replica: Replica,
+    pub(super) until: Instant,
+}
+
+impl NodeSource {
+    /// The retained Sparkplug certificates, if the change turns `sparkplug_aware` off. The node deletes them, and not the core.
+    pub(super) fn certificates(&self, intent: &Intent) -> Option<MessageLoss> {
+        let ends = !intent.settings.as_ref()?.sparkplug_aware
+            && self.read(|broker| broker.settings().sparkplug_aware);
+        let count = ends.then(|| count_certificates(&self.replica)).filter(|count| *count > 0)?;
+        Some(MessageLoss::new(Loser::Retained, Cause::Deleted, count))
+    }
+}
+
+impl ForecastSource for NodeSource {
+    fn read<R>(&self, look: impl FnOnce(&Broker) -> R) -> R {
+        self.replica.read(look)
+    }
+
+    fn items(&self, request: RefillRequest) -> Vec<Delivery> {
+        self.replica.items(request).unwrap_or_default()
+    }
+
+    fn message(&self, handle: MessageHandle) -> Option<Arc<Message>> {
+        self.replica.message(handle).filter(|message| !message.is_lost())
+    }
+
+    fn has_time(&self) -> bool {
+        Instant::now() < self.until
+    }
+
+    fn link_filter(
+        &self,
+        link: &str,
+        definition: &str,
+    ) -> Option<impl Fn(&Delivery, &Arc<Message>) -> Option<Cause>> {
+        let view = self.read(|broker| broker.inspect().link(link))?;
+        let plan = |text: &str| LinkPlan::new(link, LinkDefinition::from_json(text).ok()?).ok();
+        let (old, new) = (plan(&view.link.definition)?, plan(definition)?);
+        let [before, after] = [&old, &new]
+            .map(|LinkPlan { definition: it, .. }| [&it.condition, &it.each, &it.body, &it.decode]);
+        let selects_otherwise = before != after && after.iter().any(|field| field.is_some());
+        selects_otherwise.then_some(move |item: &Delivery, message: &Arc<Message>| {
+            // Only the link's runner has the births that a Sparkplug message is decoded with.
+            if new.shape.decodes {
+                return Some(Cause::Unchecked);
+            }
+            let (date, tenant_since) = self.read(|broker| {
+                let date = broker.calendar().date_of(item.link_time);
+                (date, broker.tenant_since(Some(view.slot), &message.topic, date))
+            });
+            let record =
+                Record { tenant_since, ..Record::outside(view.first_open, date, Message::clone(message)) };
+            match [&old, &new]
+                .map(|plan| plan.shape.apply(&record, |_| Ok(((), 0))).map(|(parts, _)| parts.len()))
+            {
+                [Ok(0), _] if !old.shape.decodes => None,
+                [_, Ok(0)] => Some(Cause::Filtered),
+                [Ok(before), Ok(after)]
+                    if after < before && old.definition.each == new.definition.each && !old.shape.decodes =>
+                {
+                    Some(Cause::Filtered)
+                }
+                [Ok(_), Err(_)] => Some(Cause::SetAside),
+                _ => None,
+            }
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! Adds up the losses of a forecast by their cause, and puts them in words.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quartet_admin::plan::PlannedLoss;
+use quartet_broker::{Cause, Loser, MessageLoss};
+use quartet_units::words;
+
+use crate::backlog::{key, named};
+
+/// How many of the largest losers a sentence names.
+const NAMED: usize = 5;
+
+pub(super) const FILTERED: &str = "filtered";
+
+#[derive(Default)]
+pub(super) struct Summary(BTreeMap<Cause, Sum>);
+
+#[derive(Default)]
+struct Sum {
+    messages: u64,
+    losers: usize,
+    is_bound: bool,
+    largest: Vec<MessageLoss>,
+}
+
+impl Summary {
+    pub(super) fn add(&mut self, loss: MessageLoss) {
+        let sum = self.0.entry(loss.cause).or_default();
+        sum.messages += loss.messages;
+        sum.losers += 1;
+        sum.is_bound |= !loss.is_exact;
+        sum.largest.push(loss);
+        sum.largest.sort_by_key(|loss| Reverse(loss.messages));
+        sum.largest.truncate(NAMED);
+    }
+
+    pub(super) fn losses(self, needs_force: impl Fn(Cause) -> bool) -> Vec<PlannedLoss> {
+        let planned = |(cause, sum): (Cause, Sum)| {
+            let (name, verb, rescue) = wording(cause);
+            let (bound, count) =
+                (if sum.is_bound { "up to " } else { "" }, words::count(sum.messages, "message"));
+            PlannedLoss {
+                cause: name.to_owned(),
+                messages: sum.messages,
+                exact: !sum.is_bound,
+                can_be_saved: rescue.is_some(),
+                needs_force: needs_force(cause),
+                text: format!(
+                    "the change {verb} {bound}{count} of {}; {}",
+                    sum.losers(),
+                    rescue.unwrap_or("that cannot be undone")
+                ),
+            }
+        };
+        self.0.into_iter().map(planned).collect()
+    }
+}
+
+impl Sum {
+    fn losers(&self) -> String {
+        if let [only] = &self.largest[..] {
+            return name_of(&only.loser);
+        }
+        let largest = self.largest.iter().map(|loss| format!("{} ({})", name_of(&loss.loser), loss.messages));
+        let more = (self.losers > NAMED).then(|| format!("and {} more", self.losers - NAMED));
+        Vec::from_iter(largest.chain(more)).join(", ")
+    }
+}
+
+fn name_of(loser: &Loser) -> String {
+    match loser {
+        Loser::Owner(owner) => {
+            let (kind, name) = key(owner);
+            named(kind, &name)
+        }
+        Loser::Tenant(name) => format!("the tenant {name}"),
+        Loser::Retained => "the retained ones".to_owned(),
+    }
+}
+
+/// The name of a cause, what the change does to the messages, and how they can be saved.
+fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
+    const AT_DELIVERY: Option<&str> =
+        Some("they are dropped at their delivery, so undoing it saves those that still wait");
+    const EVICTED: Option<&str> =
+        Some("new messages evict them, so raising the limit again saves those that are left");
+    match cause {
+        Cause::Removed => ("removed", "deletes", None),
+        Cause::Deleted => ("deleted", "deletes", None),
+        Cause::Trimmed => ("trimmed", "deletes the oldest", None),
+        Cause::Disconnected => {
+            ("disconnected", "ends sessions that last only for their connection, and so deletes", None)
+        }
+        Cause::Denied => ("denied", "denies", AT_DELIVERY),
+        Cause::Characters => ("characters", "forbids the control characters in", AT_DELIVERY),
+        Cause::Filtered => (
+            FILTERED,
+            "filters out",
+            Some(
+                "they are dropped when the link reads them, so undoing it saves them only while the link is paused or failing",
+            ),
+        ),
+        Cause::PublisherDenied => (
+            "publisher-denied",
+            "denies",
+            Some("they are dropped when they are due, so undoing it before then saves them"),
+        ),
+        Cause::OverLimit => ("over-limit", "leaves no room in the queue for", EVICTED),
+        Cause::OverBudget => ("over-budget", "leaves no room in the budget or quota for", EVICTED),
+        Cause::Unchecked => (
+            "unchecked",
+            "may deny",
+            Some("they are too many to check now, and undoing it saves those that still wait"),
+        ),
+        Cause::Skipped => ("skipped", "skips", Some("they stay in their stream, and can be read again")),
+        Cause::SetAside => (
+            "set-aside",
+            "sets aside",
+            Some("they become dead letters, and quartet link retry sends them again"),
+        ),
+        Cause::Withheld => ("withheld", "withholds", Some("they wait until a subscriber may receive them")),
+        Cause::NotResent => (
+            "not-resent",
+            "prevents a resend of",
+            Some("they were sent, and are lost only if the client does not get them now"),
+        ),
+    }
+}
