@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use clap::Subcommand;
 use quartet_acl::AccessList;
+use quartet_admin::Error;
 use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
@@ -20,6 +21,7 @@ use quartet_configuration::access_file;
 use quartet_replica::Serving;
 use quartet_units::words;
 
+use super::plan::PlanFlags;
 use super::target::Target;
 
 /// Show, test and change the ACL, which says who may publish and receive what.
@@ -75,11 +77,23 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList
     Ok((member, reply, as_there.unwrap_or(list)))
 }
 
-/// Replaces the ACL `old` with `text`, and returns the log index from which the new ACL applies.
-async fn replace(member: &Member, old: &access::AccessList, text: &str) -> anyhow::Result<u64> {
+/// Replaces the ACL `old` with `text`, and prints what that costs. Returns the log index from which the new ACL applies, or `None` after a
+/// dry run.
+async fn replace(
+    member: &Member,
+    old: &access::AccessList,
+    text: &str,
+    plan: PlanFlags,
+) -> anyhow::Result<Option<u64>> {
     let request = ReplaceAccessList { text: text.to_owned(), replaces: old.loaded };
-    let new = member.address.in_cluster(&old.cluster_id).ask(request).await;
-    Ok(new.with_context(|| member.name.clone())?.loaded)
+    let mut outcome = match member.address.in_cluster(&old.cluster_id).ask(plan.of(request)).await {
+        Err(Error::Older) if plan.dry_run => return Ok(None),
+        outcome => outcome.with_context(|| member.name.clone())?,
+    };
+    // The command prints the rules itself, also for a node before 0.7.0.
+    outcome.plan.differences.clear();
+    plan.print(&outcome.plan)?;
+    Ok(outcome.answer.map(|new| new.loaded))
 }
 
 fn count_rules(list: &AccessList) -> String {

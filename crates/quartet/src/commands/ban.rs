@@ -8,6 +8,7 @@ use quartet_admin::bans::{AddBan, BanKind, Bans, ListBans, NewBan, RemoveBan};
 use quartet_admin::name_of;
 
 use super::pages;
+use super::plan::PlanFlags;
 use super::table::{Align, Cell, Table, escaped_name};
 use super::target::Target;
 
@@ -34,6 +35,8 @@ pub(crate) enum Command {
         /// When the ban expires: 1h, 2027-03-31, 2027-03-31T18:00:00Z, or never
         #[arg(long, value_name = "WHEN")]
         until: Option<String>,
+        #[command(flatten)]
+        plan: PlanFlags,
 
         #[command(flatten)]
         target: Target,
@@ -57,7 +60,8 @@ pub(crate) enum Command {
     Remove {
         #[command(flatten)]
         whom: Whom,
-
+        #[command(flatten)]
+        plan: PlanFlags,
         #[command(flatten)]
         target: Target,
     },
@@ -92,9 +96,10 @@ impl Whom {
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     let mut out = anstream::stdout();
     match command {
-        Command::Add { whom, reason, until, target } => {
+        Command::Add { whom, reason, until, plan, target } => {
             let (kind, value) = whom.parts();
-            let ban = target.ask(AddBan { body: NewBan { kind, value, reason, until } }).await?;
+            let ban =
+                plan.ask(&target, AddBan { body: NewBan { kind, value, reason, until } }, false).await?;
             let until = ban.until.map(|until| format!(" until {until}")).unwrap_or_default();
             writeln!(out, "{} {} is banned on all nodes{until}", name_of(kind), escaped_name(&ban.value))?;
         }
@@ -102,9 +107,9 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let member = target.newest().await?;
             pages::print(async |from| member.ask(ListBans { from, limit: 0 }).await, json, table).await?;
         }
-        Command::Remove { whom, target } => {
+        Command::Remove { whom, plan, target } => {
             let (kind, value) = whom.parts();
-            let ban = target.ask(RemoveBan { kind, value }).await?;
+            let ban = plan.ask(&target, RemoveBan { kind, value }, false).await?;
             writeln!(out, "the ban of {} {} is lifted", name_of(kind), escaped_name(&ban.value))?;
         }
     }

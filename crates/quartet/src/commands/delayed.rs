@@ -9,6 +9,7 @@ use quartet_admin::delayed::{AT_ONCE, CancelDelayed, DelayedMessages, ListDelaye
 use quartet_units::words;
 
 use super::pages;
+use super::plan::PlanFlags;
 use super::table::{Align, Cell, Table};
 use super::target::Target;
 
@@ -42,6 +43,9 @@ pub(crate) enum Command {
         #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
         filter: Option<String>,
         #[command(flatten)]
+        plan: PlanFlags,
+
+        #[command(flatten)]
         target: Target,
     },
 }
@@ -57,7 +61,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             )
             .await?;
         }
-        Command::Cancel { mut numbers, filter, target } => {
+        Command::Cancel { mut numbers, filter, plan, target } => {
             let member = target.newest().await?;
             if let Some(filter) = filter {
                 let page =
@@ -70,10 +74,16 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
             let (mut cancelled, mut due) = (0, 0);
             for numbers in numbers.chunks(AT_ONCE) {
-                let answer =
-                    member.ask(CancelDelayed { body: Numbers { numbers: numbers.to_vec() } }).await?;
+                let outcome = member
+                    .ask(plan.of(CancelDelayed { body: Numbers { numbers: numbers.to_vec() } }))
+                    .await?;
+                let Some(answer) = outcome.answer else {
+                    plan.print(&outcome.plan)?;
+                    continue;
+                };
                 (cancelled, due) = (cancelled + answer.cancelled, due + answer.due_meanwhile);
             }
+            plan.end_dry_run()?;
             ensure!(cancelled > 0, "no such message waits; see quartet delayed list");
             let doubt = if due > 0 {
                 format!("; {due} became due meanwhile, and may have been published")

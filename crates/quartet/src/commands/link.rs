@@ -1,6 +1,7 @@
 //! The subcommands of `quartet link`, which manage the links that forward messages to and from other systems.
 
 mod add;
+mod change;
 mod definition;
 mod describe;
 mod refused;
@@ -12,18 +13,36 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
 use quartet_admin::links::{
-    AskRebirth, ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, SkipMessages,
+    AskRebirth, ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, RenameLink,
+    SkipMessages,
 };
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Error, Operation, everywhere};
 use serde_json::json;
 
+use super::plan::PlanFlags;
 use crate::commands::target::Target;
 
 /// Forward messages to PostgreSQL, Kafka, an HTTP server, another broker or other topics.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Add(Box<add::Arguments>),
+    Change(Box<change::Arguments>),
+    /// Rename a link; it keeps its messages, its position and its keys
+    ///
+    /// Its target goes on using the first name: for a default table or topic, a client id, and in each request.
+    ///
+    /// Examples:
+    ///   quartet link rename readings plant-readings
+    #[command(verbatim_doc_comment)]
+    Rename {
+        #[command(flatten)]
+        link: NamedLink,
+        /// The new name
+        new_name: String,
+        #[command(flatten)]
+        plan: PlanFlags,
+    },
     Test(Box<test::Arguments>),
     /// List the links with their node, position, waiting messages, rate and last error
     ///
@@ -48,7 +67,12 @@ pub(crate) enum Command {
     /// Examples:
     ///   quartet link pause readings
     #[command(verbatim_doc_comment)]
-    Pause(NamedLink),
+    Pause {
+        #[command(flatten)]
+        link: NamedLink,
+        #[command(flatten)]
+        plan: PlanFlags,
+    },
     /// Resume a paused link
     ///
     /// Exit codes: 0 resumed; 1 there is no such link, or this was not committed.
@@ -56,7 +80,12 @@ pub(crate) enum Command {
     /// Examples:
     ///   quartet link resume readings
     #[command(verbatim_doc_comment)]
-    Resume(NamedLink),
+    Resume {
+        #[command(flatten)]
+        link: NamedLink,
+        #[command(flatten)]
+        plan: PlanFlags,
+    },
     Refused(refused::Arguments),
     /// Retry a link's dead letters; they are queued again with new positions
     ///
@@ -85,6 +114,8 @@ pub(crate) enum Command {
         /// Number of positions to skip
         #[arg(long, default_value_t = 1)]
         count: u64,
+        #[command(flatten)]
+        plan: PlanFlags,
     },
     /// Clear the alarm about messages that a link's target or source has lost
     ///
@@ -118,9 +149,8 @@ pub(crate) enum Command {
     Remove {
         #[command(flatten)]
         link: NamedLink,
-        /// Remove the link even if it has queued messages or dead letters, and delete them
-        #[arg(long)]
-        force: bool,
+        #[command(flatten)]
+        plan: PlanFlags,
     },
 }
 
@@ -153,8 +183,9 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Refused(arguments) => refused::run(arguments).await?,
         Command::Retry { link, count } => refused::retry(&link, count).await?,
-        Command::Skip { link, count } => {
-            let changed = link.ask(SkipMessages { name: link.name.clone(), count: Some(count) }).await?;
+        Command::Skip { link, count, plan } => {
+            let changed =
+                link.planned(plan, SkipMessages { name: link.name.clone(), count: Some(count) }).await?;
             let messages = quartet_units::words::count(count, "message");
             link.text(
                 &changed.link,
@@ -174,6 +205,17 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             }
         }
         Command::Add(arguments) => add::run(*arguments).await?,
+        Command::Change(arguments) => change::run(*arguments).await?,
+        Command::Rename { link, new_name, plan } => {
+            let changed = plan
+                .ask(
+                    &link.flags.target,
+                    RenameLink { name: link.name.clone(), to: new_name },
+                    link.flags.json,
+                )
+                .await?;
+            link.text(&changed.link, format!("the link {} is now {}", link.name, changed.link.name))
+        }
         Command::List(flags) => {
             let links = all(&flags.target.members().await?).await?;
             if flags.json {
@@ -186,9 +228,11 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let found = link.find(&link.flags.target.members().await?).await?;
             link.text(&found, describe::details(&found))
         }
-        Command::Pause(link) => link.act(LinkAction::Pause, false, "is paused; its messages wait").await?,
-        Command::Resume(link) => link.act(LinkAction::Resume, false, "continues").await?,
-        Command::Remove { link, force } => link.act(LinkAction::Remove, force, "is removed").await?,
+        Command::Pause { link, plan } => {
+            link.act(LinkAction::Pause, plan, "is paused; its messages wait").await?
+        }
+        Command::Resume { link, plan } => link.act(LinkAction::Resume, plan, "continues").await?,
+        Command::Remove { link, plan } => link.act(LinkAction::Remove, plan, "is removed").await?,
     };
     if !text.is_empty() {
         writeln!(anstream::stdout(), "{}", text.trim_end())?;
@@ -222,19 +266,25 @@ impl NamedLink {
         &self,
         action: LinkAction,
         definition: String,
-        force: bool,
+        plan: PlanFlags,
     ) -> anyhow::Result<ChangedLink> {
-        let member = self.flags.target.newest().await?;
-        let request = ChangeLink { name: self.name.clone(), action: action.into(), definition, force };
-        ask(&member, request).await
+        self.planned(
+            plan,
+            ChangeLink { name: self.name.clone(), action: action.into(), definition, force: plan.force },
+        )
+        .await
+    }
+
+    async fn planned<O: Operation>(&self, plan: PlanFlags, request: O) -> anyhow::Result<O::Answer> {
+        plan.show(self.ask(plan.of(request)).await?, self.flags.json)
     }
 
     async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
         ask(&self.flags.target.newest().await?, request).await
     }
 
-    async fn act(&self, action: LinkAction, force: bool, result: &str) -> anyhow::Result<String> {
-        let link = self.change(action, String::new(), force).await?.link;
+    async fn act(&self, action: LinkAction, plan: PlanFlags, result: &str) -> anyhow::Result<String> {
+        let link = self.change(action, String::new(), plan).await?.link;
         Ok(self.text(&link, format!("the link {} {result}", self.name)))
     }
 

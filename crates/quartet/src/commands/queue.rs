@@ -10,6 +10,7 @@ use quartet_admin::work_queues::{
 };
 use quartet_units::words;
 
+use super::plan::PlanFlags;
 use super::stream::{Named, Shown};
 use super::table::{Align, Cell, Table, facts};
 
@@ -40,9 +41,8 @@ pub(crate) enum Command {
     Purge(jobs::Purge),
     /// Remove a work queue
     Remove {
-        /// Remove the queue even if it has jobs, and delete them
-        #[arg(long)]
-        force: bool,
+        #[command(flatten)]
+        plan: PlanFlags,
         #[command(flatten)]
         queue: Named,
     },
@@ -76,12 +76,15 @@ pub(crate) struct Values {
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
     #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
     queue: Named,
 }
 
 impl Values {
     fn parts(self) -> (Named, WorkValues) {
-        let Self { filter, key, window, attempts, pause, timeout, dead_letters, queue } = self;
+        let Self { filter, key, window, attempts, pause, timeout, dead_letters, queue, plan: _ } = self;
         (queue, WorkValues { filter, key, window, attempts, pause, timeout, dead_letters })
     }
 }
@@ -89,12 +92,12 @@ impl Values {
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Add(values) => {
-            let (Named { name, shown }, body) = values.parts();
-            shown.print(&shown.target.ask(AddWorkQueue { name, body }).await?, details)
+            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
+            shown.print(&shown.change(plan, AddWorkQueue { name, body }).await?, details)
         }
         Command::Change(values) => {
-            let (Named { name, shown }, body) = values.parts();
-            shown.print(&shown.target.ask(ChangeWorkQueue { name, body }).await?, details)
+            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
+            shown.print(&shown.change(plan, ChangeWorkQueue { name, body }).await?, details)
         }
         Command::Jobs(list) => list.run().await,
         Command::Retry(retry) => retry.run().await,
@@ -105,8 +108,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Show(Named { name, shown }) => {
             shown.print(&shown.target.newest().await?.ask(GetWorkQueue { name }).await?, details)
         }
-        Command::Remove { force, queue: Named { name, shown } } => {
-            shown.print(&shown.target.ask(RemoveWorkQueue { name, force }).await?, |queue| {
+        Command::Remove { plan, queue: Named { name, shown } } => {
+            shown.print(&shown.change(plan, RemoveWorkQueue { name, force: plan.force }).await?, |queue| {
                 format!(
                     "the queue {} is removed, with {}",
                     queue.name,

@@ -9,6 +9,7 @@ use quartet_admin::settings::{ChangeSettings, GetSettings, Setting, Settings};
 use serde_json::{Value, json};
 
 use super::cluster::change::ask_leader;
+use super::plan::PlanFlags;
 use super::style::{FAINT, PLAIN, STRONG};
 use super::table::{Align, Cell, Table};
 use super::target::Target;
@@ -50,16 +51,15 @@ enum SettingsCommand {
     },
     /// Change the named settings, and leave the others unchanged
     ///
-    /// When the command returns, the change is in force on all nodes. A lower limit applies to what comes from now on; nothing that exists
-    /// is removed. A lower budget is the exception: if it would delete stored messages, the command says which, and changes nothing.
+    /// When the command returns, the change is in force on all nodes. If a lower limit costs stored messages, the command says
+    /// which. A budget that does so needs --force.
     Set {
         /// A setting as in section `[settings]` of the configuration; the value `default` restores the default
         #[arg(value_name = "KEY=VALUE", required = true, value_parser = assignment)]
         assignments: Vec<String>,
 
-        /// Lower the budget even if that deletes stored messages
-        #[arg(long)]
-        force: bool,
+        #[command(flatten)]
+        plan: PlanFlags,
 
         #[command(flatten)]
         show: ShowArguments,
@@ -88,8 +88,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let command =
         arguments.command.unwrap_or(SettingsCommand::Show { keys: Vec::new(), show: arguments.show });
     let (reply, json, text) = match command {
-        SettingsCommand::Set { assignments, force, show: ShowArguments { target, json } } => {
-            let reply = ask_leader(&target, ChangeSettings { assignments, force }).await?;
+        SettingsCommand::Set { assignments, plan, show: ShowArguments { target, json } } => {
+            let reply = plan.show(
+                ask_leader(&target, plan.of(ChangeSettings { assignments, force: plan.force })).await?,
+                json,
+            )?;
             let text = changes(&reply);
             (reply, json, text)
         }

@@ -4,12 +4,14 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use quartet_admin::Operation;
 use quartet_admin::streams::{
     AddStream, ChangeStream, GetStream, ListStreams, RemoveStream, Stream, StreamValues,
 };
 use quartet_units::words;
 use serde_json::json;
 
+use super::plan::PlanFlags;
 use super::table::{Align, Cell, Table, facts};
 use super::target::Target;
 
@@ -35,11 +37,10 @@ pub(crate) enum Command {
     ///   quartet stream change plant --keep 30d
     #[command(verbatim_doc_comment)]
     Change(Values),
-    /// Remove a stream
+    /// Remove a stream; one that has messages needs --force
     Remove {
-        /// Remove the stream even if it has messages, and delete them
-        #[arg(long)]
-        force: bool,
+        #[command(flatten)]
+        plan: PlanFlags,
         #[command(flatten)]
         stream: Named,
     },
@@ -75,10 +76,21 @@ pub(crate) struct Values {
     #[arg(long, value_name = "SIZE")]
     maximum: Option<String>,
     #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
     stream: Named,
 }
 
 impl Shown {
+    pub(super) async fn change<O: Operation>(
+        &self,
+        plan: PlanFlags,
+        request: O,
+    ) -> anyhow::Result<O::Answer> {
+        plan.ask(&self.target, request, self.json).await
+    }
+
     pub(super) fn print<A: serde::Serialize>(
         &self,
         answer: &A,
@@ -99,12 +111,12 @@ impl Values {
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Add(values) => {
-            let (Named { name, shown }, body) = values.parts();
-            shown.print(&shown.target.ask(AddStream { name, body }).await?, details)
+            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
+            shown.print(&shown.change(plan, AddStream { name, body }).await?, details)
         }
         Command::Change(values) => {
-            let (Named { name, shown }, body) = values.parts();
-            shown.print(&shown.target.ask(ChangeStream { name, body }).await?, details)
+            let (plan, (Named { name, shown }, body)) = (values.plan, values.parts());
+            shown.print(&shown.change(plan, ChangeStream { name, body }).await?, details)
         }
         Command::List(shown) => {
             shown.print(&shown.target.newest().await?.ask(ListStreams {}).await?, |all| list(&all.streams))
@@ -112,8 +124,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Show(Named { name, shown }) => {
             shown.print(&shown.target.newest().await?.ask(GetStream { name }).await?, details)
         }
-        Command::Remove { force, stream: Named { name, shown } } => {
-            shown.print(&shown.target.ask(RemoveStream { name, force }).await?, |stream| {
+        Command::Remove { plan, stream: Named { name, shown } } => {
+            shown.print(&shown.change(plan, RemoveStream { name, force: plan.force }).await?, |stream| {
                 format!(
                     "the stream {} is removed, with {}",
                     stream.name,

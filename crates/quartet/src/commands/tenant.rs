@@ -14,6 +14,7 @@ use quartet_admin::tenants::{
 };
 
 use super::pages;
+use super::plan::PlanFlags;
 use super::table::escaped;
 use super::target::Target;
 
@@ -31,6 +32,9 @@ pub(crate) enum Command {
     Add {
         #[command(flatten)]
         flags: TenantFlags,
+        #[command(flatten)]
+        plan: PlanFlags,
+
         #[command(flatten)]
         tenant: OneTenant,
     },
@@ -57,21 +61,29 @@ pub(crate) enum Command {
     Change {
         #[command(flatten)]
         flags: TenantFlags,
-        /// Set --stored-bytes below the present use, so that queues and streams may drop messages
-        #[arg(long)]
-        force: bool,
+        #[command(flatten)]
+        plan: PlanFlags,
         #[command(flatten)]
         tenant: OneTenant,
     },
     /// Refuse a tenant's clients, and close their connections; its data stays
-    Disable(OneTenant),
+    Disable {
+        #[command(flatten)]
+        plan: PlanFlags,
+        #[command(flatten)]
+        tenant: OneTenant,
+    },
     /// Let the clients of a disabled tenant in again
-    Enable(OneTenant),
+    Enable {
+        #[command(flatten)]
+        plan: PlanFlags,
+        #[command(flatten)]
+        tenant: OneTenant,
+    },
     /// Remove a tenant with its users, tokens, sessions, streams, queues and messages
     Remove {
-        /// Delete what the tenant has. Without it, the command only lists that
-        #[arg(long)]
-        force: bool,
+        #[command(flatten)]
+        plan: PlanFlags,
         #[command(flatten)]
         tenant: OneTenant,
     },
@@ -138,16 +150,25 @@ impl TenantFlags {
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     let (changed, what) = match command {
-        Command::Add { flags, tenant: OneTenant { name, target } } => {
-            (target.ask(AddTenant { body: flags.fields(name) }).await?, "added")
+        Command::Add { flags, plan, tenant: OneTenant { name, target } } => {
+            (plan.ask(&target, AddTenant { body: flags.fields(name) }, false).await?, "added")
         }
-        Command::Change { flags, force, tenant: OneTenant { name, target } } => {
-            (target.ask(ChangeTenant { body: flags.fields(name.clone()), name, force }).await?, "changed")
+        Command::Change { flags, plan, tenant: OneTenant { name, target } } => (
+            plan.ask(
+                &target,
+                ChangeTenant { body: flags.fields(name.clone()), name, force: plan.force },
+                false,
+            )
+            .await?,
+            "changed",
+        ),
+        Command::Disable { plan, tenant: OneTenant { name, target } } => (
+            plan.ask(&target, DisableTenant { name }, false).await?,
+            "disabled, and its connections are closed",
+        ),
+        Command::Enable { plan, tenant: OneTenant { name, target } } => {
+            (plan.ask(&target, EnableTenant { name }, false).await?, "enabled")
         }
-        Command::Disable(OneTenant { name, target }) => {
-            (target.ask(DisableTenant { name }).await?, "disabled, and its connections are closed")
-        }
-        Command::Enable(OneTenant { name, target }) => (target.ask(EnableTenant { name }).await?, "enabled"),
         Command::List { search, target, json } => {
             let member = target.newest().await?;
             let page = async |from| member.ask(ListTenants { search: search.clone(), from, limit: 0 }).await;
@@ -161,8 +182,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 describe::tenant(&tenant)
             });
         }
-        Command::Remove { force, tenant: OneTenant { name, target } } => {
-            return print(&describe::removal(&name, &remove(&target, &name, force).await?));
+        Command::Remove { plan, tenant: OneTenant { name, target } } => {
+            return print(&describe::removal(&name, &remove(&target, &name, plan).await?));
         }
     };
     for warning in &changed.warnings {
@@ -172,10 +193,10 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 /// Removes a tenant and waits for the result. If the asked node fails before it answers, a removal that has begun still continues.
-async fn remove(target: &Target, name: &str, force: bool) -> anyhow::Result<RemovedTenant> {
+async fn remove(target: &Target, name: &str, plan: PlanFlags) -> anyhow::Result<RemovedTenant> {
     let member = target.serving().await?;
-    match member.address.ask(RemoveTenant { name: name.to_owned(), force }).await {
-        Ok(removed) => Ok(removed),
+    match member.address.ask(plan.of(RemoveTenant { name: name.to_owned(), force: plan.force })).await {
+        Ok(removed) => plan.show(removed, false),
         Err(Error::Absent(why)) => anyhow::bail!(why),
         Err(error @ (Error::Silent(..) | Error::Foreign(..) | Error::Unfinished(_))) => anyhow::bail!(
             "{} {error}; a removal that has begun goes on, so see quartet tenant show {name}",

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
+use crate::commands::plan::PlanFlags;
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 
@@ -16,6 +17,9 @@ use crate::commands::target::Target;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
+    #[command(flatten)]
+    plan: PlanFlags,
+
     #[command(flatten)]
     target: Target,
 }
@@ -29,7 +33,14 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         writeln!(out, "there is no access list")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let entry = super::replace(&member, &reply, "").await?;
+    let Some(entry) = super::replace(&member, &reply, "", arguments.plan).await? else {
+        writeln!(
+            out,
+            "without its {}, clients could publish and receive everything; nothing is changed",
+            super::count_rules(&list)
+        )?;
+        return Ok(ExitCode::SUCCESS);
+    };
     writeln!(
         out,
         "{WARNING}there is no access list from entry {entry} on: clients may publish and receive everything{WARNING:#}"

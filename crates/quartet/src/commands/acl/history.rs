@@ -9,6 +9,7 @@ use quartet_acl::AccessList;
 use quartet_admin::access::{GetEarlierAccessList, ListAccessHistory};
 use serde_json::json;
 
+use crate::commands::plan::PlanFlags;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
@@ -44,9 +45,8 @@ pub(crate) struct Rollback {
     /// Log entry at which the ACL was loaded, as shown by `quartet acl history`
     #[arg(value_name = "ENTRY")]
     entry: u64,
-    /// Only print what would change
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    plan: PlanFlags,
     #[command(flatten)]
     target: Target,
 }
@@ -84,6 +84,6 @@ impl Rollback {
         let list = AccessList::restore(&text).map_err(|_| {
             anyhow!("this version of quartet cannot read that list; use the version that the nodes run")
         })?;
-        super::load::load(&self.target, &list, None, self.dry_run).await
+        super::load::load(&self.target, &list, None, self.plan).await
     }
 }

@@ -10,6 +10,7 @@ use quartet_acl::AccessList;
 use quartet_admin::access::{LoadAccessList, NewAccessList};
 
 use super::difference::difference;
+use crate::commands::plan::PlanFlags;
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 
@@ -34,9 +35,8 @@ pub(crate) struct Arguments {
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
-    /// Only print what would change
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    plan: PlanFlags,
 
     /// Load the file only if the current ACL is still the one from this log entry (see `quartet acl show`); 0 means none was ever loaded
     #[arg(long, value_name = "ENTRY")]
@@ -47,15 +47,15 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { file, dry_run, replaces, target } = arguments;
-    load(&target, &super::read(&file)?, replaces, dry_run).await
+    let Arguments { file, plan, replaces, target } = arguments;
+    load(&target, &super::read(&file)?, replaces, plan).await
 }
 
 pub(super) async fn load(
     target: &Target,
     list: &AccessList,
     replaces: Option<u64>,
-    dry_run: bool,
+    plan: PlanFlags,
 ) -> anyhow::Result<ExitCode> {
     let (member, reply, old) = super::in_force(target).await?;
     ensure!(
@@ -81,11 +81,9 @@ pub(super) async fn load(
     let mut out = anstream::stdout();
     let rules = super::count_rules(list);
     write!(out, "{}", difference(&old, list))?;
-    if dry_run {
-        writeln!(out, "{rules}; nothing is loaded")?;
-        return Ok(ExitCode::SUCCESS);
+    match super::replace(&member, &reply, list.text(), plan).await? {
+        None => writeln!(out, "{rules}; nothing is loaded")?,
+        Some(entry) => writeln!(out, "{rules}, in force from entry {entry}")?,
     }
-    let entry = super::replace(&member, &reply, list.text()).await?;
-    writeln!(out, "{rules}, in force from entry {entry}")?;
     Ok(ExitCode::SUCCESS)
 }

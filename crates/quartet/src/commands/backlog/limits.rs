@@ -10,6 +10,7 @@ use quartet_admin::backlog::{
 use quartet_admin::{Error, Operation, name_of};
 use serde_json::{Value, json};
 
+use crate::commands::plan::PlanFlags;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
@@ -34,6 +35,8 @@ pub(crate) struct Change {
 
     #[command(flatten)]
     values: Values,
+    #[command(flatten)]
+    plan: PlanFlags,
 
     #[command(flatten)]
     flags: Flags,
@@ -65,7 +68,8 @@ pub(crate) struct List {
 pub(crate) struct Remove {
     #[command(flatten)]
     whose: Whose,
-
+    #[command(flatten)]
+    plan: PlanFlags,
     #[command(flatten)]
     flags: Flags,
 }
@@ -120,10 +124,10 @@ struct Flags {
     json: bool,
 }
 
-pub(super) async fn change(Change { whose, values, flags }: Change) -> anyhow::Result<()> {
+pub(super) async fn change(Change { whose, values, plan, flags }: Change) -> anyhow::Result<()> {
     let ((holder, name), Values { messages, bytes, age, when_full }) = (whose.named(), values);
     let body = RuleValues { messages, bytes, age, when_full };
-    let rule = flags.ask(ChangeQueueRule { holder, name, body }).await?;
+    let rule = plan.show(flags.ask(plan.of(ChangeQueueRule { holder, name, body })).await?, flags.json)?;
     flags.print(&json!(rule), &table(&[rule]))
 }
 
@@ -134,9 +138,9 @@ pub(super) async fn list(List { flags }: List) -> anyhow::Result<()> {
     flags.print(&json!(rules), &if rules.limits.is_empty() { none.to_owned() } else { table(&rules.limits) })
 }
 
-pub(super) async fn remove(Remove { whose, flags }: Remove) -> anyhow::Result<()> {
+pub(super) async fn remove(Remove { whose, plan, flags }: Remove) -> anyhow::Result<()> {
     let (holder, name) = whose.named();
-    let rule = flags.ask(RemoveQueueRule { holder, name }).await?;
+    let rule = plan.show(flags.ask(plan.of(RemoveQueueRule { holder, name })).await?, flags.json)?;
     flags.print(&json!(rule), &format!("the limits of the {} {:?} are removed\n", name_of(holder), rule.name))
 }
 

@@ -8,6 +8,7 @@ use clap::Args;
 use quartet_admin::sessions::KickHere;
 use quartet_admin::{everywhere, members};
 
+use crate::commands::plan::PlanFlags;
 use crate::commands::target::Target;
 
 /// Close a client's connection; its session stays, and it may connect again
@@ -26,13 +27,19 @@ pub(crate) struct Arguments {
     client_id: String,
 
     #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
     target: Target,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, target } = arguments;
+    let Arguments { client_id, plan, target } = arguments;
     let members = target.members().await?;
-    let reply = members::newest_of(&members)?.ask(KickHere { client_id: client_id.clone() }).await?;
+    let reply = plan.show(
+        members::newest_of(&members)?.ask(plan.of(KickHere { client_id: client_id.clone() })).await?,
+        false,
+    )?;
     let nodes: Vec<_> = members.iter().map(|member| (member.name.clone(), member.address.clone())).collect();
     let reply = everywhere::kick(&nodes, &client_id, reply).await?;
     if reply.closed {

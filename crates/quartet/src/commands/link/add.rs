@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
-use quartet_admin::links::{LinkAction, LinkState};
+use quartet_admin::links::{ChangedLink, LinkAction, LinkState};
 
 use super::NamedLink;
 use super::definition::DefinitionFlags;
+use crate::commands::plan::PlanFlags;
 
 /// How long the command waits for the result of the link's first attempt.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(15);
@@ -34,9 +35,12 @@ const POLL: Duration = Duration::from_millis(50);
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment, group = ArgGroup::new("where_to").args(["to", "from"]).required(true))]
 pub(crate) struct Arguments {
-    /// Replace the definition if the link exists; its queued messages and its position are kept
+    /// Replace the whole definition if the link exists; its queued messages and its position are kept
     #[arg(long)]
     replace: bool,
+
+    #[command(flatten)]
+    plan: PlanFlags,
 
     #[command(flatten)]
     definition: DefinitionFlags,
@@ -50,8 +54,16 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<String> {
     let named = arguments.link;
     let definition = arguments.definition.checked(&named.name)?.to_json();
     let reply = named
-        .change(if arguments.replace { LinkAction::Replace } else { LinkAction::Add }, definition, false)
+        .change(
+            if arguments.replace { LinkAction::Replace } else { LinkAction::Add },
+            definition,
+            arguments.plan,
+        )
         .await?;
+    first_attempt(&named, reply).await
+}
+
+pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyhow::Result<String> {
     let (mut link, began, members) = (reply.link, Instant::now(), named.flags.target.members().await?);
     while matches!(link.state(), LinkState::Starting | LinkState::Unknown) && began.elapsed() < FIRST_ATTEMPT
     {

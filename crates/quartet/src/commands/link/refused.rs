@@ -9,6 +9,7 @@ use quartet_units::words;
 use serde_json::{Value, json};
 
 use super::NamedLink;
+use crate::commands::plan::PlanFlags;
 use crate::commands::table::escaped;
 
 /// The number of dead letters requested per page: the most that a node returns.
@@ -43,14 +44,17 @@ pub(crate) struct Arguments {
     clear: bool,
 
     #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
     link: NamedLink,
 }
 
 /// Lists the dead letters, printing each page as it arrives, or clears them. Returns the summary line.
-pub(super) async fn run(Arguments { limit, all, clear, link }: Arguments) -> anyhow::Result<String> {
+pub(super) async fn run(Arguments { limit, all, clear, plan, link }: Arguments) -> anyhow::Result<String> {
     let (name, is_json) = (&link.name, link.flags.json);
     if clear {
-        let cleared = link.ask(ClearRefused { name: name.clone() }).await?;
+        let cleared = link.planned(plan, ClearRefused { name: name.clone() }).await?;
         return Ok(if is_json {
             json!(cleared).to_string()
         } else {

@@ -6,6 +6,7 @@ use clap::{ArgGroup, Args};
 use quartet_admin::work_queues::{ChangedJobs, JobChoice, Jobs, ListJobs, PurgeJobs, RetryJobs};
 use quartet_units::words;
 
+use crate::commands::plan::PlanFlags;
 use crate::commands::stream::Named;
 use crate::commands::table::{Align, Cell, Table};
 
@@ -59,6 +60,8 @@ pub(crate) struct Purge {
     /// All failed and waiting jobs, except those that connected workers hold
     #[arg(long, group = "which")]
     all: bool,
+    #[command(flatten)]
+    plan: PlanFlags,
 }
 
 #[derive(Args, Debug)]
@@ -99,9 +102,9 @@ impl Retry {
 
 impl Purge {
     pub(super) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { chosen: Chosen { queue: Named { name, shown }, ids, failed, in_doubt }, all } = self;
+        let Self { chosen: Chosen { queue: Named { name, shown }, ids, failed, in_doubt }, all, plan } = self;
         let request = PurgeJobs { name, body: JobChoice { ids, failed, in_doubt, all } };
-        shown.print(&shown.target.ask(request).await?, |changed| outcome("deleted", changed))
+        shown.print(&shown.change(plan, request).await?, |changed| outcome("deleted", changed))
     }
 }
 

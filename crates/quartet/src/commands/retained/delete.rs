@@ -10,6 +10,7 @@ use quartet_admin::retained::{ListRetained, RemoveRetained};
 use quartet_units::words;
 
 use crate::commands::pages;
+use crate::commands::plan::PlanFlags;
 use crate::commands::target::Target;
 
 /// Delete the retained message of a topic, or all that match a filter
@@ -36,20 +37,30 @@ pub(crate) struct Arguments {
     yes: bool,
 
     #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
     target: Target,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { filter, yes, target } = arguments;
+    let Arguments { filter, yes, plan, target } = arguments;
     let member = target.newest().await?;
-    if filter.contains(['+', '#']) && !yes {
+    if filter.contains(['+', '#']) && !yes && !plan.dry_run {
         let found = count(&member, &filter).await?;
         if found > 0 && !confirmed(&format!("remove {}", messages(found)))? {
             bail!("nothing is removed");
         }
     }
     let mut removed = 0;
-    let remove = async |from| member.ask(RemoveRetained { filter: filter.clone(), from, limit: 0 }).await;
+    let remove = async |from| {
+        let outcome = member.ask(plan.of(RemoveRetained { filter: filter.clone(), from, limit: 0 })).await?;
+        // The command's own output counts what it has deleted.
+        if plan.dry_run {
+            plan.print(&outcome.plan)?;
+        }
+        Ok(outcome.answer.unwrap_or_default())
+    };
     let done = pages::each(remove, |page, _| {
         removed += page.removed;
         Ok(())
@@ -60,6 +71,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             _ => bail!("{error}; {} removed before", messages(removed)),
         }
     }
+    plan.end_dry_run()?;
     if removed == 0 {
         bail!("nothing is retained for {filter:?}");
     }

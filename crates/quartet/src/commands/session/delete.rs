@@ -7,6 +7,7 @@ use anyhow::bail;
 use clap::Args;
 use quartet_admin::sessions::EndSession;
 
+use crate::commands::plan::PlanFlags;
 use crate::commands::target::Target;
 
 /// Delete a session with its subscriptions, queued messages and open handshakes
@@ -27,12 +28,15 @@ pub(crate) struct Arguments {
     client_id: String,
 
     #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
     target: Target,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, target } = arguments;
-    if !target.newest().await?.ask(EndSession { client_id: client_id.clone() }).await?.ended {
+    let Arguments { client_id, plan, target } = arguments;
+    if !plan.ask(&target, EndSession { client_id: client_id.clone() }, false).await?.ended {
         bail!("there is no session {client_id:?}");
     }
     writeln!(anstream::stdout(), "the session {client_id:?} has ended")?;

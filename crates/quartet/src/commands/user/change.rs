@@ -11,6 +11,7 @@ use quartet_admin::users::{
 };
 
 use super::flags::{PasswordFlags, UserFlags};
+use crate::commands::plan::PlanFlags;
 use crate::commands::style::WARNING;
 use crate::commands::table::{escaped, escaped_name};
 use crate::commands::target::Target;
@@ -21,6 +22,9 @@ pub(crate) struct One {
     /// The user's name
     #[arg(value_name = "NAME")]
     name: String,
+
+    #[command(flatten)]
+    plan: PlanFlags,
 
     #[command(flatten)]
     target: Target,
@@ -176,7 +180,7 @@ impl One {
     }
 
     async fn ask(&self, request: impl Operation<Answer = ChangedUser>, done: &str) -> anyhow::Result<()> {
-        let changed = self.target.ask(request).await?;
+        let changed = self.plan.ask(&self.target, request, self.json).await?;
         let (mut out, mut errors, name) = (anstream::stdout(), anstream::stderr(), escaped_name(&self.name));
         for warning in &changed.warnings {
             writeln!(errors, "{WARNING}{}{WARNING:#}", escaped(warning))?;

@@ -22,6 +22,7 @@ use quartet_units::words;
 use super::file::{Fault, UserFile};
 use super::secrets_file::SecretsFile;
 use crate::commands::any_member::AnyMember;
+use crate::commands::plan::PlanFlags;
 use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 use crate::commands::tenant::has_tenants;
@@ -78,9 +79,8 @@ pub(crate) struct Arguments {
     /// Let new users take over the sessions left by removed users of the same names
     #[arg(long)]
     keep_sessions: bool,
-    /// Only check the file
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    plan: PlanFlags,
 
     #[command(flatten)]
     target: Target,
@@ -102,11 +102,17 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         warn(&format!("these columns are not read: {:?}", file.passed_over()))?;
     }
     let all = words::count(names.len() as u64, "user");
-    let summary = match arguments.dry_run {
-        true => format!("{all} without a fault; nothing is imported"),
+    let summary = match arguments.plan.dry_run {
+        true => {
+            // Checking the file needs no cluster.
+            if let Err(error) = print_plan(&arguments, &file).await {
+                warn(&format!("the file is not compared with a cluster: {error}"))?;
+            }
+            format!("{all} without a fault; nothing is imported")
+        }
         false => format!("{all} imported, {} of them new", grouped(import(&arguments, &file, names).await?)),
     };
-    match arguments.secrets.as_deref() == Some(Path::new("-")) && !arguments.dry_run {
+    match arguments.secrets.as_deref() == Some(Path::new("-")) && !arguments.plan.dry_run {
         true => Ok(writeln!(anstream::stderr(), "{summary}")?),
         false => Ok(writeln!(anstream::stdout(), "{summary}")?),
     }
@@ -130,7 +136,10 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
     while users.peek().is_some() {
         let mut batch = UserBatch { users: next_batch(&mut users) };
         let generated = prepare(&mut batch.users, &with_secret, secrets.as_mut())?;
-        let answer = member.ask(ImportUsers { body: batch.clone() }).await;
+        let answer = member
+            .ask(arguments.plan.of(ImportUsers { body: batch.clone() }))
+            .await
+            .and_then(|outcome| arguments.plan.show(outcome, false));
         let answer = answer.map_err(|error| {
             anyhow!(
                 "{error}; {} of {} are imported",
@@ -154,6 +163,31 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
         warn(&format!("{} without a secret: {hint}", words::count(without_secret, "user")))?;
     }
     Ok(added)
+}
+
+/// Prints the changes of existing users, and their losses. Secrets are left out, since hashing them would take as long as the import.
+async fn print_plan(arguments: &Arguments, file: &UserFile<'_>) -> anyhow::Result<()> {
+    let member = arguments.target.serving().await?;
+    let reads_tenants = has_tenants(&member).await?;
+    let users = file.users().map(|user| with_flags(user, arguments));
+    let mut users = users
+        .map(|user| UserFields {
+            tenant: user.tenant.filter(|_| reads_tenants),
+            password: None,
+            secret: None,
+            scram: false,
+            ..user
+        })
+        .peekable();
+    while users.peek().is_some() {
+        let mut plan = member
+            .ask(arguments.plan.of(ImportUsers { body: UserBatch { users: next_batch(&mut users) } }))
+            .await?
+            .plan;
+        plan.differences.retain(|line| line.starts_with('~'));
+        arguments.plan.print(&plan)?;
+    }
+    Ok(())
 }
 
 fn warn(text: &str) -> std::io::Result<()> {
