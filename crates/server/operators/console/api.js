@@ -1,8 +1,8 @@
 // Requests to the node that has served this page. /openapi.json describes them.
 
-/** Milliseconds. A node answers reads within a few seconds, and gives up changes after 30. */
+/** Milliseconds. A node answers reads within a few seconds, and gives up changes after 35. */
 const READ_TIMEOUT = 10_000;
-const CHANGE_TIMEOUT = 35_000;
+const CHANGE_TIMEOUT = 40_000;
 
 /** Characters of a query that every proxy takes in a URL. An id or topic may have far more. */
 const LONGEST_QUERY = 4000;

@@ -106,14 +106,16 @@ export function form(act, ...children) {
 
 /** Opens a modal dialog. `content` gets the function that closes it. */
 export function dialog(title, content) {
-  const element = h("dialog", { "aria-labelledby": "dialog-title", onclose: () => element.remove() });
+  const id = `dialog-title-${document.querySelectorAll("dialog").length}`;
+  const element = h("dialog", { "aria-labelledby": id, onclose: () => element.remove() });
   update(
     element,
-    h("h2", { id: "dialog-title" }, title),
+    h("h2", { id }, title),
     content(() => element.close()),
   );
   document.querySelector("main").append(element);
   element.showModal();
+  return element;
 }
 
 export const tell = (title, words) => dialog(title, (close) => [h("p", words), button("Close", close)]);

@@ -4,6 +4,7 @@ import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, choice, empty, field, form, scrolling, state, submit, textArea } from "../parts.js";
+import { planned } from "../plan.js";
 import { count, escaped, escapedLines } from "../words.js";
 
 const ACTIONS = { publish: "publish", receive: "receive", subscribe: "subscribe" };
@@ -66,7 +67,7 @@ function editor(list, close) {
       fields:
         added.length + removed.length > 0 && h("div.wide", scrolling("Changes", lines("bad", "-", removed), lines("good", "+", added))),
       verb: "Load",
-      act: () => change("PUT", "access", { body }).then(close),
+      act: () => planned("PUT", "access", { body }).then(close),
     });
   }
   const file = field("Or take them from a file", null, { type: "file", onchange: readFile });

@@ -1,9 +1,10 @@
 // One client: where it is, its queue, subscriptions and open handshakes.
 
-import { change, operator, queryText, read } from "../api.js";
+import { operator, queryText, read } from "../api.js";
 import { h, update } from "../dom.js";
 import { PAGE, live } from "../live.js";
 import { ask, button, card, empty, facts, link, table } from "../parts.js";
+import { planned } from "../plan.js";
 import { bytes, count, name, number, queueLimits, span } from "../words.js";
 import { handshakeCard, queueCard } from "./client_messages.js";
 import { whereabouts } from "./clients.js";
@@ -68,7 +69,7 @@ function summary(session, address) {
 
 function actions({ client_id: id, connection }, query) {
   const remove = (verb, path, about) => {
-    const onclick = () => ask({ title: [verb, " of ", name(id)], about, verb, act: () => change("DELETE", path, { query }) });
+    const onclick = () => ask({ title: [verb, " of ", name(id)], about, verb, act: () => planned("DELETE", path, { query }) });
     return operator.mayChange && button(verb, onclick, { class: "danger" });
   };
   return h(

@@ -4,6 +4,7 @@ import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { paged } from "../live.js";
 import { ask, button, card, clientLink, nothingOn, state, table } from "../parts.js";
+import { planned } from "../plan.js";
 import { bytes, count, name, number, span } from "../words.js";
 
 /**
@@ -54,7 +55,7 @@ export default function jobs({ queue, in_doubt }, signal) {
 function buttons(path, id) {
   const all = Object.entries(ACTIONS).map(([action, { verb, about }]) => {
     async function act() {
-      const { left } = await change("POST", `${path}/${action}`, { body: id ? { ids: [id] } : { failed: true } });
+      const { left } = await (action === "purge" ? planned : change)("POST", `${path}/${action}`, { body: id ? { ids: [id] } : { failed: true } });
       return left ? `Do it again for ${count(left, "further job")}.` : null;
     }
     const title = `${verb} ${id ?? "each failed job"}`;

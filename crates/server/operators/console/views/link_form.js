@@ -3,6 +3,7 @@
 import { change, find } from "../api.js";
 import { h, nodes } from "../dom.js";
 import { button, checkbox, choice, dialog, field, form, state, submit, textArea } from "../parts.js";
+import { planned } from "../plan.js";
 import { escaped } from "../words.js";
 import { KINDS, SECTIONS, withLabels } from "./link_fields.js";
 
@@ -100,7 +101,7 @@ async function save(path, definition, link) {
     if (link) throw new Error("This link has been changed or removed meanwhile. Cancel, and edit it again.");
     throw new Error("There is a link with this name. Cancel and edit that one, or take another name.");
   }
-  await change("PUT", path, { body: definition });
+  await planned("PUT", path, { body: definition });
   dispatchEvent(new Event("changed"));
 }
 
@@ -138,7 +139,7 @@ export function editLink(link) {
     );
     const entered = () => Object.fromEntries(new FormData(element));
     const initial = link ? entered() : {};
-    return [h("p", link && "The link keeps its position and its waiting messages. ", "A test writes nothing at the target."), element];
+    return [h("p", link && "The link keeps its position. Its waiting messages follow the new definition. ", "A test writes nothing at the target."), element];
   });
 }
 

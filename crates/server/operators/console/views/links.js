@@ -4,6 +4,7 @@ import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, empty, facts, state } from "../parts.js";
+import { planned } from "../plan.js";
 import { bytes, count, escaped, name, number, queueLimits, span } from "../words.js";
 import addLink, { editLink } from "./link_form.js";
 
@@ -50,7 +51,7 @@ function describe(link) {
 function actions(link) {
   const title = (verb) => `${verb}${verb === "Dismiss" ? " the losses of" : ""} the link ${link.name}`;
   const action = (verb, method, path, about) => {
-    const act = () => change(method, `links/${link.name}${path}`, { query: { force: method === "DELETE" } });
+    const act = () => (method === "DELETE" ? planned : change)(method, `links/${link.name}${path}`, { query: { force: method === "DELETE" } });
     return button(verb, () => ask({ title: title(verb), about, verb, act }), {
       class: method === "DELETE" && "danger",
     });

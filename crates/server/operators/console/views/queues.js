@@ -4,6 +4,7 @@ import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live, paged } from "../live.js";
 import { ask, button, card, clientLink, empty, facts, field, filledIn, link, nothingOn, state, table } from "../parts.js";
+import { planned } from "../plan.js";
 import { bytes, count, date, name, number, span } from "../words.js";
 
 /**
@@ -99,7 +100,7 @@ function edit(queue) {
 
 /** @param {Queue} queue */
 function remove({ name, waiting, kept = 0 }) {
-  const act = () => change("DELETE", `queues/${name}`, { query: { force: true } });
+  const act = () => planned("DELETE", `queues/${name}`, { query: { force: true } });
   ask({ title: `Remove the queue ${name}`, about: `This drops ${count(waiting + kept, "job")}.`, fields: null, verb: "Remove", act });
 }
 
@@ -131,7 +132,7 @@ function delayed(signal) {
 /** @param {Delayed} one */
 function cancel(one) {
   async function act() {
-    const { cancelled, due_meanwhile } = await change("POST", "delayed/cancel", { body: { numbers: [one.number] } });
+    const { cancelled, due_meanwhile } = await planned("POST", "delayed/cancel", { body: { numbers: [one.number] } });
     return cancelled > due_meanwhile ? null : "It became due meanwhile, and may have been published.";
   }
   ask({

@@ -5,6 +5,7 @@ import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
 import { fromBase64, fromJson, preview, showMessage } from "../message.js";
 import { ask, button, card, clientLink, field, link, nothingOn, table, tell } from "../parts.js";
+import { planned } from "../plan.js";
 import { bytes, count, date, escapedName, name, span } from "../words.js";
 
 export default function retained(query, signal) {
@@ -58,7 +59,8 @@ function remove(filter) {
   async function act() {
     let [removed, from] = [0, ""];
     while (from != null) {
-      const page = await change("DELETE", "retained", { query: { filter, from } });
+      // The operator is asked once, with the plan of the first page.
+      const page = await (from ? change : planned)("DELETE", "retained", { query: { filter, from, force: Boolean(from) } });
       [removed, from] = [removed + page.removed, page.next];
     }
     return isMany && `Deleted ${count(removed, "retained message")}.`;

@@ -1,11 +1,10 @@
 // The settings of the cluster, with their meaning.
 
-import { change, operator, read } from "../api.js";
+import { operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live, searchForm } from "../live.js";
-import { ask, button, card, checkbox, field, table } from "../parts.js";
-
-const OF_BUDGET = ["backlog_budget", "backlog_disk_percent"];
+import { ask, button, card, field, table } from "../parts.js";
+import { planned } from "../plan.js";
 
 const meaning = (text) => text.split("`").map((part, place) => (place % 2 ? h("code", part) : part));
 
@@ -38,12 +37,8 @@ function edit(setting) {
   ask({
     title: h("code", setting.key),
     about: meaning(setting.text),
-    fields: [
-      field(`New value (empty: ${setting.default ?? "never"})`, "value", { value: setting.value }),
-      OF_BUDGET.includes(setting.key) && checkbox("Force: even if a lower budget deletes messages", "force"),
-    ],
+    fields: field(`New value (empty: ${setting.default ?? "never"})`, "value", { value: setting.value }),
     verb: "Change for the cluster",
-    act: ({ value, force }) =>
-      change("PATCH", "settings", { body: { [setting.key]: value.trim() || "default" }, query: { force: Boolean(force) } }),
+    act: ({ value }) => planned("PATCH", "settings", { body: { [setting.key]: value.trim() || "default" } }),
   });
 }

@@ -1,9 +1,10 @@
 // Streams: the history of topics.
 
-import { change, operator, read } from "../api.js";
+import { operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, empty, facts, field, filledIn, link, textArea } from "../parts.js";
+import { planned } from "../plan.js";
 import { bytes, count, date, name, number, span } from "../words.js";
 
 /**
@@ -68,7 +69,7 @@ function edit(stream) {
   ];
   const act = (/** @type {Record<string, string>} */ { name, filters, ...limits }) => {
     const body = { filters: filters.split(/\r?\n/).filter(Boolean), ...filledIn(limits) };
-    return change(stream ? "PATCH" : "PUT", `streams/${encodeURIComponent(stream?.name ?? name)}`, { body });
+    return planned(stream ? "PATCH" : "PUT", `streams/${encodeURIComponent(stream?.name ?? name)}`, { body });
   };
   const about = stream ? "Messages beyond the new limits are deleted at once." : "The stream keeps all matching messages from now on.";
   ask({ title: stream ? `Change the stream ${stream.name}` : "Add a stream", about, fields, verb: stream ? "Change" : "Add", act });
@@ -76,6 +77,6 @@ function edit(stream) {
 
 /** @param {Stream} stream */
 function remove({ name, messages }) {
-  const act = () => change("DELETE", `streams/${name}`, { query: { force: true } });
+  const act = () => planned("DELETE", `streams/${name}`, { query: { force: true } });
   ask({ title: `Remove the stream ${name}`, about: `This deletes ${count(messages, "message")}.`, fields: null, verb: "Remove", act });
 }

@@ -3,7 +3,8 @@
 import { change, find, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
-import { ask, button, card, checkbox, empty, facts, link, tell } from "../parts.js";
+import { ask, button, card, empty, facts, link, tell } from "../parts.js";
+import { planned } from "../plan.js";
 import { count, date, excerpt, name, number } from "../words.js";
 import { ABOUT_QUOTAS, QUOTAS, RATE, editor, standing, use } from "./tenant_parts.js";
 
@@ -50,10 +51,9 @@ function cards(tenant) {
 
 /** @param {Tenant} tenant */
 function edit(tenant) {
-  const { inputs, changed } = editor(tenant);
-  const fields = [inputs, checkbox("Even if that drops messages (--force)", "force")];
+  const { inputs: fields, changed } = editor(tenant);
   /** @param {Record<string, string>} values */
-  const act = (values) => change("PATCH", `tenants/${tenant.name}`, { query: { force: !!values.force }, body: changed(values) });
+  const act = (values) => planned("PATCH", `tenants/${tenant.name}`, { body: changed(values) });
   ask({ title: ["Change ", name(tenant.name)], about: ABOUT_QUOTAS, fields, verb: "Change", act });
 }
 
@@ -79,6 +79,6 @@ async function remove(shown) {
   // A tenant that was called empty is removed only if it still is.
   const force = contents.length > 0;
   const about = force ? `This deletes ${contents.join(", ")}. To keep them, disable the tenant instead.` : "The tenant is empty.";
-  const act = () => change("DELETE", `tenants/${tenant.name}`, { query: { force } });
+  const act = () => planned("DELETE", `tenants/${tenant.name}`, { query: { force } });
   ask({ title: ["Remove ", name(tenant.name)], about, fields: null, verb: "Remove", act });
 }

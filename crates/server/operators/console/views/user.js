@@ -1,9 +1,10 @@
 // One user: its secrets, groups and client ids, and what an operator can do to it.
 
-import { change, find, operator } from "../api.js";
+import { find, operator } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, checkbox, empty, facts, field, link, table } from "../parts.js";
+import { planned } from "../plan.js";
 import { date, excerpt, name, number } from "../words.js";
 import { fieldsOf, inputsOf, names, outcome, passwordInput, standing, tenantLink } from "./user_parts.js";
 
@@ -77,7 +78,7 @@ function cards(user) {
  */
 function askFor(user, { verb, about, fields, title = verb }, method, path, body) {
   /** @param {Record<string, string>} values */
-  const act = async (values) => outcome(await change(method, `users/-${path}`, { query: { name: user.name }, body: body?.(values) }));
+  const act = async (values) => outcome(await planned(method, `users/-${path}`, { query: { name: user.name }, body: body?.(values) }));
   ask({ title: [title, " ", name(user.name)], about, fields, verb, act });
 }
 

@@ -1,9 +1,10 @@
 // The users of the cluster: find one, or add one.
 
-import { change, operator, read } from "../api.js";
+import { operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
 import { ask, button, card, checkbox, field, link, nothingOn, table } from "../parts.js";
+import { planned } from "../plan.js";
 import { count, excerpt, name, number } from "../words.js";
 import { fieldsOf, inputsOf, names, outcome, passwordInput, standing, tenantLink } from "./user_parts.js";
 
@@ -56,7 +57,7 @@ function add(tenant) {
     // A node of 0.5.0 behind the same balancer refuses even an empty tenant.
     if (!values.tenant) delete values.tenant;
     const body = { name: values.name, password: values.password || null, ...fieldsOf(values) };
-    return outcome(await change("POST", "users", { body }));
+    return outcome(await planned("POST", "users", { body }));
   }
   const fields = [field("Name", "name", { required: true }), passwordInput(), inputsOf(undefined, tenant)];
   ask({ title: "Add a user", about: "The user can connect to any node at once.", fields, verb: "Add", act });

@@ -14,7 +14,7 @@ macro_rules! files {
 }
 
 const FILES: &[(&str, &str)] = files! {
-    "api.js" "console.css" "dom.js" "icon.svg" "index.html" "live.js" "main.js" "message.js" "mqtt.js"
+    "api.js" "console.css" "dom.js" "icon.svg" "index.html" "live.js" "main.js" "message.js" "mqtt.js" "plan.js"
     "parts.js" "sparkplug.js" "views/access.js" "views/audit.js" "views/backlog.js" "views/bans.js" "views/client.js"
     "views/clients.js" "views/lagging.js" "views/links.js" "views/members.js" "views/overview.js"
     "views/jobs.js" "views/plot.js" "views/queues.js" "views/receivers.js" "views/retained.js" "views/settings.js"
