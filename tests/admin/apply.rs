@@ -36,14 +36,14 @@ until = 2099-01-01
 scram = true
 "#;
 
-async fn one_node() -> Result<Plant> {
+pub(super) async fn one_node() -> Result<Plant> {
     let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
     fs::write(plant.cluster.directory().join("password"), "of the shop\n")?;
     Ok(plant)
 }
 
 /// Runs `quartet apply` on a file with `text`, expects the exit code `code`, and returns stdout followed by stderr.
-async fn apply(plant: &Plant, text: &str, flags: &str, code: i32) -> Result<String> {
+pub(super) async fn apply(plant: &Plant, text: &str, flags: &str, code: i32) -> Result<String> {
     let file = plant.cluster.directory().join("cluster.toml");
     fs::write(&file, text)?;
     let done = plant.tries(format!("apply {} {flags}", file.display()).trim()).await?.expect_code(code)?;
@@ -85,7 +85,7 @@ fn applying_an_export_reproduces_the_cluster_and_reapplying_changes_nothing() ->
         apply(&one, &fewer, "", 0).await?;
         apply(&one, &fewer, "--dry-run", 0).await?;
         one.run("user passwd shop --keep-old 1d").await?;
-        ensure!(apply(&one, &fewer, "", 1).await?.contains("the older of its two secrets"));
+        ensure!(apply(&one, &fewer, "", 0).await?.contains("replaced by hand"));
         apply(&one, "[streams]", "--prune", 0).await?;
         ensure!(one.run("export").await?.ends_with("all #\n\"\"\"\n\n[settings]"));
         Ok(())

@@ -2,6 +2,8 @@
 
 pub(crate) mod answers;
 mod apply;
+mod apply_owners;
+mod apply_traffic;
 mod builds;
 mod dev;
 mod disconnects;
@@ -15,6 +17,7 @@ mod install;
 mod log;
 mod log_lines;
 mod operators;
+mod plans;
 mod reload;
 mod settings;
 mod trace;

@@ -59,6 +59,19 @@ impl Plant {
         Ok(serde_json::from_str(&told.body)?)
     }
 
+    pub(crate) async fn plan(&self, request: &str, body: Value) -> Result<Value> {
+        let told = self
+            .ask_as(
+                &format!("Authorization: Bearer {}", self.token),
+                0,
+                &format!("{request}&dry_run=true"),
+                body,
+            )
+            .await?;
+        ensure!(told.status == 200, "{request}: {told:?}");
+        Ok(serde_json::from_str::<Value>(&told.body)?["plan"].take())
+    }
+
     pub(super) async fn ask_as(
         &self,
         header: &str,

@@ -89,6 +89,7 @@ fn needs_force(cause: Cause, effect: Effect, is_strict: bool) -> bool {
         | Cause::PublisherDenied
         | Cause::OverLimit => is_strict || effect == Effect::CostlyStep,
         Cause::Disconnected | Cause::Characters | Cause::Unchecked | Cause::Skipped => is_strict,
-        Cause::SetAside | Cause::Withheld | Cause::NotResent => false,
+        Cause::SetAside => effect == Effect::CostlyStep,
+        Cause::Withheld | Cause::NotResent => false,
     }
 }

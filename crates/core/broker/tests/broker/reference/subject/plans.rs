@@ -20,6 +20,7 @@ pub(super) struct Counted {
 pub(super) struct Plan {
     losses: Vec<MessageLoss>,
     gone: u64,
+    matched: u64,
     /// For each client, the waiting messages that it may receive before the change.
     allowed: Vec<Vec<(MessageHandle, Arc<Message>)>>,
     is_same_second: bool,
@@ -106,12 +107,13 @@ impl Subject {
         Some(Plan {
             losses,
             gone: self.gone(),
+            matched: self.matched(),
             allowed: (0..CLIENTS).map(allowed).collect(),
             is_same_second: self.broker.time() == Timestamp(second * 1000),
         })
     }
 
-    pub(super) fn compare(&mut self, Plan { losses, gone, allowed, is_same_second }: &Plan) {
+    pub(super) fn compare(&mut self, Plan { losses, gone, matched, allowed, is_same_second }: &Plan) {
         let count = |causes: &[Cause]| -> u64 {
             losses.iter().filter(|loss| causes.contains(&loss.cause)).map(|loss| loss.messages).sum()
         };
@@ -125,7 +127,11 @@ impl Subject {
             }
         }
         let deleted = count(&[Cause::Removed, Cause::Deleted, Cause::Disconnected, Cause::NotResent]);
-        assert!(gone <= deleted || !is_same_second, "{gone} messages are gone: {losses:?}");
+        // A session that ends may be subscribed to its own will, which was not stored before.
+        assert!(
+            gone <= deleted + self.matched() - matched || !is_same_second,
+            "{gone} messages are gone: {losses:?}"
+        );
         assert!(
             (count(&[Cause::Denied])..=count(&[Cause::Denied]) + deleted).contains(&denied),
             "{denied} are denied: {losses:?}"
@@ -166,7 +172,8 @@ impl Subject {
     fn allows(&self, client: usize, message: &Message) -> bool {
         let subject = subject_of(name(client), name(client), None)
             .in_groups(self.broker.registry().users().groups_of(name(client)));
-        self.broker.access().list.decide(subject, quartet_acl::Action::Receive, &message.topic).allowed
+        is_notice(&message.topic)
+            || self.broker.access().list.decide(subject, quartet_acl::Action::Receive, &message.topic).allowed
     }
 
     /// What an operator's listings show, without jobs.

@@ -1,0 +1,314 @@
+//! Compares the plan of each change with what then happens.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{Client, Connect, LIMIT, Version, http, story, until};
+use serde_json::{Value, json};
+
+use super::apply::{apply, one_node};
+use crate::security::users::Plant;
+use crate::storage::backlog_operator::leave;
+
+/// Most messages wait on disk.
+const CLUSTER: &str = r#"acl = """
+allow everyone all #
+deny group guests all t/odd
+"""
+[settings]
+queued_in_memory = 16
+losses_need_force = true
+[streams.s]
+filters = ["t/#"]
+[queues.q]
+filter = "t/#"
+[links.l]
+to = "local://"
+topic = "copies"
+filters = ["t/#"]
+paused = true
+[limits.sessions.away]
+age = "1d"
+[users.shop]
+password_file = "password"
+[tenants.acme]
+[streams."acme:s"]
+filters = ["acme/#"]
+"#;
+
+/// The operation, its request, its body, and its planned loss: cause, messages, and whether that needs force.
+type Case = (&'static str, &'static str, &'static str, Option<(&'static str, u64, bool)>);
+
+#[rustfmt::skip]
+const CASES: [Case; 39] = [
+    ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny user shop receive t/odd"}"#, Some(("denied", 5, true))),
+    ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny client member all #"}"#, Some(("withheld", 10, false))),
+    ("changeUser", "PATCH users/shop?", r#"{"groups": ["guests"]}"#, Some(("denied", 5, true))),
+    ("importUsers", "PUT users?", r#"{"users": [{"name": "shop", "groups": ["guests"]}]}"#, Some(("denied", 5, true))),
+    ("removeUser", "DELETE users/shop?", "null", Some(("publisher-denied", 1, true))),
+    ("disableUser", "POST users/shop/disable?", "null", Some(("publisher-denied", 1, false))),
+    ("addBan", "POST bans?", r#"{"kind": "user", "value": "shop"}"#, Some(("publisher-denied", 1, false))),
+    ("endSession", "DELETE sessions/away?", "null", Some(("deleted", 10, true))),
+    ("endSession", "DELETE sessions/member?", "null", Some(("deleted", 10, true))),
+    ("changeStream", "PATCH streams/s?", r#"{"maximum": "1B"}"#, Some(("trimmed", 10, true))),
+    ("removeStream", "DELETE streams/s?", "null", Some(("removed", 10, true))),
+    ("removeWorkQueue", "DELETE queues/q?", "null", Some(("removed", 10, true))),
+    ("purgeJobs", "POST queues/q/purge?", r#"{"all": true}"#, Some(("deleted", 10, true))),
+    ("removeLink", "DELETE links/l?", "null", Some(("removed", 10, true))),
+    ("patchLink", "PATCH links/l?", r#"{"where": ". > 3"}"#, Some(("filtered", 3, true))),
+    ("putLink", "PUT links/l?", r#"{"to": "local://", "topic": "copies", "filters": ["t/#"], "where": ". > 4"}"#, Some(("filtered", 4, true))),
+    ("skipMessages", "POST links/l/skip?count=2", "null", Some(("set-aside", 2, false))),
+    ("removeRetained", "DELETE retained?filter=kept", "null", Some(("deleted", 1, true))),
+    ("cancelDelayed", "POST delayed/cancel?", r#"{"numbers": [DELAYED]}"#, Some(("deleted", 1, true))),
+    ("removeTenant", "DELETE tenants/acme?", "null", Some(("removed", 1, true))),
+    ("changeTenant", "PATCH tenants/acme?", r#"{"stored_bytes": "1B"}"#, Some(("over-budget", 1, true))),
+    ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"messages": "4", "when_full": "drop-oldest"}"#, Some(("over-limit", 6, true))),
+    ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest"}"#, Some(("over-limit", 4, true))),
+    ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),
+    ("addUser", "POST users?", r#"{"name": "new"}"#, None),
+    ("enableUser", "POST users/shop/enable?", "null", None),
+    ("setSecret", "POST users/new/secret?", "{}", None),
+    ("endSecret", "DELETE users/shop/secret?", "null", None),
+    ("removeBan", "DELETE bans/user/eve?", "null", None),
+    ("kickClient", "DELETE clients/idle?", "null", None),
+    ("addStream", "PUT streams/new?", r#"{"filters": ["new"]}"#, None),
+    ("addWorkQueue", "PUT queues/new?", r#"{"filter": "new"}"#, None),
+    ("changeWorkQueue", "PATCH queues/q?", r#"{"filter": "elsewhere"}"#, None),
+    ("addTenant", "POST tenants?", r#"{"name": "other"}"#, None),
+    ("disableTenant", "POST tenants/acme/disable?", "null", None),
+    ("enableTenant", "POST tenants/acme/enable?", "null", None),
+    ("clearRefused", "DELETE links/l/refused?", "null", None),
+    ("pauseLink", "POST links/l/pause?", "null", None),
+    ("renameLink", "POST links/l/rename?to=renamed", "null", None),
+];
+
+/// Ten messages for each of five receivers, a retained one, a delayed one, and one of the tenant.
+const STORED: u64 = 53;
+
+fn shop(client_id: &str) -> Connect {
+    Connect::kept(Version::V5, client_id).with_login("shop", "of the shop")
+}
+
+fn retained(topic: &str, payload: &str) -> Vec<u8> {
+    quartet_tests::frame::publish_with(Version::V5, topic, payload, 0, None, false, true, &[])
+}
+
+async fn filled() -> Result<(Plant, Client)> {
+    let plant = one_node().await?;
+    apply(&plant, CLUSTER, "", 0).await?;
+    plant.run("ban add --user eve").await?;
+    leave(&plant.cluster, &shop("away"), "t/#").await?;
+    leave(&plant.cluster, &Connect::kept(Version::V5, "member"), "$share/g/t/#").await?;
+    plant.connect(0, &shop("timer")).await?.publish("$delayed/3600/later", "0", 1, 1).await?;
+    let mut client = plant.connect(0, &Connect::clean(Version::V5, "idle")).await?;
+    for number in 1..=10 {
+        client
+            .publish(if number % 2 == 0 { "t/even" } else { "t/odd" }, number.to_string(), 1, number)
+            .await?;
+    }
+    client.send(&retained("kept", "0")).await?;
+    client.publish("acme/t", "0", 1, 11).await?;
+    Ok((plant, client))
+}
+
+async fn sum(plant: &Plant, path: &str, field: &str) -> Result<u64> {
+    let all = plant.ask(0, &format!("GET {path}"), Value::Null, 200).await?;
+    Ok(all[path].as_array().context("a list")?.iter().filter_map(|one| one[field].as_u64()).sum())
+}
+
+/// Lets the session and the link deliver, and counts what has arrived or is still stored.
+async fn survivors(plant: &Plant) -> Result<u64> {
+    let get = async |path: &str| plant.ask(0, &format!("GET {path}"), Value::Null, 200).await;
+    plant.run("stream add copies --filter copies").await?;
+    if let Some(name) = get("links").await?["links"][0]["name"].as_str() {
+        plant.run(&format!("link resume {name}")).await?;
+    }
+    until("the link is empty", || async { Ok(sum(plant, "links", "waiting_messages").await? == 0) }).await?;
+    let mut arrived = 0;
+    if plant.run("session show away").await.is_ok()
+        && let Ok(mut away) = Client::connect_once(plant.cluster.address(0), &shop("away")).await
+    {
+        arrived = 1;
+        while away.take().await?.payload != b"10" {
+            arrived += 1;
+        }
+        away.silence().await?;
+    }
+    // Jobs and dead letters are in queues too.
+    let stored = get("backlog").await?["messages"].as_u64().context("a count")?
+        + sum(plant, "streams", "messages").await?
+        + get("delayed").await?["total"].as_u64().context("a count")?;
+    Ok(arrived + stored + get("retained").await?["messages"].as_array().map_or(0, Vec::len) as u64)
+}
+
+async fn plan_and_make(plant: &Plant, (operation, request, body, loss): Case) -> Result<()> {
+    let delayed = plant.ask(0, "GET delayed", Value::Null, 200).await?["messages"][0]["number"].to_string();
+    let body: Value = body.replace("DELAYED", &delayed).parse()?;
+    let trail = plant.run("audit --json").await?;
+    let plan = plant.plan(request, body.clone()).await?;
+    ensure!(plant.run("audit --json").await? == trail, "{request}: the dry run is a change");
+    let losses = plan["losses"]
+        .as_array()
+        .context("losses")?
+        .iter()
+        .map(|it| json!([it["cause"], it["messages"], it["needs_force"]]));
+    ensure!(losses.eq(loss.map(|loss| json!(loss))), "{request}: {plan}");
+    let force = matches!(loss, Some((.., true)));
+    if force {
+        plant.ask(0, request, body.clone(), 409).await?;
+    }
+    let status = match operation {
+        "addBan" | "addUser" | "addTenant" => 201,
+        "kickClient" => 202,
+        _ => 200,
+    };
+    let made = plant.ask(0, &format!("{request}&force={force}"), body, status).await?;
+    ensure!(made["plan"] == plan, "{request}: {made}");
+    Ok(())
+}
+
+#[test]
+fn each_costly_change_loses_what_its_plan_counts() -> Result<()> {
+    story(5 * LIMIT, async {
+        for case @ (_, request, _, loss) in CASES {
+            let Some((cause, messages, _)) = loss else { continue };
+            let (plant, mut client) = filled().await?;
+            plan_and_make(&plant, case).await?;
+            if cause == "over-limit" {
+                client.publish("t/even", "11", 1, 12).await?;
+                // Each of the full queues also evicts one for the new message.
+                let dropped = plant
+                    .cluster
+                    .metric(0, "quartet_messages_undelivered_total{reason=\"queue_full\"}")
+                    .await?;
+                ensure!((messages + 1..=messages + 2).contains(&(dropped as u64)), "{request}: {dropped}");
+                continue;
+            }
+            // These stay until later messages or their due time come, or for good.
+            let waits = ["withheld", "set-aside", "over-budget", "publisher-denied"].contains(&cause);
+            let left = survivors(&plant).await.context(request)?;
+            ensure!(left == STORED - if waits { 0 } else { messages }, "{request}: {left} are left");
+            if let Some((_, alarm)) = [("denied", "has lost its right"), ("filtered", "leaves out")]
+                .iter()
+                .find(|(of, _)| *of == cause)
+            {
+                until("the status shows the loss", || async {
+                    Ok(plant.tries("status").await?.stdout.contains(alarm))
+                })
+                .await?;
+            }
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn changes_whose_plans_count_nothing_lose_nothing_and_every_route_with_a_plan_has_a_case() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        for case in CASES.into_iter().filter(|case| case.3.is_none()) {
+            plan_and_make(&plant, case).await?;
+        }
+        ensure!(survivors(&plant).await? == STORED);
+        let api: Value = http::request(plant.cluster.http_address(0), "GET", "/openapi.json", &[], "")
+            .await?
+            .body
+            .parse()?;
+        let routes = api["paths"]
+            .as_object()
+            .context("paths")?
+            .values()
+            .filter_map(Value::as_object)
+            .flat_map(|all| all.values());
+        let planned = BTreeSet::from_iter(
+            routes
+                .filter(|route| route["parameters"].to_string().contains("\"dry_run\""))
+                .filter_map(|route| route["operationId"].as_str()),
+        );
+        ensure!(planned == CASES.iter().map(|case| case.0).chain(["resumeLink"]).collect(), "{planned:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn command_shows_its_plan_in_a_dry_run_and_by_default_goes_through_with_a_warning() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        let before = plant.run("export").await?;
+        for command in [
+            "stream change s --maximum 1",
+            "session delete away",
+            "link change l --where false",
+            "link remove l",
+            "queue purge q --all",
+        ] {
+            let said = plant.run(&format!("{command} --dry-run")).await?;
+            ensure!(said.contains("needs --force") && said.contains("10 messages"), "{command}: {said}");
+            plant.tries(command).await?.expect_code(1)?;
+        }
+        for command in [
+            "acl clear",
+            "retained delete #",
+            "delayed cancel --filter #",
+            "user remove shop",
+            "settings set events=true",
+            "tenant remove acme --force",
+        ] {
+            ensure!(
+                plant.run(&format!("{command} --dry-run")).await?.ends_with("nothing is changed"),
+                "{command}"
+            );
+        }
+        ensure!(plant.run("export").await? == before);
+        plant.run("settings set losses_need_force=default").await?;
+        let warned = plant.tries("stream change s --maximum 1").await?.expect_code(0)?.stderr;
+        ensure!(warned.contains("10 messages") && warned.contains("cannot be undone"), "{warned}");
+        plant.run("link change l --where true").await?;
+        plant.run("link change l --batch 7").await?;
+        let warned = plant
+            .tries("link add l --replace --to local:// --topic copies --filter t/#")
+            .await?
+            .expect_code(0)?
+            .stderr;
+        ensure!(warned.contains("batch = 7") && warned.contains("where = \"true\""), "{warned}");
+        ensure!(survivors(&plant).await? == STORED - 10);
+        Ok(())
+    })
+}
+
+#[test]
+fn denied_viewer_sees_no_payload_and_nobody_sees_a_deleted_one() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        let shows = async |path: &str, text: &str| {
+            anyhow::Ok(
+                plant.ask(0, &format!("GET {path}"), Value::Null, 200).await?.to_string().contains(text),
+            )
+        };
+        let mut worker = plant.connect(0, &Connect::clean(Version::V5, "worker")).await?;
+        worker.subscribe(1, &[("$queue/q", 1)]).await?;
+        plant.run("link skip l").await?;
+        plant.run("link resume l").await?;
+        let views = [
+            ("retained?values=true", "MA=="),
+            ("queues/q/jobs", r#""payload":"1""#),
+            ("links/l/refused", r#""payload":"1""#),
+        ];
+        apply(&plant, "acl = \"allow everyone all #\\ndeny user console:ops all #\"", "", 0).await?;
+        for (path, text) in views {
+            until(path, || shows(path, text)).await?;
+        }
+        plant.run("settings set hide_denied_payloads=true").await?;
+        for (path, text) in views {
+            ensure!(!shows(path, text).await?, "{path}");
+        }
+        plant.ask(0, "GET retained/message?topic=kept", Value::Null, 403).await?;
+        plant.run("acl clear").await?;
+        let mut client = plant.connect(0, &Connect::clean(Version::V5, "careless")).await?;
+        client.send(&retained("mistake", "secret")).await?;
+        until("the value is shown", || shows("topics", "secret")).await?;
+        plant.run("retained delete mistake --force").await?;
+        ensure!(!shows("topics", "secret").await? && !shows("topics/tree", "secret").await?);
+        Ok(())
+    })
+}
