@@ -22,3 +22,8 @@ Its command does nothing. Its label is not that of the nodes, so neither their s
   {{- $_ := set $pod "restartPolicy" "Never" }}
   {{- toYaml $template }}
 {{- end }}
+
+{{- /* Prints something if apply.file declares an ACL. It takes the values. */ -}}
+{{- define "quartet.appliesAcl" }}
+  {{- regexFind `(?m)^[^\w\n]*acl(_file)?["']?[ \t]*=` (regexReplaceAll `(?m)^\s*#.*` ((.apply).file | default "") "") }}
+{{- end }}

@@ -35,6 +35,8 @@
   {{- if and (eq (int $values.replicas) 1) (not $values.configuration) }}
     {{- $env = append $env (dict "name" "QUARTET__CLUSTER__SEEDS" "value" "quartet-0=quartet-0.quartet-headless:2883") }}
   {{- end }}
+  {{- /* Only a new cluster takes its settings from the nodes. */}}
+  {{- if include "quartet.appliesAcl" $values }}{{ $env = append $env (dict "name" "QUARTET__SETTINGS__WAIT_FOR_FIRST_ACL" "value" "true") }}{{ end }}
   {{- if $values.acl }}{{ $env = append $env (dict "name" "QUARTET__ACCESS__FILE" "value" "/etc/quartet/config/access-list") }}{{ end }}
   {{- if $values.siteFromZone }}
     {{- $zone := dict "fieldRef" (dict "fieldPath" "metadata.labels['topology.kubernetes.io/zone']") }}
