@@ -40,7 +40,7 @@ filters = ["acme/#"]
 type Case = (&'static str, &'static str, &'static str, Option<(&'static str, u64, bool)>);
 
 #[rustfmt::skip]
-const CASES: [Case; 39] = [
+const CASES: [Case; 41] = [
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny user shop receive t/odd"}"#, Some(("denied", 5, true))),
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny client member all #"}"#, Some(("withheld", 10, false))),
     ("changeUser", "PATCH users/shop?", r#"{"groups": ["guests"]}"#, Some(("denied", 5, true))),
@@ -51,6 +51,8 @@ const CASES: [Case; 39] = [
     ("endSession", "DELETE sessions/away?", "null", Some(("deleted", 10, true))),
     ("endSession", "DELETE sessions/member?", "null", Some(("deleted", 10, true))),
     ("changeStream", "PATCH streams/s?", r#"{"maximum": "1B"}"#, Some(("trimmed", 10, true))),
+    ("changeStream", "PATCH streams/s?", r#"{"keep": "10h"}"#, Some(("shortened", 10, true))),
+    ("patchLink", "PATCH links/l?", r#"{"topic": "copys"}"#, Some(("redirected", 10, true))),
     ("removeStream", "DELETE streams/s?", "null", Some(("removed", 10, true))),
     ("removeWorkQueue", "DELETE queues/q?", "null", Some(("removed", 10, true))),
     ("purgeJobs", "POST queues/q/purge?", r#"{"all": true}"#, Some(("deleted", 10, true))),
@@ -63,7 +65,7 @@ const CASES: [Case; 39] = [
     ("removeTenant", "DELETE tenants/acme?", "null", Some(("removed", 1, true))),
     ("changeTenant", "PATCH tenants/acme?", r#"{"stored_bytes": "1B"}"#, Some(("over-budget", 1, true))),
     ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"messages": "4", "when_full": "drop-oldest"}"#, Some(("over-limit", 6, true))),
-    ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest"}"#, Some(("over-limit", 4, true))),
+    ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest", "when_link_queue_full": "drop-oldest"}"#, Some(("over-limit", 8, true))),
     ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),
     ("addUser", "POST users?", r#"{"name": "new"}"#, None),
     ("enableUser", "POST users/shop/enable?", "null", None),
@@ -181,11 +183,15 @@ fn each_costly_change_loses_what_its_plan_counts() -> Result<()> {
                     .cluster
                     .metric(0, "quartet_messages_undelivered_total{reason=\"queue_full\"}")
                     .await?;
-                ensure!((messages + 1..=messages + 2).contains(&(dropped as u64)), "{request}: {dropped}");
+                ensure!(
+                    dropped as u64 == messages + if request.contains("settings") { 4 } else { 1 },
+                    "{request}: {dropped}"
+                );
                 continue;
             }
             // These stay until later messages or their due time come, or for good.
-            let waits = ["withheld", "set-aside", "over-budget", "publisher-denied"].contains(&cause);
+            let waits =
+                ["shortened", "withheld", "set-aside", "over-budget", "publisher-denied"].contains(&cause);
             let left = survivors(&plant).await.context(request)?;
             ensure!(left == STORED - if waits { 0 } else { messages }, "{request}: {left} are left");
             if let Some((_, alarm)) = [("denied", "has lost its right"), ("filtered", "leaves out")]

@@ -8,15 +8,20 @@ use crate::forecast::source::ForecastSource;
 use crate::forecast::stock::Stock;
 use crate::receivers::collectors::CollectorRules;
 use crate::receivers::jobs::operator::{JobAction, JobChange};
-use crate::receivers::stream::MessageStream;
+use crate::receivers::stream::{MessageStream, StreamRules};
 use crate::receivers::work_queue::{JobList, WorkQueue};
 use crate::values::backlog::Backlog;
 use crate::values::digest::length;
 use crate::values::receiver::{Receiver, ReceiverKind};
+use crate::values::timestamp::Timestamp;
 
 pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mut dyn FnMut(MessageLoss)) {
     for (name, change) in &intent.links {
-        source.read(|broker| at_once(broker, name, change)).into_iter().for_each(&mut *found);
+        source
+            .read(|broker| [at_once(broker, name, change), soon(broker, name, change)])
+            .into_iter()
+            .flatten()
+            .for_each(&mut *found);
         let LinkChange::Define { definition, .. } = change else { continue };
         let Some(judge) = source.link_filter(name, definition) else { continue };
         let stock = source.read(|broker| {
@@ -57,8 +62,7 @@ fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLo
         LinkChange::Remove if receiver.kind == ReceiverKind::DeadLetters => (Cause::Deleted, all),
         LinkChange::Remove => (Cause::Removed, all),
         LinkChange::Collect(CollectorRules::Stream(rules)) => {
-            let changed = MessageStream { rules: rules.clone(), ..stream?.clone() };
-            (Cause::Trimmed, kept(stream?.clone(), broker).saturating_sub(kept(changed, broker)))
+            (Cause::Trimmed, trimmed(stream?, rules, broker.time()))
         }
         // A job stays if a connected worker has it.
         LinkChange::Jobs(_, JobChange::PurgeAll) => {
@@ -93,10 +97,23 @@ fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLo
     Some(MessageLoss::new(receiver, cause, messages))
 }
 
-/// How many messages a stream has once background work has enforced its rules.
-fn kept(mut stream: MessageStream, broker: &Broker) -> u64 {
-    while stream.next_deadline().is_some_and(|at| at <= broker.time()) {
-        stream.shorten();
-    }
-    stream.items.messages()
+/// What a stream loses within a day, beside what it loses at once. `10s` for `10d` may find only young messages.
+fn soon(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLoss> {
+    let LinkChange::Collect(CollectorRules::Stream(rules)) = change else { return None };
+    let stream = broker.receivers.collectors.stream(broker.inspect().link(name)?.slot)?;
+    let [now, tomorrow] =
+        [0, 86_400].map(|seconds| trimmed(stream, rules, broker.time().plus_seconds(seconds)));
+    Some(MessageLoss::new(Receiver::of_link(name), Cause::Shortened, tomorrow.saturating_sub(now)))
+}
+
+/// How many more of its present messages a stream has lost at `time` under these rules than under its own.
+fn trimmed(stream: &MessageStream, rules: &StreamRules, time: Timestamp) -> u64 {
+    let [before, after] = [&stream.rules, rules].map(|rules| {
+        let mut stream = MessageStream { rules: rules.clone(), ..stream.clone() };
+        while stream.next_deadline().is_some_and(|at| at <= time) {
+            stream.shorten();
+        }
+        stream.items.messages()
+    });
+    before.saturating_sub(after)
 }

@@ -14,6 +14,10 @@ pub enum Cause {
     Deleted,
     /// Their stream keeps less.
     Trimmed,
+    /// Their stream keeps them for less than a further day.
+    Shortened,
+    /// Their link publishes them under other topics, which may have no subscriber.
+    Redirected,
     /// Their session ends with its connection, which the change closes.
     Disconnected,
     /// Their client may no longer receive them.

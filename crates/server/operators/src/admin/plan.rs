@@ -70,7 +70,11 @@ async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<
     let count = move || {
         let (_turn, mut summary) = (turn, Summary::default());
         let source = NodeSource { replica, until };
-        source.certificates(&intent).into_iter().for_each(|loss| summary.add(loss));
+        source
+            .certificates(&intent)
+            .into_iter()
+            .chain(intent.links.iter().filter_map(|(name, change)| source.redirected(name, change)))
+            .for_each(|loss| summary.add(loss));
         intent.forecast(&source, |loss| summary.add(loss));
         summary.losses(|cause| needs_force(cause, effect, is_strict))
     };
@@ -88,7 +92,12 @@ fn needs_force(cause: Cause, effect: Effect, is_strict: bool) -> bool {
         | Cause::Filtered
         | Cause::PublisherDenied
         | Cause::OverLimit => is_strict || effect == Effect::CostlyStep,
-        Cause::Disconnected | Cause::Characters | Cause::Unchecked | Cause::Skipped => is_strict,
+        Cause::Disconnected
+        | Cause::Shortened
+        | Cause::Redirected
+        | Cause::Characters
+        | Cause::Unchecked
+        | Cause::Skipped => is_strict,
         Cause::SetAside => effect == Effect::CostlyStep,
         Cause::Withheld | Cause::NotResent => false,
     }

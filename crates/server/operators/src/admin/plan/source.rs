@@ -7,6 +7,7 @@ use quartet_broker::{
     Broker, Cause, Delivery, ForecastSource, Intent, Loser, Message, MessageHandle, MessageLoss,
     RefillRequest,
 };
+use quartet_broker::{LinkChange, Receiver};
 use quartet_link::{LinkDefinition, LinkPlan, Record};
 use quartet_replica::Replica;
 
@@ -18,6 +19,18 @@ pub(super) struct NodeSource {
 }
 
 impl NodeSource {
+    /// The waiting messages of a link that gets other MQTT topics. Nobody refuses a message for a mistyped topic, as a database would.
+    pub(super) fn redirected(&self, link: &str, change: &LinkChange) -> Option<MessageLoss> {
+        let LinkChange::Define { definition, .. } = change else { return None };
+        let view = self.read(|broker| broker.inspect().link(link)).filter(|view| view.queued > 0)?;
+        let [old, new] = [&view.link.definition, definition].map(|text| {
+            LinkDefinition::from_json(text).ok().map(|it| [it.topic, it.local_prefix, it.remote_prefix])
+        });
+        (old != new).then(|| {
+            MessageLoss::new(Receiver::of_link(link), Cause::Redirected, view.queued + view.inflight)
+        })
+    }
+
     /// The retained Sparkplug certificates, if the change turns `sparkplug_aware` off. The node deletes them, and not the core.
     pub(super) fn certificates(&self, intent: &Intent) -> Option<MessageLoss> {
         let ends = !intent.settings.as_ref()?.sparkplug_aware

@@ -93,6 +93,16 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
         Cause::Disconnected => {
             ("disconnected", "ends sessions that last only for their connection, and so deletes", None)
         }
+        Cause::Shortened => {
+            ("shortened", "leaves less than a day to", Some("undoing it saves those that are left"))
+        }
+        Cause::Redirected => (
+            "redirected",
+            "gives other topics to",
+            Some(
+                "without a subscriber there they are lost, so undoing it saves them only while the link is paused or failing",
+            ),
+        ),
         Cause::Denied => ("denied", "denies", AT_DELIVERY),
         Cause::Characters => ("characters", "forbids the control characters in", AT_DELIVERY),
         Cause::Filtered => (
