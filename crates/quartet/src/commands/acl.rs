@@ -17,6 +17,7 @@ use quartet_admin::Error;
 use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
+use quartet_admin::plan::{Outcome, Plan};
 use quartet_configuration::access_file;
 use quartet_replica::Serving;
 use quartet_units::words;
@@ -80,14 +81,18 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList
 /// Replaces the ACL `old` with `text`, and prints what that costs. Returns the log index from which the new ACL applies, or `None` after a
 /// dry run.
 async fn replace(
+    target: &Target,
     member: &Member,
     old: &access::AccessList,
     text: &str,
     plan: PlanFlags,
 ) -> anyhow::Result<Option<u64>> {
     let request = ReplaceAccessList { text: text.to_owned(), replaces: old.loaded };
-    let mut outcome = match member.address.in_cluster(&old.cluster_id).ask(plan.of(request)).await {
-        Err(Error::Older) if plan.dry_run => return Ok(None),
+    let mut outcome = match member.address.in_cluster(&old.cluster_id).ask(plan.of(request.clone())).await {
+        Err(Error::Older) if plan.dry_run => target.ask(plan.of(request)).await.unwrap_or_else(|_| {
+            super::plan::warn("nodes before 0.7.0 cannot count the stored messages that this would drop");
+            Outcome { plan: Plan::default(), answer: None }
+        }),
         outcome => outcome.with_context(|| member.name.clone())?,
     };
     // The command prints the rules itself, also for a node before 0.7.0.

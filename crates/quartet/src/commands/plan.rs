@@ -94,6 +94,6 @@ pub(super) fn cautions(plan: &Plan) -> impl Iterator<Item = String> {
 }
 
 /// A closed stderr must not hide that the change was made, so its error is ignored.
-fn warn(text: &str) {
+pub(super) fn warn(text: &str) {
     writeln!(anstream::stderr(), "{WARNING}warning: {}{WARNING:#}", escaped(text)).ok();
 }
