@@ -89,9 +89,16 @@ fn renamed_link_keeps_its_messages_its_limits_and_its_name_at_the_target() -> Re
                 .all(|field| after[field] == before[field]),
             "{after}"
         );
-        let refused =
-            plant.tries("link add erp --filter t --to http://127.0.0.1:9/").await?.expect_code(1)?;
-        ensure!(refused.stderr.contains("was added as erp"));
+        apply(&plant, &(file("sales") + &file("erp")), "", 0).await?;
+        ensure!(plant.ask(0, "GET links/erp", Value::Null, 200).await?["stream"] != before["stream"]);
+        let to_table = |name| {
+            format!(
+                "owner = \"db\"\n[links.{name}]\nto = \"postgresql://app@127.0.0.1:9/db\"\nfilters = [\"x\"]"
+            )
+        };
+        apply(&plant, &to_table("v1"), "", 0).await?;
+        ensure!(plant.tries("link rename v1 v2").await?.expect_code(1)?.stderr.contains("--table"));
+        ensure!(apply(&plant, &to_table("v2"), "--prune", 0).await?.contains("1 new, 0 different, 1 gone"));
         Ok(())
     })
 }

@@ -137,6 +137,18 @@ impl LinkPlan {
         Ok(self.shape.expressions().chain(of_columns).try_for_each(Expression::check_new)?)
     }
 
+    /// The option that the link leaves out, and that so has the link's name. Under another name, the link would have another target.
+    #[must_use]
+    pub fn option_from_name(&self) -> Option<&'static str> {
+        match self.target {
+            TargetPlan::Postgres(_) => self.definition.table.is_none().then_some("--table"),
+            TargetPlan::Kafka(_) | TargetPlan::FromKafka(_) => {
+                self.definition.kafka_topic.is_none().then_some("--kafka-topic")
+            }
+            TargetPlan::Mqtt(_) | TargetPlan::Http(_) | TargetPlan::Local(_) => None,
+        }
+    }
+
     /// Whether a field or an expression depends on a message's tenant. A node of 0.5.0 cannot run such a link.
     #[must_use]
     pub fn reads_tenant(&self) -> bool {

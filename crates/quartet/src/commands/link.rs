@@ -30,7 +30,7 @@ pub(crate) enum Command {
     Change(Box<change::Arguments>),
     /// Rename a link; it keeps its messages, its position and its keys
     ///
-    /// Its target goes on using the first name: for a default table or topic, a client id, and in each request.
+    /// Its target goes on using the first name, as in keys and in a client id.
     ///
     /// Examples:
     ///   quartet link rename readings plant-readings

@@ -4,6 +4,7 @@ use quartet_admin::Error;
 use quartet_admin::backlog::Holder;
 use quartet_admin::links::RenameLink;
 use quartet_admin::resources::{Kind, SECRET_FIELDS};
+use quartet_link::LinkPlan;
 use serde_json::Value;
 
 use super::plan::Change;
@@ -28,6 +29,12 @@ pub(super) fn find(changes: &mut Vec<Change>) -> Vec<Rename> {
     );
     let mut renames = Vec::new();
     for (new, wanted) in added {
+        // With a table or Kafka topic that is named after the link, equal fields mean another target.
+        let plan =
+            serde_json::from_value(wanted.clone()).ok().and_then(|read| LinkPlan::new(&new, read).ok());
+        if plan.is_none_or(|plan| plan.option_from_name().is_some()) {
+            continue;
+        }
         let is_its_past = |link: &Change| {
             link.entry.kind == Kind::Link
                 && link.difference.after.is_null()

@@ -107,7 +107,7 @@ impl Supervisor {
             (Arc::clone(&self.context), Arc::clone(&self.running), self.running.begin(&link.name));
         let task = async move {
             let plan = LinkDefinition::from_json(&link.link.definition)
-                .and_then(|definition| LinkPlan::new(&name, definition));
+                .and_then(|definition| LinkPlan::new(&link.name, definition));
             if let Some(command) =
                 context.replica.read(|broker| sparkplug::widening(broker, &link, plan.as_ref().ok()?))
             {

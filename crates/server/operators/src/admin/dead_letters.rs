@@ -21,7 +21,7 @@ use tonic::Status;
 use super::links::{draft, find, look_up, no_such_link};
 use super::plan::Prepared;
 use super::service::{Service, check_cluster_version, refused};
-use super::viewer::Viewer;
+use super::viewer::{HIDDEN, Viewer};
 use quartet_clients::links::session::TakenLink;
 
 /// The default number of dead letters on one page of the list.
@@ -83,7 +83,7 @@ fn shown(viewer: &Viewer, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
             time: time.0,
             reason: json!(refusal.reason).as_str()?.to_owned(),
             // A target may quote the payload in its answer.
-            answer: if is_denied { "(hidden by the ACL)".to_owned() } else { refusal.answer },
+            answer: if is_denied { HIDDEN.to_owned() } else { refusal.answer },
             client_id: message.published_by.as_ref().and_then(|by| name(&by.client_id)),
             user: message.published_by.as_ref().and_then(|by| name(&by.user)),
             payload_bytes: message.payload.len() as u64,

@@ -23,7 +23,8 @@ impl Perform<TestLink> for Service {
         let stored = link.as_ref().map(|link| link.link.definition.to_string());
         let definition =
             body.definition.as_ref().map(Value::to_string).or(stored).ok_or_else(|| no_such_link(&name))?;
-        let name = link.as_ref().map_or(name, |link| link.first_name.as_str().to_owned());
+        let first_name =
+            link.as_ref().map_or_else(|| name.clone(), |link| link.first_name.as_str().to_owned());
         let plan = LinkDefinition::from_json(&definition)
             .and_then(|read| LinkPlan::new(&name, read))
             .and_then(
@@ -54,7 +55,7 @@ impl Perform<TestLink> for Service {
             .as_ref()
             .filter(|_| matches!(plan.target, TargetPlan::Local(_)))
             .and_then(|record| self.republisher_on(record.message.topic.as_str()));
-        let runner = self.handle.links.runner(name.clone(), stream, plan, Arc::new(LinkProgress::new(&name)));
+        let runner = self.handle.links.runner(first_name, stream, plan, Arc::new(LinkProgress::new(&name)));
         // Run the trial on a blocking thread, so that clients are not delayed: jq may take a tenth of a second.
         let runtime = tokio::runtime::Handle::current();
         let replica = self.replica().clone();

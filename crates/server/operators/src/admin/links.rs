@@ -27,6 +27,7 @@ use super::plan::{Prepared, differences};
 use super::resources::links::spelled;
 use super::service::{Service, check_cluster_version, refused};
 use super::status::{milliseconds, node_name};
+use super::viewer::Viewer;
 use crate::backlog;
 use crate::handle::Handle;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
@@ -45,7 +46,9 @@ impl Perform<LinksHere> for Service {
 
 impl Perform<ListLinks> for Service {
     async fn perform(&self, _: ListLinks) -> Result<Links, Status> {
-        Ok(Links { links: everywhere::links(&self.nodes()?, list(&self.handle)).await, ..Links::default() })
+        let mut links = everywhere::links(&self.nodes()?, list(&self.handle)).await;
+        Viewer::of_request(self.replica()).hide_errors(&mut links);
+        Ok(Links { links, ..Links::default() })
     }
 }
 
@@ -167,7 +170,7 @@ fn change_from(
                 if let Some(stream) = &plan.definition.from_stream {
                     super::streams::find(broker, stream).map_err(|status| refused(status.message()))?;
                 }
-                definition::check_first_name(broker, name)?;
+
                 definition::define(broker, &plan, before.as_ref(), &Newcomers::default())
             })?
         }
@@ -230,7 +233,9 @@ pub(super) fn draft(
 }
 
 pub(super) fn find(handle: &Handle, name: &str) -> Option<Link> {
-    list(handle).into_iter().find(|link| link.name == name)
+    let mut found = list(handle).into_iter().find(|link| link.name == name);
+    Viewer::of_request(&handle.replica).hide_errors(found.as_mut_slice());
+    found
 }
 
 /// Returns this node's applied log index, and the link `name` as of that index if it exists.

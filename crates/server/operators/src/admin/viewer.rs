@@ -2,6 +2,7 @@
 
 use quartet_acl::Decision;
 use quartet_admin::access::{Action, TestAccess};
+use quartet_admin::links::Link;
 use quartet_admin::traffic::ViewerLogin;
 use quartet_broker::Delay;
 use quartet_packet::Topic;
@@ -9,6 +10,9 @@ use quartet_replica::Replica;
 
 use super::actor::Actor;
 use super::decisions;
+
+/// Stands for a text that may quote a denied payload.
+pub(super) const HIDDEN: &str = "(hidden by the ACL)";
 
 /// The operator of a request, treated as an MQTT client for ACL checks.
 #[derive(Clone)]
@@ -44,6 +48,25 @@ impl Viewer {
     pub(super) fn is_denied(&self, topic: &str) -> bool {
         self.replica.read(|broker| broker.settings().hide_denied_payloads)
             && matches!(self.decide(topic), Decision { allowed: false, rule: Some(_) })
+    }
+
+    /// Removes the errors of links if any payload is hidden from the operator. An error may quote a payload, and does not name its topic.
+    pub(super) fn hide_errors(&self, links: &mut [Link]) {
+        let mut errors = links.iter_mut().filter_map(|link| link.last_error.as_mut()).peekable();
+        if errors.peek().is_none()
+            || self.login.is_none()
+            || !self.replica.read(|broker| broker.settings().hide_denied_payloads)
+        {
+            return;
+        }
+        let list = self.replica.access().borrow().list.clone();
+        if list
+            .rules()
+            .iter()
+            .any(|rule| !rule.allows() && self.is_denied(&rule.filter.replace(['+', '#'], "any")))
+        {
+            errors.for_each(|error| HIDDEN.clone_into(error));
+        }
     }
 
     fn decide(&self, topic: &str) -> Decision {

@@ -22,7 +22,7 @@ pub(in crate::admin) fn checked_plan(
     let name = request.name.as_str();
     let read = |text: &str| {
         LinkDefinition::from_json(text)
-            .and_then(|read| LinkPlan::new(before.map_or(name, |view| &view.first_name), read))
+            .and_then(|read| LinkPlan::new(name, read))
             .map_err(|why| why.to_string())
     };
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
@@ -130,22 +130,6 @@ pub(super) fn check_unused(broker: &Broker, name: &str) -> Result<(), Status> {
     match link_client_id(name).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {
         Some(id) => Err(refused(format!(
             "a client has the session {id}; choose another name, or delete that session"
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// Refuses a new link that its target would take for a renamed one.
-pub(in crate::admin) fn check_first_name(broker: &Broker, name: &str) -> Result<(), Status> {
-    match broker
-        .inspect()
-        .links()
-        .find(|view| view.first_name.as_str() == name)
-        .filter(|_| broker.inspect().link(name).is_none())
-    {
-        Some(other) => Err(refused(format!(
-            "the link {} was added as {name}, and its target still knows it by that name; choose another name",
-            other.name
         ))),
         None => Ok(()),
     }

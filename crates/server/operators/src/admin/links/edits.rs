@@ -3,7 +3,7 @@
 use quartet_admin::links::{ChangeLink, ChangedLink, LinkAction, PatchLink, RenameLink};
 use quartet_admin::plan::Prepare;
 use quartet_broker::{Capability, LinkChange};
-use quartet_link::LinkDefinition;
+use quartet_link::{LinkDefinition, LinkPlan};
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -42,7 +42,15 @@ impl Prepare<PatchLink> for Service {
 impl Prepare<RenameLink> for Service {
     async fn prepare(&self, RenameLink { name, to }: RenameLink) -> Prepared<'_, ChangedLink> {
         let (read_at, before) = look_up(&self.handle, &name)?;
-        before.as_ref().ok_or_else(|| no_such_link(&name))?;
+        let definition =
+            LinkDefinition::from_json(&before.as_ref().ok_or_else(|| no_such_link(&name))?.link.definition);
+        if let Some(option) =
+            definition.and_then(|read| LinkPlan::new(&name, read)).map_err(refused)?.option_from_name()
+        {
+            return Err(refused(format!(
+                "the link's name is also its {option}; first set that with quartet link change {name} {option}"
+            )));
+        }
         check_cluster_version(self.replica(), Capability::Switches.since(), "renamed links")?;
         quartet_link::check_name("link", &to).map_err(|why| Status::invalid_argument(why.to_string()))?;
         self.replica().read(|broker| match broker.inspect().link(&to) {

@@ -15,7 +15,7 @@ use tonic::Status;
 use super::Together;
 use super::{Outlook, ResourceKind, fields, one_page};
 use crate::admin::Service;
-use crate::admin::links::definition::{check_first_name, checked_plan, define};
+use crate::admin::links::definition::{checked_plan, define};
 
 const PAUSED: &str = "paused";
 
@@ -77,7 +77,7 @@ impl ResourceKind for Links {
                 definition: definition(after).to_string(),
                 ..ChangeLink::new(name.to_owned(), LinkAction::Replace)
             };
-            replica.read(|broker| check_first_name(broker, name))?;
+
             let plan = checked_plan(replica, &request, view.as_ref())?;
             let new = Newcomers {
                 tenants: intent.tenants.iter().map(|edit| &*edit.name).collect(),
