@@ -69,6 +69,11 @@ fn secret_is_set_only_when_the_file_has_another() -> Result<()> {
         write("next")?;
         apply(&plant, &format!("{SHOP}keep_old = 2099-01-01"), "", 0).await?;
         ensure!(gets_in(&plant, "next").await && gets_in(&plant, &latest).await);
+        write(&latest)?;
+        for (end, stays) in [("2099-01-01", true), ("2020-01-01", false)] {
+            apply(&plant, &format!("{SHOP}keep_old = {end}"), "", 0).await?;
+            ensure!(gets_in(&plant, &latest).await && gets_in(&plant, "next").await == stays);
+        }
         for password in ["third", "next"] {
             write(password)?;
             apply(&plant, SHOP, "", 0).await?;

@@ -179,7 +179,7 @@ pub use stores::registry::audit::{AUDIT_RECORDS, AuditAction, AuditRecord};
 pub use stores::registry::ban::{Ban, BanTarget, MAX_BANS};
 pub use stores::registry::network::{Network, NetworkError};
 pub use stores::registry::rows::{RegistryKey, RegistryRow};
-pub use stores::registry::stage::StagedUser;
+pub use stores::registry::stage::{Bar, StagedUser};
 pub use stores::registry::tenants::MAX_TENANTS;
 pub use stores::registry::token::{ApiToken, CookieId, MAX_TOKENS, TokenDigest, TokenRole};
 pub use stores::registry::used_names::UsedName;

@@ -138,7 +138,7 @@ impl Arguments {
             self.make(&mut member, &owner, rest.into_iter().map(|change| change.entry).chain(plan.unnoted))
                 .await?;
             if switches {
-                warn(member.ask(FinishRun { run }).await?.warnings);
+                member.ask(FinishRun { run }).await?;
             }
             anyhow::Ok(())
         };
@@ -208,14 +208,19 @@ impl Arguments {
                 rest.push(change);
             }
         }
-        let users = Vec::from_iter(rest.iter().filter_map(switch::next_rights));
-        // Users alone need no stage if there is only one, if all of them are removed, or if an interrupted run has switched them.
-        let is_settled = |change: &Change| {
-            change.difference.after.is_null()
-                || change.difference.after[UNFINISHED] == true
-                || switch::next_rights(change).is_none()
+        // Without a new ACL or new groups, nobody gains a right that a user could use before its record is written. An interrupted run
+        // has switched its users already.
+        let is_regrouped = |Change { difference: it, .. }: &Change| {
+            !it.after.is_null() && it.after[UNFINISHED].is_null() && it.before["groups"] != it.after["groups"]
         };
-        if !resources.is_empty() || users.len() > 1 && !rest.iter().all(is_settled) {
+        let changes_rights = resources.iter().any(|(kind, _)| *kind == Kind::Acl)
+            || rest.iter().any(is_regrouped) && rest.len() + resources.len() > 1;
+        let users = Vec::from_iter(
+            rest.iter()
+                .filter_map(switch::next_rights)
+                .filter(|user| changes_rights || user.is_barred && !resources.is_empty()),
+        );
+        if !resources.is_empty() || !users.is_empty() {
             let request = SwitchResources {
                 run: run.clone(),
                 resources,

@@ -98,7 +98,7 @@ pub enum RegistryChange {
     Stage(Box<str>, Vec<(Box<str>, StagedUser)>),
     /// Makes several changes at once.
     Switch(Box<Switch>),
-    /// Takes [`MAX_EDITS`] users off the stage of the named run, and frees the stage if it is then empty. Groups that are in force stay.
+    /// Takes [`MAX_EDITS`] users off the stage of the named run, and frees the stage if it is then empty. Groups and bars that are in force stay.
     Unstage(Box<str>),
 }
 
@@ -239,13 +239,11 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<u32, Unchanged> {
         let added = self.check_edits(&edits)?;
-        for edit in edits {
+        for mut edit in edits {
             if edit.is_disabled.is_some() {
                 self.registry.delete_annotation(AnnotationKind::DisabledInScope.of(&edit.name));
             }
-            if let Some(groups) = &edit.groups {
-                self.leave_stage(&edit.name, groups.names());
-            }
+            self.finish_user(&mut edit);
             let before = self.registry.users.get(&edit.name).cloned();
             if before.is_none() {
                 self.registry.delete_annotation(AnnotationKind::PrunedUser.of(&edit.name));

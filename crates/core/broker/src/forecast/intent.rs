@@ -15,6 +15,7 @@ use crate::commands::registry::tenants::TenantEdit;
 use crate::forecast::loss::MessageLoss;
 use crate::receivers::queue::rules::QueueRule;
 use crate::stores::registry::ban::Bans;
+use crate::stores::registry::stage::Bar;
 use crate::stores::registry::user::User;
 use crate::values::receiver::RuleHolder;
 use crate::values::settings::Settings;
@@ -88,7 +89,7 @@ impl Intent {
                             name.clone(),
                             Some(User {
                                 groups: staged.groups.clone(),
-                                is_disabled: user.is_disabled || staged.is_barred,
+                                is_disabled: user.is_disabled || staged.bar == Bar::Whole,
                                 ..user
                             }),
                         )

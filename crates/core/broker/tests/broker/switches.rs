@@ -4,6 +4,8 @@ use quartet_broker::*;
 
 use crate::tenancy::request;
 
+const SECRET: SecretHash = SecretHash::Digest([1; 32]);
+
 /// Applies a change, and goes on with the state as a checkpoint has it.
 fn run(broker: &mut Broker, change: RegistryChange) -> bool {
     let (number, command, mut effects) = (broker.index().0, request(broker, change), Effects::all());
@@ -15,10 +17,15 @@ fn run(broker: &mut Broker, change: RegistryChange) -> bool {
 }
 
 fn user(name: &str, group: &str) -> UserEdit {
-    UserEdit { name: name.into(), groups: Some([group].into_iter().collect()), ..UserEdit::default() }
+    UserEdit {
+        name: name.into(),
+        secret: Some(SecretEdit::Replace(SECRET)),
+        groups: Some([group].into_iter().collect()),
+        ..UserEdit::default()
+    }
 }
 
-/// A broker whose users are in the group `old`, and staged for `new`. The user `0` is barred.
+/// A broker whose users are in the group `old`, and staged for `new`. The user `0` is barred, and so is the secret of `1`.
 fn staged(users: usize) -> Broker {
     let mut broker = Broker::of_new_cluster(1, Settings::of_new_clusters());
     for page in Vec::from_iter((0..users).map(|number| number.to_string())).chunks(MAX_EDITS) {
@@ -29,7 +36,14 @@ fn staged(users: usize) -> Broker {
         let next = page.iter().map(|name| {
             (
                 name.as_str().into(),
-                StagedUser { groups: ["new"].into_iter().collect(), is_barred: name == "0" },
+                StagedUser {
+                    groups: ["new"].into_iter().collect(),
+                    bar: match name.as_str() {
+                        "0" => Bar::Whole,
+                        "1" => Bar::Secret,
+                        _ => Bar::None,
+                    },
+                },
             )
         });
         assert!(run(&mut broker, RegistryChange::Stage("run".into(), next.collect())));
@@ -70,6 +84,16 @@ fn rights_of_more_users_than_an_entry_holds_change_together_with_the_acl() {
         assert!(run(&mut broker, RegistryChange::Unstage("run".into())));
         assert_eq!((rights(&broker), broker.staging_run()), ((true, users - 1, true), holder));
     }
+    let refusal = |broker: &Broker, secret| {
+        broker.registry().refusal("c", "1", Login { secret, ..Login::default() }, broker.date())
+    };
+    assert_eq!(
+        [refusal(&broker, None), refusal(&broker, Some(SECRET.id()))],
+        [None, Some(Revocation::SecretEnded)]
+    );
+    // A rollback writes the users as they were.
+    assert!(run(&mut broker, RegistryChange::EditUsers(vec![user("0", "old"), user("1", "old")])));
+    assert_eq!((rights(&broker), refusal(&broker, Some(SECRET.id()))), ((true, users - 3, false), None));
 }
 
 #[test]

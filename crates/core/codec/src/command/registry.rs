@@ -187,10 +187,11 @@ fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {
         Some(SecretEdit::IfNone(hash)) => (3, Some(hash)),
         Some(SecretEdit::EndOld) => (4, None),
         Some(SecretEdit::EndAll) => (5, None),
+        Some(SecretEdit::KeepOld(_)) => (6, None),
     };
     out.u8(kind);
     hash.into_iter().for_each(|hash| put_secret(out, hash));
-    if let Some(SecretEdit::Rotate(_, until)) = secret {
+    if let Some(SecretEdit::Rotate(_, until) | SecretEdit::KeepOld(until)) = secret {
         put_end(out, *until);
     }
     out.option(groups.as_ref(), |out, groups| put_texts(out, groups.names()));
@@ -213,6 +214,7 @@ fn edit(reader: &mut Reader) -> Result<UserEdit, Malformed> {
             3 => Some(SecretEdit::IfNone(secret(reader)?)),
             4 => Some(SecretEdit::EndOld),
             5 => Some(SecretEdit::EndAll),
+            6 => Some(SecretEdit::KeepOld(end(reader)?)),
             _ => return Err(reader.malformed("no such change of a secret")),
         },
         groups: reader.option(texts)?.map(FromIterator::from_iter),

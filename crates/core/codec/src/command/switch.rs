@@ -1,19 +1,21 @@
 //! Encodes the changes that `quartet apply` makes at once.
 //!
 //! ```text
-//!   a staged user   name barred groups
+//!   a staged user   name bar(1) groups
 //!   Switch          read-at [acl] [settings settings] tenants links deletes rules [run users] annotations deeds
 //! ```
 //! Each change of a link has its length before it, because its last fields are optional.
 
 use alloc::boxed::Box;
 
-use quartet_broker::{ChangeLink, LogIndex, StagedUser, Switch};
+use quartet_broker::{Bar, ChangeLink, LogIndex, StagedUser, Switch};
 
 use super::link;
 use crate::limits::{put_rule, rule};
 use crate::reader::{Malformed, Reader};
-use crate::registry::{audit_action, put_audit_action, put_subject, put_text, put_texts, subject, texts};
+use crate::registry::{
+    audit_action, choice, put_audit_action, put_choice, put_subject, put_text, put_texts, subject, texts,
+};
 use crate::settings::{numbered, put_numbered};
 use crate::tenant::{put_tenant_edit, tenant_edit};
 use crate::writer::Writer;
@@ -24,9 +26,9 @@ fn put_list<T>(out: &mut Writer<'_>, items: &[T], put: impl Fn(&mut Writer<'_>, 
 }
 
 pub(super) fn put_staged(out: &mut Writer<'_>, users: &[(Box<str>, StagedUser)]) {
-    put_list(out, users, |out, (name, StagedUser { groups, is_barred })| {
+    put_list(out, users, |out, (name, StagedUser { groups, bar })| {
         put_text(out, name);
-        out.bool(*is_barred);
+        put_choice(out, &Bar::ALL, bar);
         put_texts(out, groups.names());
     });
 }
@@ -34,7 +36,7 @@ pub(super) fn put_staged(out: &mut Writer<'_>, users: &[(Box<str>, StagedUser)])
 pub(super) fn staged(reader: &mut Reader) -> Result<(Box<str>, StagedUser), Malformed> {
     Ok((
         reader.text()?,
-        StagedUser { is_barred: reader.bool()?, groups: texts(reader)?.into_iter().collect() },
+        StagedUser { bar: choice(reader, &Bar::ALL)?, groups: texts(reader)?.into_iter().collect() },
     ))
 }
 

@@ -65,11 +65,17 @@ pub(super) fn next_rights(
     }
     let is_barred = !before.is_null()
         && (after.is_null() || moves || before["disabled"].is_null() && !after["disabled"].is_null());
-    (is_barred || before["groups"] != after["groups"] || after[UNFINISHED] == true).then(|| NextRights {
-        name: entry.resource.name.clone(),
-        groups: serde_json::from_value(after["groups"].clone()).unwrap_or_default(),
-        is_barred,
-    })
+    let loses_secret = !before.is_null()
+        && before["no_secret"].is_null()
+        && (after["secret"] == "new" || after["no_secret"] == true);
+    (is_barred || loses_secret || before["groups"] != after["groups"] || after[UNFINISHED] == true).then(
+        || NextRights {
+            name: entry.resource.name.clone(),
+            groups: serde_json::from_value(after["groups"].clone()).unwrap_or_default(),
+            is_barred,
+            loses_secret,
+        },
+    )
 }
 
 /// Stages the users, and switches. Returns warnings.
@@ -78,19 +84,17 @@ pub(super) async fn make(
     switch: SwitchResources,
     users: &[NextRights],
 ) -> anyhow::Result<Vec<String>> {
-    let mut warnings = Vec::new();
     'attempts: for attempt in 0..ATTEMPTS {
         tokio::time::sleep(attempt * PAUSE).await;
         for page in pages(users, MAX_EDITS) {
-            let Attempt::Made(staged) =
+            let Attempt::Made(_) =
                 member.ask(StageUsers { run: switch.run.clone(), users: page.to_vec() }).await?
             else {
                 continue 'attempts;
             };
-            warnings.extend(staged.warnings);
         }
         if let Attempt::Made(switched) = member.ask(switch.clone()).await? {
-            return Ok([warnings, switched.warnings].concat());
+            return Ok(switched.warnings);
         }
     }
     bail!(

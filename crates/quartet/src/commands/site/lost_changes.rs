@@ -264,6 +264,9 @@ fn of_user(edit: &UserEdit, subject: &str) -> Vec<String> {
                 of("user passwd", json!({ "keep_old": until.map_or("never".to_owned(), date) }))
             }
             SecretEdit::EndOld => of("user passwd", json!({ "end_old": true })),
+            SecretEdit::KeepOld(_) => {
+                format!("# the old secret of the user {} got another end", escaped(&edit.name))
+            }
             SecretEdit::EndAll => format!("# all secrets of the user {} were revoked", escaped(&edit.name)),
         }));
     } else {

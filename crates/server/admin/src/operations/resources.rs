@@ -33,7 +33,7 @@ operations! {
     PlanResources => ResourcesPlan: between_nodes("planResources", Reads).within(TIMEOUT);
     StageUsers => Attempt: between_nodes("stageUsers", Harmless).within(TIMEOUT);
     SwitchResources => Attempt: between_nodes("switchResources", CostlyStep).within(TIMEOUT);
-    FinishRun => Applied: between_nodes("finishRun", Harmless).within(TIMEOUT);
+    FinishRun => Done: between_nodes("finishRun", Harmless).within(TIMEOUT);
     ApplyResources => Applied: between_nodes("applyResources", CostlyStep).within(TIMEOUT);
     IsFileApplied => FileState: between_nodes("isFileApplied", Reads).within(TIMEOUT);
     NoteAppliedFile => Done: between_nodes("noteAppliedFile", Harmless).within(TIMEOUT);
@@ -192,6 +192,8 @@ pub struct NextRights {
     pub groups: Vec<String>,
     /// It is going to be removed, disabled or moved
     pub is_barred: bool,
+    /// Its present secret is going to end
+    pub loses_secret: bool,
 }
 
 /// Make these changes in one log entry, and put the staged rights into force. Repeating the request changes nothing

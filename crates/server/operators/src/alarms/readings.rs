@@ -45,6 +45,7 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(handle.replica.read(streams_giving_way));
     readings.extend(handle.replica.read(stuck_clients));
     readings.extend(handle.replica.read(awaited_acl));
+    readings.extend(handle.replica.read(unfinished_apply));
     readings.extend(
         queue_names(&handle.replica)
             .iter()
@@ -132,6 +133,17 @@ fn after_changes(handle: &Handle) -> [(Words, u64); 2] {
     );
     [(denied, &handle.metrics.stored_messages_denied), (filtered, &handle.metrics.stored_messages_filtered)]
         .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total.get()))
+}
+
+/// A run that goes on writes its first unfinished user within seconds.
+fn unfinished_apply(broker: &Broker) -> Option<Reading> {
+    let user = broker.registry().users().first_unfinished()?;
+    let cause = format!(
+        "quartet apply was interrupted: users such as {:?} are locked out, or have other groups than they show",
+        stalls::cut(user)
+    );
+    let alarm = Alarm::new(ClientsRefused, "apply", cause, "apply the same file again, or the one before it");
+    Some(Reading::Position(alarm, quartet_broker::text_digest(user)))
 }
 
 fn awaited_acl(broker: &Broker) -> Option<Reading> {

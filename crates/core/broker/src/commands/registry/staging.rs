@@ -6,11 +6,14 @@ use alloc::vec::Vec;
 use crate::broker::Broker;
 use crate::commands::registry::MAX_EDITS;
 use crate::stores::registry::RegistryHead;
-use crate::stores::registry::annotation::AnnotationKind::{StagedUser as Staged, StagingRun, Switched};
+use crate::stores::registry::annotation::AnnotationKind::{
+    BarredUser, StagedUser as Staged, StagingRun, Switched,
+};
 use crate::stores::registry::answer::{RejectReason, Unchanged};
 use crate::stores::registry::rows::RegistryRow;
-use crate::stores::registry::stage::StagedUser;
+use crate::stores::registry::stage::{Bar, StagedUser};
 use crate::stores::registry::user::User;
+use crate::stores::registry::user_edit::UserEdit;
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 
@@ -45,7 +48,8 @@ impl Broker {
         self.registry.put(RegistryRow::Annotation(Switched.of(""), "".into()));
         self.registry.set_head(RegistryHead { regrouped_at: self.cluster.index, ..self.registry.head });
         self.recheck_messages();
-        let barred = self.registry.users.stage.iter().take(MAX_EDITS).filter(|(_, user)| user.is_barred);
+        let barred =
+            self.registry.users.stage.iter().take(MAX_EDITS).filter(|(_, user)| user.bar != Bar::None);
         for name in Vec::from_iter(barred.map(|(name, _)| name.clone())) {
             self.recheck_user(&name, None, effects);
         }
@@ -54,8 +58,22 @@ impl Broker {
         }
     }
 
+    /// Ends a user's switched rights and its bar, if this edit says what they are to be.
+    pub(super) fn finish_user(&mut self, edit: &mut UserEdit) {
+        let users = &self.registry.users;
+        let lifts_bar =
+            edit.is_disabled.is_some() || edit.secret.is_some() && users.stage.bar(&edit.name) == Bar::Secret;
+        if users.is_unfinished(&edit.name) && (edit.groups.is_some() || lifts_bar) {
+            let groups = edit
+                .groups
+                .get_or_insert_with(|| users.groups_in_force(&edit.name).cloned().unwrap_or_default());
+            self.leave_stage(&edit.name, groups.names());
+        }
+    }
+
     /// Ends the switched rights of a user whose record gets these groups.
     pub(super) fn leave_stage(&mut self, name: &str, groups: &[Box<str>]) {
+        self.registry.delete_annotation(BarredUser.of(name));
         if let Some(staged) = self.registry.users.switched(name) {
             self.recheck_if_regrouped(name, staged.groups.names() != groups);
             self.registry.delete_annotation(Staged.of(name));
@@ -70,15 +88,14 @@ impl Broker {
             Vec::from_iter(self.registry.users.stage.iter().take(MAX_EDITS).map(|(name, _)| name.clone()))
         {
             match self.registry.users.switched(&name).cloned().zip(self.registry.users.get(&name).cloned()) {
-                // A barred user was to lose its access, and must not regain it under the new ACL.
-                Some((StagedUser { groups, is_barred }, user)) => {
-                    self.put_user(
-                        User { groups, is_disabled: user.is_disabled || is_barred, ..User::clone(&user) },
-                        Some(&user),
-                        effects,
-                    );
+                Some((StagedUser { groups, bar }, user)) => {
+                    // A barred user must not regain its access under the new ACL.
+                    if bar != Bar::None {
+                        self.registry.put(RegistryRow::Annotation(BarredUser.of(&name), bar.text().into()));
+                    }
+                    self.put_user(User { groups, ..User::clone(&user) }, Some(&user), effects);
                 }
-                None => self.leave_stage(&name, &[]),
+                None => self.recheck_if_regrouped(&name, self.registry.users.stage.is_in_force()),
             }
             self.registry.delete_annotation(Staged.of(&name));
         }

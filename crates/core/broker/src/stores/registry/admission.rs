@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use core::net::IpAddr;
 
 use crate::stores::registry::Registry;
+use crate::stores::registry::stage::Bar;
 use crate::stores::registry::user::SecretId;
 use crate::values::digest::DigestHasher;
 use crate::values::principal::Revocation;
@@ -35,8 +36,10 @@ impl Registry {
         if let Some(revocation) = user.and_then(|user| user.revocation(now)) {
             return Some(revocation);
         }
-        if self.users.switched(name).is_some_and(|staged| staged.is_barred) {
-            return Some(Revocation::Disabled);
+        match self.users.stage.bar(name) {
+            Bar::Whole => return Some(Revocation::Disabled),
+            Bar::Secret if login.secret.is_some() => return Some(Revocation::SecretEnded),
+            Bar::Secret | Bar::None => {}
         }
         if let Some(used) = login.secret {
             let Some(user) = user else { return Some(Revocation::Removed) };

@@ -49,6 +49,8 @@ pub enum AnnotationKind {
     Switched,
     /// Holds the staged rights of a user.
     StagedUser,
+    /// Holds the bar that an interrupted run of `quartet apply` has left on a user.
+    BarredUser,
 }
 
 /// An annotation's kind, and the name of the annotated resource.
@@ -57,7 +59,7 @@ pub struct AnnotationKey(pub AnnotationKind, pub Box<str>);
 
 impl AnnotationKind {
     /// All kinds, in the order of their numbers on disk.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::MadeUser,
         Self::MadeLink,
         Self::MadeUserRule,
@@ -73,6 +75,7 @@ impl AnnotationKind {
         Self::StagingRun,
         Self::Switched,
         Self::StagedUser,
+        Self::BarredUser,
     ];
 
     /// The key of this kind of annotation on the resource `name`.

@@ -57,6 +57,8 @@ pub enum SecretEdit {
     EndOld,
     /// Revokes all of the user's secrets.
     EndAll,
+    /// Moves the end of the previous secret. Needs cluster version 7.
+    KeepOld(Option<Timestamp>),
 }
 
 impl UserEdit {
@@ -79,6 +81,7 @@ impl UserEdit {
                 details.old_secret = user.secret.replace(secret).map(|old| Box::new((old, until)));
             }
             Some(SecretEdit::IfNone(secret)) => user.secret = user.secret.or(Some(secret)),
+            Some(SecretEdit::KeepOld(until)) => details.old_secret.iter_mut().for_each(|old| old.1 = until),
             Some(SecretEdit::EndOld) => details.old_secret = None,
             Some(SecretEdit::EndAll) => (user.secret, details.old_secret) = (None, None),
             Some(SecretEdit::Rotate(..)) | None => {}

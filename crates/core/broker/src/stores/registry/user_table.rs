@@ -10,7 +10,7 @@ use core::borrow::Borrow;
 use core::cmp::Ordering;
 use core::ops::Bound;
 
-use crate::stores::registry::stage::{Stage, StagedUser};
+use crate::stores::registry::stage::{Bar, Stage, StagedUser};
 use crate::stores::registry::user::{User, UserGroups};
 use crate::values::digest::length;
 use crate::values::tenant::TenantId;
@@ -105,9 +105,20 @@ impl UserTable {
     }
 
     /// The rights that `quartet apply` has put into force for a user, and has yet to write to its record.
-    #[must_use]
-    pub fn switched(&self, name: &str) -> Option<&StagedUser> {
+    pub(crate) fn switched(&self, name: &str) -> Option<&StagedUser> {
         self.stage.in_force(name)
+    }
+
+    /// Whether `quartet apply` has changed this user's rights, and its record does not show that yet.
+    #[must_use]
+    pub fn is_unfinished(&self, name: &str) -> bool {
+        self.switched(name).is_some() || self.stage.bar(name) != Bar::None
+    }
+
+    /// The name of one such user.
+    #[must_use]
+    pub fn first_unfinished(&self) -> Option<&str> {
+        self.stage.first_unfinished()
     }
 
     /// The distinct combinations of groups that users have.

@@ -71,7 +71,7 @@ fn http_publish_encodes_its_tenant_at_the_start_of_the_login_field() {
 #[test]
 fn switch_and_its_stage_encode_to_the_expected_bytes() {
     use quartet_broker::{AnnotationKind, AuditAction, QueueRule, RuleHolder, StagedUser, Switch};
-    let staged = StagedUser { groups: ["g"].into_iter().collect(), is_barred: true };
+    let staged = StagedUser { groups: ["g"].into_iter().collect(), bar: quartet_broker::Bar::Whole };
     golden_change(
         RegistryChange::Stage("r".into(), vec![("u".into(), staged)]),
         &[b"\x10\x01r\x01\x01u\x01\x01\x01g"],

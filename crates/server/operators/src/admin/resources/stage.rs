@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use quartet_admin::Perform;
 use quartet_admin::resources::{Applied, Attempt, FinishRun, NextRights, Run, StageUsers};
+use quartet_admin::users::Done;
+use quartet_broker::Bar;
 use quartet_broker::{
     AnnotationKind, Broker, Capability, MAX_EDITS, RegistryChange, RejectReason, StagedUser,
 };
@@ -31,16 +33,21 @@ impl Perform<StageUsers> for Service {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} users")));
         }
         self.catch_up(&run.owner).await?;
-        let warnings = self.outwait(|other| *other != *name_of(&run)).await?;
-        let staged = |NextRights { name, groups, is_barred }| {
-            (name.into(), StagedUser { groups: groups.into_iter().collect(), is_barred })
+        self.outwait(|other| *other != *name_of(&run)).await?;
+        let staged = |NextRights { name, groups, is_barred, loses_secret }| {
+            let bar = match (is_barred, loses_secret) {
+                (true, _) => Bar::Whole,
+                (_, true) => Bar::Secret,
+                _ => Bar::None,
+            };
+            (name.into(), StagedUser { groups: groups.into_iter().collect(), bar })
         };
         match self
             .commit(None, RegistryChange::Stage(name_of(&run), users.into_iter().map(staged).collect()))
             .await?
             .outcome
         {
-            Ok(_) => Ok(Attempt::Made(Applied { warnings })),
+            Ok(_) => Ok(Attempt::Made(Applied { warnings: Vec::new() })),
             Err(unchanged) if unchanged.why == RejectReason::Exists => Ok(Attempt::Overtaken),
             Err(_) => Err(refused("the file changes too many users at once; divide it")),
         }
@@ -48,9 +55,9 @@ impl Perform<StageUsers> for Service {
 }
 
 impl Perform<FinishRun> for Service {
-    async fn perform(&self, FinishRun { run }: FinishRun) -> Result<Applied, Status> {
-        let mut warnings = self.unstage(&name_of(&run)).await?;
-        warnings.extend(self.outwait(|other| other.split(' ').next() == Some(&run.owner)).await?);
+    async fn perform(&self, FinishRun { run }: FinishRun) -> Result<Done, Status> {
+        self.unstage(&name_of(&run)).await?;
+        self.outwait(|other| other.split(' ').next() == Some(&run.owner)).await?;
         let mut next = Some(String::new());
         while let Some(from) = next {
             let (without_sessions, rest) = self.replica().read(|broker| {
@@ -65,13 +72,13 @@ impl Perform<FinishRun> for Service {
             self.annotate(without_sessions, None).await?;
             next = rest;
         }
-        Ok(Applied { warnings })
+        Ok(Done {})
     }
 }
 
 impl Service {
-    /// Waits while such a run has the stage, and takes the stage from it if it seems interrupted. Returns warnings.
-    async fn outwait(&self, is_meant: impl Fn(&str) -> bool) -> Result<Vec<String>, Status> {
+    /// Waits while such a run has the stage, and takes the stage from it if it seems interrupted.
+    async fn outwait(&self, is_meant: impl Fn(&str) -> bool) -> Result<(), Status> {
         let look = |broker: &Broker| {
             let first = broker.registry().annotated(AnnotationKind::StagedUser, "").next().map(str::to_owned);
             let last_record = broker.registry().audit().before(u64::MAX).next().map(|record| record.number);
@@ -87,26 +94,13 @@ impl Service {
             }
             sleep(POLL).await;
         }
-        Ok(Vec::new())
+        Ok(())
     }
 
-    async fn unstage(&self, run: &str) -> Result<Vec<String>, Status> {
-        let next_barred = |broker: &Broker| {
-            let names = broker.registry().annotated(AnnotationKind::StagedUser, "").take(MAX_EDITS);
-            let mut barred = names
-                .filter(|name| broker.registry().users().switched(name).is_some_and(|user| user.is_barred));
-            (broker.staging_run() == Some(run)).then(|| barred.next().map(str::to_owned))
-        };
-        let mut example = None;
-        while let Some(barred) = self.replica().read(next_barred) {
-            example = example.or(barred);
+    async fn unstage(&self, run: &str) -> Result<(), Status> {
+        while self.replica().read(|broker| broker.staging_run() == Some(run)) {
             self.commit(None, RegistryChange::Unstage(run.into())).await?;
         }
-        let warning = |name| {
-            format!(
-                "an interrupted run was about to remove or move users such as {name:?}, which are now disabled; see quartet user list"
-            )
-        };
-        Ok(example.map(warning).into_iter().collect())
+        Ok(())
     }
 }

@@ -86,9 +86,11 @@ impl ResourceKind for Users {
             notes.push((AnnotationKind::ReplacedSecret.of(name), None));
         }
         if !is_kept && same.is_some() && !is_current && given.keep_old.is_none() {
-            return Err(refused("the file names the older of its two secrets; name the newer one"));
+            return Err(refused(
+                "the file names the older of its two secrets; name the newer one, or add keep_old to go back",
+            ));
         }
-        if replica.read(|broker| broker.registry().users().switched(name).is_some()) {
+        if replica.read(|broker| broker.registry().users().is_unfinished(name)) {
             after[UNFINISHED] = true.into();
         }
         if is_kept && resource.value[GENERATED].is_string() && same.is_none() {
@@ -101,10 +103,19 @@ impl ResourceKind for Users {
         {
             after["disabled"] = "by an operator".into();
         }
-        if old.is_none() && !given.no_secret || is_named && !is_kept && same.is_none() {
+        if old.is_none() && !given.no_secret || is_named && !is_kept && !is_current {
             let how = if given.keep_old.is_some() && !secrets.is_empty() { "second" } else { "new" };
             (after["secret"], after["no_secret"], after["scram"]) =
                 (if is_named { how } else { GENERATED }.into(), false.into(), given.scram.into());
+        }
+        if let Some((text, (_, end))) =
+            given.keep_old.as_deref().zip(old.as_ref().and_then(|user| user.old_secret()))
+            && is_current
+            && !is_kept
+            && clock.read_end(text) != Ok(*end)
+            && Capability::Switches.is_in(replica.cluster_version())
+        {
+            after["keep_old"] = text.into();
         }
         let after = without_empty(after);
         let of_move = || match after["tenant"].is_null() {
@@ -159,7 +170,7 @@ impl ResourceKind for Users {
                     // `obstacles` has checked whose sessions a new user gets.
                     let mut fields =
                         UserFields { end_sessions: force, keep_sessions: true, ..complete(user)? };
-                    if change.after["secret"].is_null() {
+                    if change.after["secret"].is_null() && change.after["keep_old"].is_null() {
                         (fields.password, fields.secret, fields.hash) = (None, None, None);
                     }
                     Ok(fields)

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::users::{ImportUsers, ImportedUsers, UserFields};
+use quartet_broker::Capability;
 use quartet_broker::Intent;
 use quartet_broker::{Broker, MAX_EDITS, SecretEdit, SecretHash, User, UserEdit};
 use tonic::Status;
@@ -34,12 +35,25 @@ impl Prepare<ImportUsers> for Service {
             .replica()
             .read(|broker| Vec::from_iter(users.iter().map(|fields| secrets_of(broker, &fields.name))));
         self.check_heirs(&users).await?;
+        let moves_ends = Capability::Switches.is_in(self.replica().cluster_version());
         let prepare = move || {
             let mut names = HashSet::new();
             let edit = |fields: &UserFields, present: &[SecretHash]| {
                 user_fields::check(fields)?;
+                let same = user_fields::same_secret(fields, present);
+                if let Some((same, until)) =
+                    same.zip(fields.keep_old.as_deref()).filter(|_| !fields.keep_secret)
+                {
+                    let until = clock.read_end(until)?;
+                    let secret = if Some(same) == present.first() {
+                        moves_ends.then_some(SecretEdit::KeepOld(until))
+                    } else {
+                        Some(SecretEdit::Rotate(same.clone(), until))
+                    };
+                    return Ok(UserEdit { secret, ..user_fields::edit(fields, None, clock)? });
+                }
                 // A user has two secrets during a rotation. Importing either of them leaves both unchanged.
-                let is_new = user_fields::same_secret(fields, present).is_none();
+                let is_new = same.is_none();
                 let beside =
                     present.first().filter(|_| fields.keep_old.is_some()).and_then(secret::scram_keys);
                 user_fields::edit(
