@@ -43,7 +43,11 @@ fn links_are_managed_over_http_and_have_metrics() -> Result<()> {
         );
         let node = stage.cluster.http_address(0);
         let description: Value = serde_json::from_str(&http::get(node, "/openapi.json").await?.body)?;
-        let keys = |value: &Value| value.as_object().map(|fields| fields.keys().cloned().collect::<Vec<_>>());
+        let keys = |value: &Value| {
+            value
+                .as_object()
+                .map(|fields| fields.keys().filter(|key| *key != "plan").cloned().collect::<Vec<_>>())
+        };
         ensure!(
             keys(&link) == keys(&description["components"]["schemas"]["Link"]["properties"]),
             "{link} is not as described"

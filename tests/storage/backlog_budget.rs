@@ -107,7 +107,7 @@ fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> R
 
         ensure!(publish_many(&cluster, "past", 500, 1000).await? == 0);
         let told = [
-            "would delete up to",
+            "up to 2500 messages",
             "session \"archive\" (2000 messages",
             "stream \"past\" (500 messages",
             "--force",
@@ -132,7 +132,7 @@ fn lowering_the_budget_over_http_needs_force_if_it_would_delete_messages() -> Re
         let lower = || json!({ "backlog_budget": "1MiB" });
         for request in ["PATCH settings", "PATCH settings?force=false"] {
             let refusal = plant.ask(0, request, lower(), 409).await?.to_string();
-            ensure!(refusal.contains("would delete") && refusal.contains("force=true"), "{refusal}");
+            ensure!(refusal.contains("up to 2000 messages") && refusal.contains("force=true"), "{refusal}");
         }
         plant.ask(0, "PATCH settings?force=true", lower(), 200).await?;
         ensure!(backlog(&plant.cluster).await?["budget_bytes"] == 1 << 20);

@@ -156,7 +156,8 @@ fn apply_creates_a_tenant_from_a_file_and_needs_force_to_prune_it_with_its_data(
         ensure!(export.contains(tenant) && export.contains("tenant = \"cog\""), "{export}");
         plant.run(&apply(&export, " --dry-run")?).await?;
         hosting.fails(&apply(&loose, "")?, "sees all tenants").await?;
-        hosting.fails(&apply("[tenants.acme]\n", " --prune")?, "it deletes 1 user, 1 stream").await?;
+        plant.run("user add by-hand --tenant cog").await?;
+        hosting.fails(&apply("[tenants.acme]\n", " --prune")?, "it deletes 2 users, 1 stream").await?;
         plant.run(&apply("[tenants.acme]\n", " --prune --force")?).await?;
         hosting.shows("tenant list --json", r#""total":2"#).await
     })

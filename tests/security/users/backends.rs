@@ -91,7 +91,7 @@ fn api_change_with_an_unknown_or_conflicting_parameter_is_rejected() -> Result<(
         for (request, body, words) in [
             ("PUT access?dry-run=true", list.clone(), "did you mean dry_run"),
             ("PUT access?dry_run=true&dry_run=false", list, "two values"),
-            ("DELETE retained?filter=a&dry_run=true", Value::Null, "it has filter"),
+            ("DELETE retained?filter=a&preview=true", Value::Null, "it has dry_run, filter"),
             ("DELETE retained?filter=a", json!({"dry_run": true}), "no body"),
         ] {
             let told = plant.ask_as(&token, 0, request, body).await?;

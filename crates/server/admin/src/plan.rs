@@ -117,6 +117,13 @@ impl<'a, I, A: Send + 'a> Draft<'a, I, A> {
         Self { plan: Plan { differences, ..Plan::default() }, intent, preview: None, commit: commit.boxed() }
     }
 
+    /// Adds warnings to the plan.
+    #[must_use]
+    pub fn warning(mut self, texts: impl IntoIterator<Item = String>) -> Self {
+        self.plan.warnings.extend(texts);
+        self
+    }
+
     /// Adds work that follows a successful commit.
     pub fn then<B, F: Future<Output = Result<B, Status>> + Send + 'a>(
         self,
@@ -162,6 +169,7 @@ impl<O: Operation> Planned<O> {
             return Ok(Outcome { plan, answer: preview });
         }
         if let Some(why) = objection(&plan.losses).filter(|_| !self.consent.force) {
+            let why = [&[why], &plan.warnings[..]].concat().join("; ");
             return Err(Status::failed_precondition(format!(
                 "nothing is changed, since {why}. To accept that, add --force (over HTTP: ?force=true)"
             )));

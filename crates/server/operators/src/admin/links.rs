@@ -23,7 +23,7 @@ use serde_json::Value;
 use tonic::Status;
 
 use super::collectors::has_rules;
-use super::plan::{Prepared, differences};
+use super::plan::{Prepared, differences, holdings};
 use super::resources::links::spelled;
 use super::service::{Service, check_cluster_version, refused};
 use super::status::{milliseconds, node_name};
@@ -181,13 +181,15 @@ fn change_from(
     };
     let (last_seen, added, [old, new]) =
         (find(handle, name), before.is_none(), values(before.as_ref(), &change));
-    let mut draft = draft(
-        replica,
-        differences(&format!("link {name}"), &old, &new),
-        name.to_owned(),
-        (read_at, before),
-        change,
-    );
+    let removed = before.as_ref().filter(|_| change == LinkChange::Remove);
+    let has = removed.and_then(|view| {
+        holdings(
+            "link",
+            &[(view.queued + view.inflight, "waiting message"), (view.dead_letters, "refused message")],
+        )
+    });
+    let lines = differences(&format!("link {name}"), &old, &new);
+    let mut draft = draft(replica, lines, name.to_owned(), (read_at, before), change).warning(has);
     let dropped =
         Vec::from_iter(old.as_object().into_iter().flatten().filter(|(field, _)| new[field].is_null()).map(
             |(field, value)| {

@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::service::Service;
-pub(super) use differences::{differences, shortened_list};
+pub(super) use differences::{differences, holdings, shortened_list};
 use source::NodeSource;
 use summary::Summary;
 
@@ -76,7 +76,12 @@ async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<
             .chain(intent.links.iter().filter_map(|(name, change)| source.redirected(name, change)))
             .for_each(|loss| summary.add(loss));
         intent.forecast(&source, |loss| summary.add(loss));
-        summary.losses(|cause| needs_force(cause, effect, is_strict))
+        let mut losses = summary.losses(|cause| needs_force(cause, effect, is_strict));
+        if !losses.iter().any(|loss| loss.cause == summary::OVER_BUDGET) {
+            losses
+                .extend(source.overfull_tenant(&intent).map(|(name, stored)| summary::no_room(name, stored)));
+        }
+        losses
     };
     spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))
 }

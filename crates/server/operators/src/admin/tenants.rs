@@ -93,7 +93,8 @@ impl Prepare<RemoveTenant> for Service {
             replica.read(|broker| contents(broker, &tenant, 0)),
             RegistryChange::RemoveTenant { id: tenant.id, deletes: force },
         );
-        let lines = vec![[&[format!("- tenant {name}")], &deleted[..]].concat().join(", ")];
+        let lines = vec![format!("- tenant {name}")];
+        let has = (!deleted.is_empty()).then(|| format!("the tenant has {}", deleted.join(", ")));
         let (id, audited) = (tenant.id, ("tenant remove", name.clone()));
         let explain = move |Unchanged { why, .. }| match why == RejectReason::InUse {
             true => refused(format!(
@@ -102,14 +103,16 @@ impl Prepare<RemoveTenant> for Service {
             )),
             false => missing(&name),
         };
-        Ok(self.draft_registry(lines, audited, change, Reach::Withdraws, explain).then(move |_| async move {
-            let gone = async {
-                while replica.read(|broker| broker.registry().tenants().get(id).is_some()) {
-                    sleep(POLL).await;
-                }
-            };
-            Ok(RemovedTenant { deleted, finished: timeout(REMOVAL_WAIT, gone).await.is_ok() })
-        }))
+        Ok(self.draft_registry(lines, audited, change, Reach::Withdraws, explain).warning(has).then(
+            move |_| async move {
+                let gone = async {
+                    while replica.read(|broker| broker.registry().tenants().get(id).is_some()) {
+                        sleep(POLL).await;
+                    }
+                };
+                Ok(RemovedTenant { deleted, finished: timeout(REMOVAL_WAIT, gone).await.is_ok() })
+            },
+        ))
     }
 }
 

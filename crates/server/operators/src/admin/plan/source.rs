@@ -7,7 +7,7 @@ use quartet_broker::{
     Broker, Cause, Delivery, ForecastSource, Intent, Loser, Message, MessageHandle, MessageLoss,
     RefillRequest,
 };
-use quartet_broker::{LinkChange, Receiver};
+use quartet_broker::{LinkChange, Quota, Receiver};
 use quartet_link::{LinkDefinition, LinkPlan, Record};
 use quartet_replica::Replica;
 
@@ -28,6 +28,19 @@ impl NodeSource {
         });
         (old != new).then(|| {
             MessageLoss::new(Receiver::of_link(link), Cause::Redirected, view.queued + view.inflight)
+        })
+    }
+
+    /// The name and the stored bytes of the first tenant whose quota is lowered below them.
+    pub(super) fn overfull_tenant<'a>(&self, intent: &'a Intent) -> Option<(&'a str, u64)> {
+        intent.tenants.iter().find_map(|edit| {
+            let quota = edit.quotas.iter().find(|(quota, _)| *quota == Quota::StoredBytes)?.1?;
+            self.read(|broker| {
+                let tenant = broker.registry().tenants().named(&edit.name)?;
+                let stored = broker.tenant_use(tenant).stored_bytes;
+                (quota < stored.min(tenant.quota(Quota::StoredBytes).unwrap_or(u64::MAX)))
+                    .then_some((&*edit.name, stored))
+            })
         })
     }
 

@@ -13,6 +13,7 @@ use crate::backlog::{key, named};
 const NAMED: usize = 5;
 
 pub(super) const FILTERED: &str = "filtered";
+pub(super) const OVER_BUDGET: &str = "over-budget";
 
 #[derive(Default)]
 pub(super) struct Summary(BTreeMap<Cause, Sum>);
@@ -63,9 +64,27 @@ impl Sum {
         if let [only] = &self.largest[..] {
             return name_of(&only.loser);
         }
-        let largest = self.largest.iter().map(|loss| format!("{} ({})", name_of(&loss.loser), loss.messages));
+        let largest = self
+            .largest
+            .iter()
+            .map(|loss| format!("{} ({})", name_of(&loss.loser), words::count(loss.messages, "message")));
         let more = (self.losers > NAMED).then(|| format!("and {} more", self.losers - NAMED));
         Vec::from_iter(largest.chain(more)).join(", ")
+    }
+}
+
+/// A quota below what a tenant stores needs force even if it evicts nothing, because it costs the next messages.
+pub(super) fn no_room(tenant: &str, stored_bytes: u64) -> PlannedLoss {
+    PlannedLoss {
+        cause: OVER_BUDGET.to_owned(),
+        messages: 0,
+        exact: true,
+        can_be_saved: true,
+        needs_force: true,
+        text: format!(
+            "{tenant} stores {}, so the quota leaves no room for its new messages",
+            words::size(stored_bytes)
+        ),
     }
 }
 
@@ -118,7 +137,7 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
             Some("they are dropped when they are due, so undoing it before then saves them"),
         ),
         Cause::OverLimit => ("over-limit", "leaves no room in the queue for", EVICTED),
-        Cause::OverBudget => ("over-budget", "leaves no room in the budget or quota for", EVICTED),
+        Cause::OverBudget => (OVER_BUDGET, "leaves no room in the budget or quota for", EVICTED),
         Cause::Unchecked => (
             "unchecked",
             "may deny",
