@@ -26,8 +26,20 @@ impl Config {
                         broker, as audience = \"mqtt\"";
             warnings.push(text.to_owned());
         }
+        if let Some(jwt) = &self.authentication.jwt
+            && jwt.issuer.as_deref().is_some_and(is_of_all_organisations)
+            && jwt.required_claims.iter().all(|claim| claim.name != "tid")
+        {
+            warnings.push("authentication.jwt.issuer admits every organisation of Entra ID; write the address of yours, or require the claim tid".to_owned());
+        }
         warnings
     }
+}
+
+fn is_of_all_organisations(issuer: &str) -> bool {
+    issuer.contains("{tenantid}")
+        || issuer.contains("login.microsoftonline.")
+            && issuer.split('/').any(|part| ["common", "organizations"].contains(&part))
 }
 
 fn of_certificates(files: &tls::Config) -> Vec<String> {
