@@ -131,6 +131,19 @@ tests:
               summary: The cluster q has dropped messages that it had accepted, for the reason session_expired.
               description: The log of each node names the receivers, and says what to do.
 
+  - name: a changed ACL denies stored messages
+    interval: 15s
+    input_series:
+      - {series: 'quartet_stored_messages_denied_total{job="q", instance="a"}', values: "0x40 5x40"}
+    alert_rule_test:
+      - alertname: QuartetChangeDropsMessages
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q, instance: a}
+            exp_annotations:
+              summary: The cluster q drops stored messages, since an ACL, a group, a token or a link has changed.
+              description: Find the change with `quartet audit`. Undoing it saves the messages that still wait.
+
   - name: a node joins a cluster that has had elections and full queues
     interval: 15s
     input_series:

@@ -566,6 +566,13 @@ spec:
         > 0
       labels:
         severity: warning
+    - alert: QuartetChangeDropsMessages
+      annotations:
+        description: Find the change with `quartet audit`. Undoing it saves the messages that still wait.
+        summary: The cluster {{ $labels.job }} drops stored messages, since an ACL, a group, a token or a link has changed.
+      expr: increase(quartet_stored_messages_denied_total[10m]) > 0 or increase(quartet_stored_messages_filtered_total[10m]) > 0
+      labels:
+        severity: warning
     - alert: QuartetMemoryAtMark
       annotations:
         description: Give the node more memory, or its clients fewer or shorter queues.

@@ -156,6 +156,13 @@ spec:
       annotations:
         summary: The cluster {{ $labels.job }} has dropped messages that it had accepted, for the reason {{ $labels.reason }}.
         description: The log of each node names the receivers, and says what to do.
+    - alert: QuartetChangeDropsMessages
+      expr: increase(quartet_stored_messages_denied_total[10m]) > 0 or increase(quartet_stored_messages_filtered_total[10m]) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: The cluster {{ $labels.job }} drops stored messages, since an ACL, a group, a token or a link has changed.
+        description: Find the change with `quartet audit`. Undoing it saves the messages that still wait.
     - alert: QuartetMemoryAtMark
       expr: quartet_memory_used_bytes > 7 / 8 * quartet_memory_mark_bytes
       for: 5m

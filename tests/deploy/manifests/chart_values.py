@@ -60,6 +60,11 @@ def of_apply():
         yield flags & set(chart.the("Job", "quartet-apply")["spec"]["template"]["spec"]["containers"][0]["command"][-1].split()), wanted
     yield plain.the("ConfigMap", "quartet-apply") == forced.the("ConfigMap", "quartet-apply"), False
     yield rendered.helmed("apply.file=a,replicas=0").of("Job"), []
+    for file, waits in ("acl = 'default deny'", True), ("# acl = 'default deny'", False):
+        names = [variable["name"] for variable in rendered.helmed(f"apply.file={file}").container()["env"]]
+        yield "QUARTET__SETTINGS__WAIT_FOR_FIRST_ACL" in names, waits
+    pod = plain.the("Job", "quartet-apply")["spec"]["template"]["metadata"]
+    yield (pod["labels"]["sidecar.istio.io/inject"], pod["annotations"]["linkerd.io/inject"]), ("false", "disabled")
 
 
 def admitted(chart, policy, port):
