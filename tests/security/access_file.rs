@@ -190,3 +190,29 @@ fn first_configured_acl_file_replaces_an_acl_loaded_by_command() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn edited_acl_file_undoes_no_later_denial_and_follows_the_plan() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
+        let [file, later] = ["acl", "later"].map(|name| cluster.node_directory(0).join(name));
+        let (open, denial) = ("allow everyone all #\n", "deny everyone all secret\n");
+        cluster.configure(0, NAMES_IT)?;
+        fs::write(&file, open)?;
+        cluster.restart_all().await?;
+        fs::write(&later, [open, denial].concat())?;
+        cluster.run(0, &["acl", "load", &later.display().to_string()]).await?.expect_code(0)?;
+        fs::write(&file, [open, "# a comment"].concat())?;
+        cluster.logs(0, &["has fallen behind"]).await?;
+        ensure!(publish(cluster.address(0), "secret").await? >= 0x80);
+
+        cluster.run(0, &["settings", "set", "losses_need_force=true"]).await?.expect_code(0)?;
+        crate::storage::backlog_operator::leave(&cluster, &Connect::kept(Version::V5, "away"), "orders")
+            .await?;
+        ensure!(publish(cluster.address(0), "orders").await? < 0x80);
+        fs::write(&file, ["allow everyone all order\n", denial].concat())?;
+        cluster.logs(0, &["denies 1 message", "the list in force stays"]).await?;
+        ensure!(publish(cluster.address(0), "orders").await? < 0x80);
+        Ok(())
+    })
+}
