@@ -69,14 +69,16 @@ run({
     await tab.isUsable();
   },
 
-  async "a budget below the stream needs Force"() {
+  async "a budget below the stream shows its plan, and asks"() {
     await tab.go("settings");
     await tab.press("Change backlog_budget");
     await tab.fill({ "New value": "10KiB" });
     await tab.button("Change for the cluster", tab.page.getByRole("dialog")).click();
-    await tab.sees("would delete");
-    await tab.page.getByLabel("Force").check();
-    await tab.confirm("Change for the cluster");
+    await tab.sees("leaves no room in the budget");
+    await tab.isUsable();
+    await tab.confirm("Back");
+    await tab.sees("Nothing is changed");
+    assert(await tab.confirm("Change for the cluster"));
     await tab.row("backlog_budget", "10 KiB");
     await quartet("settings set backlog_budget=default");
   },

@@ -52,11 +52,16 @@ class Tab {
         .fill(value);
   }
 
-  /** Presses a button of the dialog, and waits until that closes. */
+  /** Presses a button of the dialog, and waits until that closes. Returns whether a plan had to be accepted on the way. */
   async confirm(name) {
     const button = await this.button(name, this.page.getByRole("dialog")).elementHandle();
     await button.click();
+    const accept = this.button("Accept and change");
+    await Promise.race([button.waitForElementState("hidden"), accept.waitFor()]);
+    const asks = await accept.isVisible();
+    if (asks) await accept.click();
     await button.waitForElementState("hidden");
+    return asks;
   }
 
   /** The bytes that a click saves. */
