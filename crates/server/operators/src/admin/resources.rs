@@ -92,7 +92,7 @@ struct Outlook {
     replica: Replica,
     settings: Settings,
 
-    /// See [`CompareResources::pruned`].
+    /// See `CompareResources::pruned`.
     pruned: BTreeMap<String, u64>,
     warnings: Vec<String>,
     /// What to note once the compared resources are applied.
