@@ -29,6 +29,7 @@ use super::target::Target;
 use super::user::secrets_file::SecretsFile;
 use crate::cluster_file::{ClusterFile, Entry};
 use plan::{Change, batches};
+use switch::Division;
 
 /// The exit code of a dry run that finds a difference. 1 is a failure, as everywhere.
 const DRIFT: u8 = 3;
@@ -103,11 +104,12 @@ impl Arguments {
         let mut plan = plan::make(&mut member, file, self.prune, self.adopt).await?;
         let switches = can_switch == Some(true);
         let renames = if switches { renames::find(&mut plan.changes) } else { Vec::new() };
+        let Division { is_carried, left_over } = switch::divide(&plan.changes);
         let mut cost = Plan { warnings: plan.warnings, ..Plan::default() };
         if can_switch.is_some() {
-            cost.losses = losses::count(&mut member, &plan.changes, &renames).await?;
+            cost.losses = losses::count(&mut member, &plan.changes, &is_carried, &renames).await?;
         }
-        if let left_over @ 1.. = switch::divide(&plan.changes).left_over {
+        if left_over > 0 {
             cost.warnings.push(format!(
                 "{left_over} changes do not fit into one step, and follow a moment after the others"
             ));
@@ -133,8 +135,11 @@ impl Arguments {
             for rename in renames {
                 rename.make(&mut member).await?;
             }
-            let rest =
-                if switches { self.switch(&mut member, &run, plan.changes).await? } else { plan.changes };
+            let rest = if switches {
+                self.switch(&mut member, &run, plan.changes, is_carried).await?
+            } else {
+                plan.changes
+            };
             self.make(&mut member, &owner, rest.into_iter().map(|change| change.entry).chain(plan.unnoted))
                 .await?;
             if switches {
@@ -199,9 +204,10 @@ impl Arguments {
         member: &mut AnyMember,
         run: &Run,
         changes: Vec<Change>,
+        is_carried: Vec<bool>,
     ) -> anyhow::Result<Vec<Change>> {
         let (mut resources, mut rest) = (Vec::new(), Vec::new());
-        for (is_carried, change) in switch::divide(&changes).is_carried.into_iter().zip(changes) {
+        for (is_carried, change) in is_carried.into_iter().zip(changes) {
             if is_carried {
                 resources.push((change.entry.kind, change.entry.resource));
             } else {

@@ -6,17 +6,18 @@ use quartet_admin::resources::{Kind, PlanResources, Resource};
 
 use super::plan::Change;
 use super::renames::Rename;
-use super::switch::{divide, pages};
+use super::switch::pages;
 use crate::commands::any_member::AnyMember;
 
 /// The first request has what a switch carries. Users follow in ranges of names, each with the new ACL.
 pub(super) async fn count(
     member: &mut AnyMember,
     changes: &[Change],
+    is_carried: &[bool],
     renames: &[Rename],
 ) -> anyhow::Result<Vec<PlannedLoss>> {
     let (mut carried, mut users, mut rest) = (Vec::new(), Vec::new(), Vec::new());
-    for (change, is_carried) in changes.iter().zip(divide(changes).is_carried) {
+    for (change, &is_carried) in changes.iter().zip(is_carried) {
         let list = match change.entry.kind {
             _ if is_carried => &mut carried,
             Kind::User => &mut users,
