@@ -119,3 +119,11 @@ fn overtaken_switch_changes_nothing_and_its_stage_leaves_no_trace() {
     assert!(run(&mut broker, RegistryChange::Unstage("run".into())));
     assert_eq!((rights(&broker), broker.staging_run()), ((false, 0, false), None));
 }
+
+#[test]
+fn plain_annotation_neither_bars_a_user_nor_switches() {
+    let mut broker = staged(3);
+    let keys = vec![AnnotationKind::BarredUser.of("2"), AnnotationKind::Switched.of("")];
+    run(&mut broker, RegistryChange::Annotate(keys.clone(), Some("text".into())));
+    assert!(keys.iter().all(|key| broker.registry().annotation(key).is_none()));
+}

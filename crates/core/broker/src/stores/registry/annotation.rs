@@ -84,6 +84,11 @@ impl AnnotationKind {
         AnnotationKey(self, name.into())
     }
 
+    /// Whether the annotation changes the rights of users. Only staging may write it, because that also closes their connections.
+    fn changes_rights(self) -> bool {
+        matches!(self, Self::StagingRun | Self::Switched | Self::StagedUser | Self::BarredUser)
+    }
+
     /// The kind's number on disk.
     #[must_use]
     pub fn number(self) -> u8 {
@@ -131,14 +136,13 @@ impl Registry {
     }
 
     /// Sets the annotations `keys` to `text`, or deletes them for `None`. Returns false, and changes nothing, if the table would
-    /// overflow.
-    pub(crate) fn annotate(
-        &mut self,
-        keys: Vec<AnnotationKey>,
+    /// overflow. Keys that would change the rights of users are left out.
+    pub(crate) fn annotate(&mut self, mut keys: Vec<AnnotationKey>,
         text: Option<&str>,
         cluster_version: u16,
     ) -> bool {
-        let Some(text) = text else {
+        keys.retain(|key| !key.0.changes_rights());
+let Some(text) = text else {
             keys.into_iter().for_each(|key| self.delete_annotation(key));
             return true;
         };
