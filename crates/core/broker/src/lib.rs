@@ -147,7 +147,7 @@ pub use receivers::session::replays::Replay;
 pub use receivers::session::will::SessionWill;
 pub use receivers::stream::used_positions::UsedPositions;
 pub use receivers::stream::{MessageStream, StreamRules};
-pub use receivers::work_queue::key_queue::{Handling, KeyQueue, OpenJob, Stage};
+pub use receivers::work_queue::key_queue::{Handling, KeyQueue, OpenJob, Stage, Turn};
 pub use receivers::work_queue::rules::{JobKey, WorkRules};
 pub use receivers::work_queue::{AwaitedLetters, Barrier, FailedJob, JobList, WorkProgress, WorkQueue};
 pub use stored::builder::BrokerBuilder;

@@ -13,6 +13,7 @@ pub(crate) mod operator;
 mod roster;
 mod shares;
 mod timeouts;
+mod turns;
 mod workers;
 
 use crate::receivers::all::Receivers;

@@ -11,7 +11,7 @@
 //! Only the first job of a key queue is sent to a worker. A long key queue overflows to a separate backlog on disk, so a slow key delays no
 //! other key. A key without jobs has no key queue and costs nothing.
 
-mod indexes;
+pub(crate) mod indexes;
 pub(crate) mod key_queue;
 pub(crate) mod roster;
 pub(crate) mod rules;

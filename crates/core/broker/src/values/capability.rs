@@ -186,6 +186,9 @@ capabilities! {
     /// One command can change the ACL, groups, settings, limits and links together. The cluster records who declares a resource, and a link
     /// can be renamed.
     7 Switches,
+    /// A job that keeps failing goes to the back of its queue. A link's dead letters have the link's exemptions from limits. A link can
+    /// reserve positions, and expire the messages in its window.
+    7 Progress,
 }
 
 impl Capability {

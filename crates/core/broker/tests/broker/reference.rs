@@ -20,6 +20,7 @@ mod jobs;
 mod limits;
 mod model;
 mod neighbours;
+mod progress;
 mod subject;
 
 use features::Pairs;

@@ -334,7 +334,13 @@ mod tests {
             (key_queue.stage, &key_queue.handling),
             (
                 Stage::Withheld(Timestamp(8)),
-                &Handling { since: Some(Timestamp(2)), late, is_done: true, denied }
+                &Handling {
+                    since: Some(Timestamp(2)),
+                    late,
+                    is_done: true,
+                    denied,
+                    turn: Default::default()
+                }
             )
         );
         assert!(

@@ -2,14 +2,14 @@
 //!
 //! ```text
 //!   queue       done failed is-behind last-worker count key-queue* addition*
-//!   key-queue   key(8) attempts [handling] stage count job* [backlog]
+//!   key-queue   key(8) attempts [handling [turn]] stage count job* [backlog]
 //! ```
 
 use alloc::boxed::Box;
 
 use quartet_broker::{
     AwaitedLetters, Barrier, Boot, ConnectionId, FailedJob, Handling, KeyQueue, NodeId, OpenJob, SessionSlot,
-    Stage, Timestamp, WorkProgress, WorkQueue, WorkRules,
+    Stage, Timestamp, Turn, WorkProgress, WorkQueue, WorkRules,
 };
 use quartet_packet::PacketId;
 
@@ -30,6 +30,8 @@ const WITHHELD: u8 = 5;
 const HANDLING: u8 = 6;
 /// Stage tag of an open job whose handshake [is resumed](OpenJob::is_resumed) on a later connection of the worker.
 const RESUMED: u8 = 7;
+/// Like `HANDLING`, with a [`Turn`] after the handling.
+const WITH_TURN: u8 = 8;
 
 /// The tag bytes of the optional fields at the end of a work queue's row. Each field is omitted while it is empty.
 const SERVED_AT: u8 = 1;
@@ -152,7 +154,6 @@ fn put_key_queue(
     out.raw(&key.to_be_bytes());
     out.u32(*attempts);
     if *handling != Handling::default() {
-        out.u8(HANDLING);
         put_handling(out, handling);
     }
     match *stage {
@@ -186,7 +187,7 @@ fn put_key_queue(
 fn key_queue(reader: &mut Reader) -> Result<(u64, KeyQueue), Malformed> {
     let (key, attempts) = (reader.fixed_u64()?, reader.u32()?);
     let (handling, stage) = match reader.u8()? {
-        HANDLING => (handling(reader)?, reader.u8()?),
+        tag @ (HANDLING | WITH_TURN) => (handling(reader, tag == WITH_TURN)?, reader.u8()?),
         stage => (Handling::default(), stage),
     };
     let stage = match stage {
@@ -235,16 +236,23 @@ fn attempt(reader: &mut Reader) -> Result<(SessionSlot, PacketId), Malformed> {
     Ok((SessionSlot(reader.u32()?), reader.packet_id()?))
 }
 
-fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied }: &Handling) {
+fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied, turn }: &Handling) {
+    let has_turn = *turn != Turn::default();
+    out.u8(if has_turn { WITH_TURN } else { HANDLING });
     out.option(*since, |out, at| out.u64(at.0));
     out.length(late.len());
     late.iter().for_each(|attempt| put_attempt(out, *attempt));
     out.bool(*is_done);
     out.length(denied.len());
     denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]).for_each(|number| out.u64(number));
+    if has_turn {
+        let Turn { silences, behind } = *turn;
+        out.u8(silences);
+        out.u64(behind);
+    }
 }
 
-fn handling(reader: &mut Reader) -> Result<Handling, Malformed> {
+fn handling(reader: &mut Reader, has_turn: bool) -> Result<Handling, Malformed> {
     Ok(Handling {
         since: reader.option(Reader::u64)?.map(Timestamp),
         late: reader.list(3, attempt)?,
@@ -252,6 +260,7 @@ fn handling(reader: &mut Reader) -> Result<Handling, Malformed> {
         denied: reader.list(3, |reader| {
             Ok(ConnectionId { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?), serial: reader.u64()? })
         })?,
+        turn: if has_turn { Turn { silences: reader.u8()?, behind: reader.u64()? } } else { Turn::default() },
     })
 }
 
@@ -262,6 +271,16 @@ mod tests {
 
     use super::*;
     use crate::rows::collector::{collector, put_collector};
+
+    #[test]
+    fn turn_of_a_job_encodes_to_the_expected_bytes() {
+        let bytes = b"\0\0\0\0\0\0\0\x01\x03\x08\0\0\0\0\x02\x09\x01\0\0";
+        let (key, read) =
+            key_queue(&mut Reader::new("test", Bytes::from_static(bytes))).expect("a key queue");
+        let mut written = BytesMut::new();
+        put_key_queue(&mut Writer::new(&mut written), key, &read);
+        assert_eq!((&written[..], read.handling.turn), (&bytes[..], Turn { silences: 2, behind: 9 }));
+    }
 
     #[test]
     fn work_queue_fields_added_in_cluster_version_6_encode_to_the_expected_bytes() {

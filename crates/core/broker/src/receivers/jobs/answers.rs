@@ -230,6 +230,8 @@ impl WorkQueues<'_> {
         };
         lost.sort_by_key(|(_, open)| sent(open));
         let current = lost.first().and_then(|_| self.current_job(worker));
+        let was_at_suspect =
+            loss != WorkerLoss::NodeStop && lost.first().is_some_and(|(name, _)| self.is_suspect(*name));
         for (index, ((slot, key), open)) in lost.iter().enumerate() {
             match index {
                 _ if open.qos == QoS::ExactlyOnce && session_ended => {
@@ -239,7 +241,13 @@ impl WorkQueues<'_> {
                 0 if loss != WorkerLoss::NodeStop && self.can_have_begun(worker, open.packet_id, current) => {
                     self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce, effects)
                 }
-                _ => self.end_attempt((*slot, *key), Stage::Ready, effects),
+                _ => {
+                    // Otherwise this job could follow bad ones from one crashing worker to the next.
+                    if was_at_suspect {
+                        self.lose_turn((*slot, *key), true);
+                    }
+                    self.end_attempt((*slot, *key), Stage::Ready, effects)
+                }
             }
         }
         self.end_late_attempts(worker, ALL_IDS, false, effects);
@@ -299,6 +307,7 @@ impl WorkQueues<'_> {
         };
         queue.progress.failed += 1;
         queue.change(key, |key_queue| key_queue.attempts = attempts);
+        self.lose_turn((slot, key), matches!(failure, JobFailure::Timeout | JobFailure::WorkerLost));
         self.end_attempt((slot, key), stage, effects);
     }
 }

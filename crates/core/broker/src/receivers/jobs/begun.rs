@@ -40,7 +40,7 @@ impl WorkQueues<'_> {
         }
     }
 
-    fn latest_answered(&self, worker: SessionSlot) -> Option<u64> {
+    pub(crate) fn latest_answered(&self, worker: SessionSlot) -> Option<u64> {
         self.receivers.collectors.queues().filter_map(|(_, queue)| queue.answered.get(&worker).copied()).max()
     }
 

@@ -7,6 +7,7 @@ use quartet_packet::QoS;
 
 use crate::mutant;
 use crate::receivers::jobs::WorkQueues;
+use crate::receivers::jobs::turns::Next;
 use crate::receivers::queue::QueueItem;
 use crate::receivers::queues::Queues;
 use crate::receivers::work_queue::KeyQueueName;
@@ -39,7 +40,7 @@ const MAX_DENIED_SETS: usize = 64;
 const STEPS_BEFORE_BACKLOG: u32 = 40;
 
 impl WorkQueues<'_> {
-    /// Sends jobs to workers until jobs, free workers or `steps` run out. If a worker's window is full of timed-out jobs, sends nothing and
+    /// Sends jobs to workers until jobs, free workers or `steps` run out. If timed-out jobs keep a worker from its next job, stops and
     /// returns that worker's connection, which must be closed first.
     pub(crate) fn dispatch(
         &mut self,
@@ -49,7 +50,10 @@ impl WorkQueues<'_> {
     ) -> Option<ConnectionId> {
         let has_new = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| !queue.is_empty());
         let queue = self.receivers.collectors.queue(slot).filter(|queue| {
-            has_new || !queue.indexes.ready.is_empty() || !queue.indexes.withheld.is_empty()
+            has_new
+                || !queue.indexes.ready.is_empty()
+                || !queue.indexes.suspects.is_empty()
+                || !queue.indexes.withheld.is_empty()
         })?;
         let has_withheld = !queue.indexes.withheld.is_empty();
         let roster = self.roster(slot)?;
@@ -60,20 +64,17 @@ impl WorkQueues<'_> {
             let workers = roster.workers();
             self.offer_withheld(slot, &workers, steps, effects);
         }
+        let mut suspects_wait = false;
         while *steps > 0
             && let Some(worker) = self.next_worker(slot)
         {
             loop {
                 *steps -= 1;
-                match self
-                    .receivers
-                    .collectors
-                    .queue(slot)
-                    .and_then(|queue| queue.indexes.ready.first().copied())
-                {
-                    Some((_, key)) => break self.hand_out((slot, key), worker, effects),
-                    None if self.fill_key_queues(slot, effects) && *steps > 0 => {}
-                    None => return None,
+                match self.next_turn(slot, worker, &mut suspects_wait) {
+                    Next::Job(key, worker) => break self.hand_out((slot, key), worker, effects),
+                    Next::Close(connection) => return Some(connection),
+                    Next::Incoming if self.fill_key_queues(slot, effects) && *steps > 0 => {}
+                    Next::Incoming => return None,
                 }
             }
         }

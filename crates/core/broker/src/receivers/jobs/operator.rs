@@ -136,7 +136,9 @@ fn change_current(
             .change_key_queue(name, KeyQueue::finish)?
             .inspect(|job| work.store.messages.release(job.handle, effects));
     }
-    work.change_key_queue(name, |key_queue| key_queue.handling.since = None);
+    work.change_key_queue(name, |key_queue| {
+        (key_queue.handling.since, key_queue.handling.turn) = Default::default()
+    });
     work.end_attempt(name, Stage::Ready, effects);
     None
 }

@@ -175,6 +175,7 @@ impl WorkQueues<'_> {
         if self.can_have_begun(open.worker, open.packet_id, current) {
             self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
         } else {
+            self.lose_turn(name, true);
             self.end_attempt(name, Stage::Ready, effects);
         }
     }

@@ -15,10 +15,23 @@ use crate::values::message::MessageHandle;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
+/// A job's place in line. Jobs that were sent to the back together take turns by their attempts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    /// The number of the job's message, or of the newest message when the job was sent to the back.
+    pub(crate) number: u64,
+    /// The job's failed attempts, if it was sent to the back.
+    pub(crate) sent_back: Option<u32>,
+    pub(crate) handle: MessageHandle,
+    pub(crate) key: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Indexes {
-    /// The keys whose first job is waiting for a worker, oldest job first.
-    pub(crate) ready: BTreeSet<(MessageHandle, u64)>,
+    /// The keys whose first job is waiting for a worker, in the order of their turns. Suspects are not among them.
+    pub(crate) ready: BTreeSet<Place>,
+    /// Like `ready`, for the jobs that workers may never answer.
+    pub(crate) suspects: BTreeSet<Place>,
     /// The ordering keys whose first job some workers cannot receive, because of the ACL or its size. Sorted by the set of those workers,
     /// and then by the job's age.
     pub(crate) withheld: BTreeSet<(Vec<ConnectionId>, MessageHandle, u64)>,
@@ -50,7 +63,20 @@ impl Indexes {
     pub(super) fn update(&mut self, key: u64, key_queue: &KeyQueue, is_present: bool) {
         let (first, value) = (key_queue.jobs.front().map(|job| (job.handle, key)), is_present.then_some(key));
         match key_queue.stage {
-            Stage::Ready => update_set(&mut self.ready, first, is_present),
+            Stage::Ready => {
+                let turn = key_queue.handling.turn;
+                let place = first.map(|(handle, key)| Place {
+                    number: handle.number().max(turn.behind.saturating_sub(1)),
+                    sent_back: (turn.behind > 0).then_some(key_queue.attempts),
+                    handle,
+                    key,
+                });
+                update_set(
+                    if turn.is_suspect() { &mut self.suspects } else { &mut self.ready },
+                    place,
+                    is_present,
+                );
+            }
             Stage::Dead(_) => update_set(&mut self.dead, first, is_present),
             Stage::Paused(until) => update_set(&mut self.deadlines, Some((until, key)), is_present),
             Stage::Withheld(until) => {

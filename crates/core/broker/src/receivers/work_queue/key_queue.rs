@@ -45,18 +45,39 @@ pub struct Handling {
     pub is_done: bool,
     /// The connections of the workers that cannot receive the job because of the ACL or its size, in ascending order.
     pub denied: Vec<ConnectionId>,
+    /// The job's place in line after its failures.
+    pub turn: Turn,
+}
+
+/// Where a job that has failed stands among the others (see `jobs/turns.rs`). Empty before cluster version 7.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Turn {
+    /// How often the job has timed out, or its worker was lost at it or at a suspect before it.
+    pub silences: u8,
+    /// Jobs with a lower message number go first. 0 if the job has kept its place.
+    pub behind: u64,
+}
+
+impl Turn {
+    /// Whether the job may be one that workers never answer. A single silence is often the worker's fault.
+    pub(crate) fn is_suspect(self) -> bool {
+        self.silences >= 2
+    }
 }
 
 impl Handling {
     /// Adds nothing to the digest while all fields are empty, so that older releases get the same digest.
     fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let Self { since, late, is_done, denied } = self;
+        let Self { since, late, is_done, denied, turn: Turn { silences, behind } } = self;
         if *self == Self::default() {
             return mixer;
         }
         let late = late.iter().flat_map(|(worker, id)| [worker.0.into(), id.get().into()]);
         let denied = denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]);
-        late.chain(denied).fold(mixer.optional(since.map(|at| at.0)).flag(*is_done), DigestHasher::word)
+        let turn = [u64::from(*silences), *behind].into_iter().filter(|word| *word > 0);
+        late.chain(denied)
+            .chain(turn)
+            .fold(mixer.optional(since.map(|at| at.0)).flag(*is_done), DigestHasher::word)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::values::message::MessageHandle;
 use crate::values::timestamp::{NEVER, Timestamp};
 
 /// The retry pause doubles after each failed attempt, up to this many times.
-const MAX_DOUBLINGS: u32 = 6;
+pub(crate) const MAX_DOUBLINGS: u32 = 6;
 
 /// The configuration of a work queue, as set by an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -50,15 +50,18 @@ impl WorkQueue {
     /// Whether timed-out jobs fill a worker's window.
     pub(super) fn is_stuck(&self, worker: &Worker, sessions: &Sessions) -> bool {
         worker.timed_out > 0
-            && sessions.get(worker.slot).is_some_and(|session| {
-                worker.timed_out
-                    >= (u64::from(self.rules.window) + worker.timed_out_elsewhere)
-                        .min(session.outbound.window().into())
-            })
+            && sessions
+                .get(worker.slot)
+                .is_some_and(|session| worker.timed_out >= self.window_of(worker, session))
+    }
+
+    /// The most jobs that a worker can have from this queue, together with the timed-out ones of other queues.
+    pub(crate) fn window_of(&self, worker: &Worker, session: &Session) -> u64 {
+        (u64::from(self.rules.window) + worker.timed_out_elsewhere).min(session.outbound.window().into())
     }
 
     /// The number of jobs that a worker has in flight. `None` if it cannot take another job.
-    pub(super) fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
+    pub(crate) fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
         let is_at_qos2_limit = || {
             self.rules.one_in_doubt
                 && session.session_expiry == 0

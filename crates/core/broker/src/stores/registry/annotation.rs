@@ -137,12 +137,14 @@ impl Registry {
 
     /// Sets the annotations `keys` to `text`, or deletes them for `None`. Returns false, and changes nothing, if the table would
     /// overflow. Keys that would change the rights of users are left out.
-    pub(crate) fn annotate(&mut self, mut keys: Vec<AnnotationKey>,
+    pub(crate) fn annotate(
+        &mut self,
+        mut keys: Vec<AnnotationKey>,
         text: Option<&str>,
         cluster_version: u16,
     ) -> bool {
         keys.retain(|key| !key.0.changes_rights());
-let Some(text) = text else {
+        let Some(text) = text else {
             keys.into_iter().for_each(|key| self.delete_annotation(key));
             return true;
         };

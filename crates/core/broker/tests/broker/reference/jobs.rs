@@ -23,6 +23,8 @@ const REOFFER_AFTER: u64 = 30;
 pub(crate) struct Job {
     /// An upper bound on the number of failed attempts.
     failures: u32,
+    /// An upper bound on the runs without an answer. From the second on, the job waits for a worker that has answered all others.
+    silences: u32,
     /// The job's timer, in seconds of test time. While a worker has the job, this is when its acknowledgement timeout started. Otherwise it
     /// is the latest time at which the job becomes ready for another attempt.
     clock: u64,
@@ -186,6 +188,7 @@ impl Model {
             {
                 let (has_begun, debt) = (self.can_have_begun(client, debt), &mut self.debts[at]);
                 debt.job.late.push((client, id));
+                debt.job.silences += 1;
                 debt.end_attempt(self.now, has_begun);
                 self.coverage.entry(debt.spec.number).or_default().add(Feature::BadWorker);
             }
@@ -200,6 +203,7 @@ impl Model {
             if debt.holder.is_some_and(|holder| (holder.0, holder.2) == (client, qos)) {
                 debt.end_attempt(self.now, true);
                 debt.job.is_final = qos == 2;
+                debt.job.silences += 1;
             }
         }
         self.forget_done();
@@ -352,13 +356,13 @@ impl Model {
         timed_out().count() >= session.window || names.iter().any(fill)
     }
 
-    /// Whether a job has timed out twice at this worker while the worker is still busy with another job. The broker may disconnect such a
-    /// worker.
+    /// Whether this worker has a timed-out job, while a job that got no answer twice waits. The broker may disconnect such a worker.
     pub(crate) fn times_out_repeatedly(&self, client: usize) -> bool {
-        self.debts.iter().any(|debt| {
-            debt.job.late.iter().filter(|late| late.0 == client).count() > 1
-                && !self.can_have_begun(client, debt)
-        })
+        self.sessions[client]
+            .inbox
+            .iter()
+            .any(|sent| sent.attempt > 0 && self.open_in(client, sent).is_none())
+            && self.debts.iter().any(|debt| debt.job.silences > 1)
     }
 
     /// Checks that no job waits while a worker could take it. Call this only when the broker has no pending work.
@@ -373,14 +377,24 @@ impl Model {
                     && self.earlier_jobs(*at).next().is_none()
                     && !self.may_wait_for_old_keys(*at)
             };
-            let Some(job) = self.debts.iter().enumerate().find(is_ready) else { continue };
+            let Some(job) =
+                self.debts.iter().enumerate().filter(is_ready).min_by_key(|(_, debt)| debt.job.silences)
+            else {
+                continue;
+            };
             for (client, session) in self.sessions.iter().enumerate() {
                 if session.is_connected
                     && [Sub::Worker(name), Sub::Shared(name)]
                         .iter()
                         .any(|sub| session.subs.contains(sub) && self.grants(client, *sub))
                 {
-                    require(!self.has_free_slot(client, name), "a free worker gets a job", (client, job))?;
+                    let may_wait =
+                        job.1.job.silences > 1 && session.inbox.iter().any(|sent| sent.attempt > 0);
+                    require(
+                        may_wait || !self.has_free_slot(client, name),
+                        "a free worker gets a job",
+                        (client, job),
+                    )?;
                     require(
                         !self.is_stuck(client, &[name]),
                         "a stuck worker is disconnected",
