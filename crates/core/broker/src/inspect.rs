@@ -4,6 +4,7 @@ pub(crate) mod dead_letters;
 pub(crate) mod links;
 pub(crate) mod listing;
 pub(crate) mod queue;
+pub(crate) mod reader_rights;
 pub(crate) mod statistics;
 pub(crate) mod tenant_usage;
 mod tenants;

@@ -108,6 +108,7 @@ pub use inspect::links::LinkView;
 pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
 pub use inspect::listing::subscriptions::SubscriptionSummary;
 pub use inspect::listing::{Page, SessionSummary};
+pub use inspect::reader_rights::ReaderRights;
 pub use inspect::statistics::Statistics;
 pub use inspect::tenant_usage::TenantUse;
 pub use inspect::view::{GroupView, SessionView};

@@ -1,7 +1,8 @@
 //! Routes QoS 0 messages without the Raft log: each is matched against this node's copy of the subscriptions, and sent once to each node
 //! that has a subscriber.
 //!
-//! For a shared subscription the publisher's node chooses one connected consumer in turn, and tells the node of that consumer.
+//! For a shared subscription the publisher's node takes turns among the connected consumers that may receive the message, and tells the
+//! node of the chosen one.
 //!
 //! Delivery is not guaranteed: a full mailbox or a full queue to a peer drops the message and counts it.
 //!
@@ -10,6 +11,9 @@
 //! with the filter `#` sends all QoS 0 traffic of the cluster through the log. Messages for a session are lost between the death of its
 //! connection and the moment this node applies the disconnect.
 
+mod members;
+
+use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
@@ -22,6 +26,7 @@ use tokio::sync::watch;
 
 use crate::mailbox::{Mailbox, MailboxItem};
 use crate::mailboxes::Mailboxes;
+use members::MemberRights;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::{MessageDropped, Metrics};
 
@@ -39,6 +44,7 @@ struct RunningReplica {
     replica: Replica,
     routes: Arc<RwLock<Routes>>,
     origin: watch::Receiver<Option<Origin>>,
+    members: MemberRights,
 }
 
 impl std::fmt::Debug for RunningReplica {
@@ -79,6 +85,7 @@ impl Qos0Router {
             replica: replica.clone(),
             routes: replica.routes(),
             origin: replica.origin(),
+            members: MemberRights::new(replica.access()),
         });
     }
 
@@ -98,9 +105,10 @@ impl Qos0Router {
         if self.memory.is_far_above() && !sparkplug::may_be_birth(&message.topic) && self.drops() {
             return None;
         }
-        let RunningReplica { replica, routes, origin } = self.running.get()?;
+        let RunningReplica { replica, routes, origin, members } = self.running.get()?;
         let (own, routed_at) = ((*origin.borrow())?, replica.applied());
-        let receivers = {
+        let mut has_learned = false;
+        let receivers = loop {
             let routes = routes.read();
             // The connection may have lost its session without knowing it yet. In that case use the Raft log, which rejects messages from a
             // former owner.
@@ -110,8 +118,19 @@ impl Qos0Router {
                 return Some(message);
             }
             let mut receivers = receivers(&routes, own, session, &message);
-            share(&routes, own, &message, &mut receivers);
-            receivers
+            let unknown = RefCell::new(Vec::new());
+            let may_receive = |member| {
+                members.may_receive(member, &message.topic).unwrap_or_else(|| {
+                    unknown.borrow_mut().push(member);
+                    false
+                })
+            };
+            share(&routes, own, &message, may_receive, &mut receivers);
+            if unknown.borrow().is_empty() || std::mem::replace(&mut has_learned, true) {
+                break receivers;
+            }
+            drop(routes);
+            members.learn(unknown.take(), replica);
         };
         // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
         // message back until they have applied that entry.
@@ -128,7 +147,7 @@ impl Qos0Router {
         if self.drops() {
             return;
         }
-        let Some(RunningReplica { replica, routes, origin }) = self.running.get() else { return };
+        let Some(RunningReplica { replica, routes, origin, .. }) = self.running.get() else { return };
         let Some(own) = *origin.borrow() else { return };
         let mut here = Vec::new();
         let routes = routes.read();
@@ -192,8 +211,14 @@ fn receivers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Mes
 }
 
 /// Adds the chosen consumer of each shared subscription.
-fn share(routes: &Routes, own: Origin, message: &Message, receivers: &mut Receivers) {
-    routes.share(message, |connection, identifier| {
+fn share(
+    routes: &Routes,
+    own: Origin,
+    message: &Message,
+    may_receive: impl Fn(ConnectionId) -> bool,
+    receivers: &mut Receivers,
+) {
+    routes.share(message, may_receive, |connection, identifier| {
         if connection.node != own.node {
             let ConnectionId { node, boot, serial } = connection;
             receivers.node(node).push(ChosenConsumer { boot, serial, identifier });

@@ -227,7 +227,13 @@ impl Routes {
 
     /// Chooses one connected consumer of each matching shared subscription, round-robin, and calls `visit` with its connection and
     /// subscription identifier. The publisher's node chooses for the whole cluster. Otherwise each node could choose a different consumer.
-    pub fn share(&self, message: &Message, mut visit: impl FnMut(ConnectionId, Option<NonZeroU32>)) {
+    /// `may_receive` applies the ACL to a consumer.
+    pub fn share(
+        &self,
+        message: &Message,
+        may_receive: impl Fn(ConnectionId) -> bool,
+        mut visit: impl FnMut(ConnectionId, Option<NonZeroU32>),
+    ) {
         if self.subscriptions.shares() == 0 {
             return;
         }
@@ -237,12 +243,12 @@ impl Routes {
             |filter, share| {
                 let is_granted =
                     |session| self.not_granted.get(&session).is_none_or(|shares| !shares.contains(filter));
-                let above = |size| {
-                    share.next(|session| self.owner_above(session, size).filter(|_| is_granted(session)))
-                };
-                // A message that is too large for every consumer is still routed to one consumer, so that the drop is counted there.
+                let granted = |session, size| self.owner_above(session, size).filter(|_| is_granted(session));
+                let above =
+                    |size| share.next(|session| granted(session, size).filter(|owner| may_receive(*owner)));
+                // A message that no consumer can take is still routed to one, so that the drop is counted there.
                 if let Some((_, subscription, connection)) =
-                    large_enough(message.size(), above).or_else(|| above(0))
+                    large_enough(message.size(), above).or_else(|| share.next(|session| granted(session, 0)))
                 {
                     visit(connection, subscription.identifier);
                 }

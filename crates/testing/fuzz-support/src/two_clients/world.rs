@@ -209,9 +209,13 @@ impl TwoNodes {
         self.replica.routes.route(&message.topic, Some(session), |_, merged, connection| {
             to.push((connection, merged.subscription_identifiers));
         });
-        self.replica.routes.share(&message, |connection, identifier| {
-            to.push((connection, identifier.iter().map(|identifier| identifier.get()).collect()));
-        });
+        self.replica.routes.share(
+            &message,
+            |_| true,
+            |connection, identifier| {
+                to.push((connection, identifier.iter().map(|identifier| identifier.get()).collect()));
+            },
+        );
         let message = Arc::new(message);
         let packet = |subscription_identifiers| ServerPacket::Publish {
             size: 0,
