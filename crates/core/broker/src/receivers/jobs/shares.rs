@@ -63,6 +63,9 @@ impl WorkQueues<'_> {
             }
             if self.receivers.sessions.get(worker).is_some_and(|session| session.connection.is_none()) {
                 self.worker_lost(worker, WorkerLoss::Connection, effects);
+            } else if self.cluster.has(Capability::Progress) {
+                // Jobs do not count towards the bytes of a tenant's window, so other messages may fit now.
+                self.receivers.sessions.change(worker, |session| session.unpumped = true);
             }
         }
     }
