@@ -3,14 +3,14 @@
 use quartet_packet::Utf8String;
 
 use crate::receivers::ledger::Ledger;
-use crate::receivers::queue::rules::{QueueLimits, QueueRules};
+use crate::receivers::queue::rules::{QueueLimits, QueueRule, QueueRules};
 use crate::stores::delayed::{DelayedBy, MAX_DELAYED};
 use crate::stores::user_usage::ANONYMOUS;
 use crate::values::amount::{Amount, weight};
 use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::limit::Limit;
-use crate::values::receiver::{QueueName, ReceiverKind, RuleHolder, SessionSlot};
+use crate::values::receiver::{QueueName, ReceiverKind, RuleHolder, SessionSlot, link_client_id};
 use crate::values::settings::{WhenLinkQueueFull, WhenQueueFull};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::NEVER;
@@ -97,7 +97,10 @@ impl Ledger<'_> {
                 return QueueLimits { messages: u64::MAX, bytes, age, when_full: WhenQueueFull::DropOldest };
             }
         };
-        let own = rules.of(RuleHolder::Session, &session.client_id);
+        let mut own = rules.of(RuleHolder::Session, &session.client_id);
+        if session.kind() == ReceiverKind::DeadLetters && self.cluster.has(Capability::Progress) {
+            own = with_rule_of_link(own, session.name(), rules, cluster);
+        }
         let user = rules.of(RuleHolder::User, &session.principal.0);
         QueueLimits {
             messages: own.messages.unwrap_or(cluster.messages),
@@ -251,6 +254,19 @@ impl Ledger<'_> {
             || !self.receivers.queue_rules.is_empty()
             || (self.cluster.has(Capability::CommonGates)
                 && self.receivers.collectors.queues().next().is_some())
+    }
+}
+
+/// Fills the gaps in the rule of a link's dead letters from the link's rule. A limit below the cluster's is not passed on: it bounds the
+/// link's delay, while dead letters wait for an operator.
+#[cold]
+fn with_rule_of_link(own: QueueRule, link: &str, rules: &QueueRules, cluster: QueueLimits) -> QueueRule {
+    let Some(link) = link_client_id(link).map(|id| rules.of(RuleHolder::Session, &id)) else { return own };
+    QueueRule {
+        messages: own.messages.or(link.messages.max(Some(cluster.messages))),
+        bytes: own.bytes.or(link.bytes.max(Some(cluster.bytes))),
+        age: own.age.or(link.age.max(Some(cluster.age))),
+        when_full: own.when_full.or(link.when_full),
     }
 }
 
