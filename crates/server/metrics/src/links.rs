@@ -27,11 +27,12 @@ pub struct LinkReport {
 }
 
 impl LinkReport {
-    /// The number of messages that the link has yet to carry: queued, in flight, or unread in Kafka. Only the node that runs the link knows
-    /// the Kafka lag.
+    /// The number of messages that the link has yet to carry: queued, in flight, or unread in its stream or in Kafka. Only the node that runs
+    /// the link knows the Kafka lag.
     pub fn waiting(&self) -> u64 {
         self.view.queued
             + self.view.inflight
+            + self.view.unread
             + self.progress.as_ref().map_or(0, |progress| progress.lag.records)
     }
 }

@@ -10,6 +10,7 @@ use crate::broker::Broker;
 use crate::mutant;
 use crate::receivers::disk_reads::history::HistoryRequest;
 use crate::receivers::reading::HistoryItem;
+use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
@@ -64,8 +65,11 @@ impl History {
             stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
         };
         let missed = broker.receivers.sessions.change(found.session, |session| {
+            // A link may wait for its target for days before it reads, and is owed what the stream had when it was added.
+            let is_link = session.kind().has_runner() && broker.cluster.has(Capability::Progress);
             session.outbound.change_reading(|reading| {
-                let missed = if core::mem::take(&mut reading.takes_oldest) {
+                let missed = if core::mem::take(&mut reading.takes_oldest) && !(is_link && reading.last == 0)
+                {
                     0
                 } else {
                     count(reading.unread.start..wanted.unread.start)

@@ -38,6 +38,10 @@ pub struct LinkView {
     pub inflight: u64,
     /// The number of messages that are queued and not sent yet.
     pub queued: u64,
+    /// The positions of its stream that the link has yet to read. Not all of them need match its filter.
+    pub unread: u64,
+    /// The positions that its stream has deleted before the link read them.
+    pub missed: u64,
     /// The bytes of the queued and in-flight messages.
     pub waiting_bytes: u64,
     /// Messages that were not queued because of the session's limits.
@@ -72,7 +76,17 @@ impl Inspector<'_> {
         let outbound = &session.outbound;
         let first = outbound.inflight().values().map(|message| message.sequence).min();
         let refused = self.receivers.links.get(dead_letter_queue_name(name.as_str()).as_bytes());
+        let undelivered = |reason| session.undelivered.as_ref().map_or(0, |counts| counts.of(reason));
+        let (mut unread, mut missed) = (0, undelivered(Undelivered::Deleted));
+        for reading in outbound.replays().iter().filter_map(|(_, replay)| replay.reading.as_deref()) {
+            let Some(stream) = self.receivers.collectors.stream_with(reading.backlog) else { continue };
+            let kept = stream.positions().start.max(reading.unread.start).min(reading.unread.end);
+            unread += length(reading.ahead.len()) + stream.count(kept..reading.unread.end);
+            missed += if reading.last == 0 { stream.count(reading.unread.start..kept) } else { 0 };
+        }
         Some(LinkView {
+            unread,
+            missed,
             first_name: self
                 .receivers
                 .notes
@@ -90,7 +104,7 @@ impl Inspector<'_> {
             queued: outbound.queue().len(),
             waiting_bytes: outbound.queue().bytes() + outbound.held().bytes,
             overflowed: session.overflowed,
-            expired: session.undelivered.as_ref().map_or(0, |counts| counts.of(Undelivered::Expired)),
+            expired: undelivered(Undelivered::Expired),
             dead_letters: refused
                 .and_then(|slot| self.receivers.sessions.get(*slot))
                 .map_or(0, Session::waiting),

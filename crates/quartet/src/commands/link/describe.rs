@@ -79,7 +79,7 @@ pub(super) fn details(link: &Link) -> String {
         ),
         ("oldest", oldest(link)),
         ("rate", rate(link)),
-        ("dropped", format!("{} (by its full queue)", link.dropped)),
+        ("dropped", format!("{} (by its full queue, or deleted from its stream)", link.dropped)),
         ("refused", format!("{} (by the target, since its node took it)", link.refused)),
         ("set aside", format!("{} (kept; see quartet link refused)", link.dead_letters)),
         ("expired", format!("{} (in its queue)", link.expired)),

@@ -134,7 +134,7 @@ fn list(handle: &Handle) -> Vec<Link> {
             }),
             waiting_bytes: view.waiting_bytes,
             oldest_milliseconds: oldest.map(milliseconds),
-            dropped: view.overflowed,
+            dropped: view.overflowed + view.missed,
             messages_per_second: progress.rate,
             refused: progress.refused,
             dead_letters: view.dead_letters,
