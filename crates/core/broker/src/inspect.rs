@@ -3,6 +3,7 @@
 pub(crate) mod dead_letters;
 pub(crate) mod links;
 pub(crate) mod listing;
+pub(crate) mod look_ahead;
 pub(crate) mod queue;
 pub(crate) mod reader_rights;
 pub(crate) mod statistics;

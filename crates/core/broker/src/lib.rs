@@ -108,6 +108,7 @@ pub use inspect::links::LinkView;
 pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
 pub use inspect::listing::subscriptions::SubscriptionSummary;
 pub use inspect::listing::{Page, SessionSummary};
+pub use inspect::look_ahead::QueuedAhead;
 pub use inspect::reader_rights::ReaderRights;
 pub use inspect::statistics::Statistics;
 pub use inspect::tenant_usage::TenantUse;
@@ -123,7 +124,7 @@ pub use receivers::groups::group::GroupSource;
 pub use receivers::jobs::operator::{JobAction, JobChange};
 pub use receivers::ledger::limits::LEFT_FOR_OTHERS;
 pub use receivers::ledger::listing::{Holding, Owner};
-pub use receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, VERSION_NOTE};
+pub use receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, RESERVED_NOTE, VERSION_NOTE};
 pub use receivers::link::{
     LINK_WINDOW_BYTES, Link, LinkMarks, MAX_LINKS, MAX_PARTITIONS, Partition, SEARCH_WINDOW,
 };

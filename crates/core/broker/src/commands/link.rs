@@ -136,6 +136,10 @@ impl ChangeLink {
             LinkChange::Define { filters, options, .. } => {
                 broker.note_date(slot, DEFINED_NOTE);
                 set_filters(broker, slot, &filters, options, effects);
+                if broker.receivers.sessions.get(slot).is_some_and(|link| !link.outbound.replays().is_empty())
+                {
+                    broker.queues().skip_reserved_positions(slot);
+                }
                 broker.begin_epoch(slot, before);
             }
             LinkChange::Collect(rules) => {

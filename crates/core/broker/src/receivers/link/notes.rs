@@ -21,6 +21,9 @@ pub const DEFINED_NOTE: &str = "defined";
 /// their old defaults.
 pub const VERSION_NOTE: &str = "version";
 
+/// The key under which a link stores, as a decimal number, the last position that it has given to a message which is still queued.
+pub const RESERVED_NOTE: &str = "reserved";
+
 /// The key under which a renamed link stores the name that it was added with.
 pub(crate) const FIRST_NAME_NOTE: &str = "first-name";
 

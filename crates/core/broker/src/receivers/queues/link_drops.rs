@@ -8,11 +8,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::receivers::link::notes::LinkNote;
+use crate::receivers::link::notes::{LinkNote, RESERVED_NOTE};
 use crate::receivers::queues::Queues;
 use crate::values::capability::Capability;
 use crate::values::digest::text_digest;
-use crate::values::receiver::QueueName;
+use crate::values::receiver::{QueueName, SessionSlot};
 
 /// A link records which Sparkplug birth messages it has dropped, so that it does not decode data with outdated definitions. Publishers can
 /// create any number of topics, so these are hashed into this many records. After a collision, a birth that was not dropped also counts as
@@ -110,6 +110,18 @@ impl Spans {
 }
 
 impl Queues<'_> {
+    /// Call this when a link's queued messages move up. Its target may know the reserved positions, so no other message may get them.
+    pub(crate) fn skip_reserved_positions(&mut self, slot: SessionSlot) {
+        if self.receivers.sessions.get(slot).is_some_and(|session| session.kind().has_runner())
+            && let Some(note) = self.receivers.notes.get(slot, RESERVED_NOTE)
+            && let Some(last) = str::from_utf8(note).ok().and_then(|text| text.parse().ok())
+        {
+            self.receivers.sessions.change(slot, |session| {
+                session.outbound.next_sequence = session.outbound.next_sequence.max(last)
+            });
+        }
+    }
+
     /// Records a drop at the current time or queue position. Does nothing unless the receiver is a link (a bridge to another system).
     pub(crate) fn note_drop(&mut self, receiver: QueueName, note: DropNote<'_>) {
         self.note_drop_within(receiver, note, None);
@@ -122,6 +134,9 @@ impl Queues<'_> {
         note: DropNote<'_>,
         span: Option<[u64; 2]>,
     ) {
+        if let (QueueName::Session(slot), DropNote::Oldest | DropNote::Newest) = (receiver, note) {
+            self.skip_reserved_positions(slot);
+        }
         let needed =
             if matches!(note, DropNote::Birth(_)) { Capability::LinkNotes } else { Capability::LinkHistory };
         if let QueueName::Session(slot) = receiver
