@@ -14,6 +14,7 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{
     BaseProducer, BaseRecord, DeliveryResult, Producer as _, ProducerContext, PurgeConfig,
 };
+use rdkafka::util::Timeout;
 use rdkafka::{ClientConfig, ClientContext, Message as _, Offset, TopicPartitionList};
 
 use super::client::{BrokerErrors, CALL_TIMEOUT, drop_elsewhere};
@@ -299,7 +300,10 @@ impl Producer {
             self.producer.poll(POLL);
         }
         (self.is_open, self.position) = (false, position);
-        self.producer.commit_transaction(CALL_TIMEOUT).map_err(|error| self.failed("committing", &error))?;
+        // librdkafka advises against a time-out here, after which its state may be wrong. The transaction's own time-out bounds the call.
+        self.producer
+            .commit_transaction(Timeout::Never)
+            .map_err(|error| self.failed("committing", &error))?;
         self.committed_at = Instant::now();
         Ok(())
     }
