@@ -5,11 +5,11 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::FutureExt;
-use quartet_broker::SEARCH_WINDOW;
+use quartet_broker::{Capability, RESERVED_NOTE, RelaySource, SEARCH_WINDOW};
 use quartet_link::error::ContentError;
 use quartet_link::{
     Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Part, Record, Refusal, Rejection,
-    SessionEvent, Shape,
+    SessionEvent, Shape, note,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -111,7 +111,7 @@ pub(crate) async fn carry(
 ) -> Result<Infallible, Failure> {
     losses::compare_positions(runner, session, &mut target).await?;
     loop {
-        let (view, window) = (session.view()?, runner.window(session, history.has_suspects())?);
+        let (view, window) = (session.view()?, runner.window(session, history.wants_later_messages())?);
         session.take(window).await?;
         if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
             runner.progress.carried(0);
@@ -131,6 +131,7 @@ pub(crate) async fn carry(
             target: &mut target,
             batches,
             is_broken: false,
+            may_expire: false,
         };
         let ended = carrier.run(window == SEARCH_WINDOW).await;
         carrier.session.acknowledge(carrier.batches.take_acks());
@@ -148,6 +149,8 @@ struct Carrier<'a, T> {
     batches: Batches,
     /// Whether the connection to the target must be reopened before the next write.
     is_broken: bool,
+    /// Whether records have waited in the window, where the cluster does not expire them.
+    may_expire: bool,
 }
 
 impl<T: BatchTarget> Carrier<'_, T> {
@@ -156,6 +159,9 @@ impl<T: BatchTarget> Carrier<'_, T> {
     async fn run(&mut self, is_wide: bool) -> Result<(), Failure> {
         let (progress, mut began, mut was_full) = (&*self.runner.progress, Instant::now(), false);
         loop {
+            if self.may_expire && Capability::Progress.is_in(self.session.cluster_version()) {
+                self.batches.expire(self.session.date());
+            }
             let step = self.batches.next_step();
             self.session.acknowledge(self.batches.take_acks());
             match step {
@@ -187,29 +193,56 @@ impl<T: BatchTarget> Carrier<'_, T> {
                     progress.failed(&format!("{}: {why}", self.runner.plan.url.host_list()));
                     self.is_broken = true;
                     sleep(pause).await;
+                    self.may_expire = true;
                 }
                 BatchStep::Wait => {
+                    self.may_expire = false;
                     let events = self.intake.receive(self.session).await?;
                     self.take_in(events).await?;
                 }
                 BatchStep::Doubt => match timeout(DOUBT, self.session.receive()).await {
                     Ok(events) => self.take_in(events?).await?,
-                    Err(_) => self.batches.no_later_message(),
+                    Err(_) => match self.behind_window(is_wide).await? {
+                        records if records.is_empty() => self.batches.no_later_message(),
+                        records => self.batches.look_ahead(records),
+                    },
                 },
                 BatchStep::Fail(stall) => return Err(Failure::Stalled { stall, wait: self.batches.wait() }),
             }
         }
     }
 
+    /// Reads the next messages that do not fit even the widest window. Sparkplug is left out: its messages can be decoded only in order.
+    async fn behind_window(&mut self, is_wide: bool) -> Result<Vec<Record>, Failure> {
+        let view = self.session.view()?;
+        if !is_wide || view.inflight > self.batches.len() as u64 || self.intake.needs_order() {
+            return Ok(Vec::new());
+        }
+        let after = self.batches.wanted_after().max(view.last_position);
+        if self.target.position().is_some() {
+            return Ok(self.session.look_ahead(after).await);
+        }
+        // What this target takes is final, so the positions must come true, or else be given to no other message.
+        let last = view.last_position + view.queued;
+        if last <= after || !Capability::Progress.is_in(self.session.cluster_version()) {
+            return Ok(Vec::new());
+        }
+        losses::commit(self.runner, self.session, None, vec![RelaySource::Note(note(RESERVED_NOTE, &last))])
+            .await?;
+        let records = self.session.look_ahead(after).await.into_iter();
+        Ok(records
+            .take_while(|record| record.position() <= last && record.delivery.message_expiry.is_none())
+            .collect())
+    }
+
     /// Adds the records in `events` to the pending batch, then waits up to the link's `--linger` time for more records to fill it.
     async fn take_in(&mut self, mut events: Vec<SessionEvent>) -> Result<(), Failure> {
         let (linger, began) = (self.runner.plan.linger, Instant::now());
         loop {
-            self.intake
-                .records(self.session, events)
-                .await?
-                .into_iter()
-                .for_each(|record| self.batches.push(record));
+            for record in self.intake.records(self.session, events).await? {
+                self.may_expire |= record.delivery.dup;
+                self.batches.push(record);
+            }
             if began.elapsed() >= linger || !self.batches.could_fill(BATCH_BYTES) {
                 return Ok(());
             }
@@ -236,7 +269,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
                     true => Rejection::later(failure.to_string()),
                     false => Rejection::new(Hint::Busy(Duration::ZERO), failure.to_string()),
                 };
-                Answer::Whole(records.len(), rejection)
+                Answer::Whole(records.len(), Rejection { is_timeout: failure.is_timeout(), ..rejection })
             });
         if matches!(answer, Answer::Partly) {
             self.runner.progress.carried(0);
@@ -252,7 +285,9 @@ impl<T: BatchTarget> Carrier<'_, T> {
         self.repair().await?;
         watched(&self.runner.progress, self.target.commit(until, refused)).await?;
         let (written, filtered) = self.batches.committed();
-        self.runner.progress.carried(written);
+        if written + filtered > 0 || !refused.is_empty() || self.batches.is_empty() {
+            self.runner.progress.carried(written);
+        }
         self.runner.progress.filtered(filtered);
         self.session.acknowledge(self.batches.take_acks());
         Ok(written)

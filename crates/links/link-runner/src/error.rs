@@ -65,6 +65,11 @@ impl Failure {
             || matches!(self, Self::Postgres(error) if error.says_later())
     }
 
+    /// Whether the database has cancelled a statement, as `statement_timeout` does. Other time-outs are known by how long they take.
+    pub(crate) fn is_timeout(&self) -> bool {
+        matches!(self, Self::Postgres(PostgresError::Server { code, .. }) if code == "57014")
+    }
+
     /// The wait that the target has asked for.
     pub(crate) fn retry_after(&self) -> Duration {
         if let Self::Stalled { wait, .. } = self { *wait } else { Duration::ZERO }

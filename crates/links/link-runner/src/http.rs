@@ -135,7 +135,12 @@ impl<'a> HttpTarget<'a> {
             _ => Hint::Open,
         };
         let says_later = wait.is_some() || matches!(status, 408 | 423 | 425 | 429 | 502..=504);
-        Rejection { code: Some(status), says_later, ..Rejection::new(hint, why) }
+        Rejection {
+            code: Some(status),
+            says_later,
+            is_timeout: matches!(status, 408 | 504),
+            ..Rejection::new(hint, why)
+        }
     }
 
     /// Prepares text from the server for an error message: masks the link's secrets, collapses whitespace, and truncates it.

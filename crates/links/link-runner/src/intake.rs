@@ -46,6 +46,10 @@ impl<'a> Intake<'a> {
         Self { runner, births: Some(births), rebirths: Rebirths::default(), former_scope: None }
     }
 
+    pub(crate) fn needs_order(&self) -> bool {
+        self.births.is_some() || self.former_scope.is_some()
+    }
+
     /// Waits for events from the link's session. While rebirth requests are pending it may return none, so that [`records`](Self::records)
     /// can send those requests.
     pub(crate) async fn receive(&self, session: &mut dyn LinkSession) -> Result<Vec<SessionEvent>, LinkLost> {

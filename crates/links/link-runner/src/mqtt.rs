@@ -65,7 +65,7 @@ pub(crate) async fn carry(
 ) -> Result<Infallible, Failure> {
     let (reader, writer, connack) = login::login(runner, login::connect(runner, plan)?).await?;
     let before = session.view()?;
-    let window = runner.window(session, history.has_suspects())?;
+    let window = runner.window(session, history.wants_later_messages())?;
     let unreleased = session.take(window).await?;
     // The packet identifier for SUBSCRIBE comes from the earlier view: it must not belong to a message that was already in flight.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
@@ -224,7 +224,7 @@ impl Connected<'_> {
         } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_later_message()).flatten()
         {
             // Reconnect if a wider session window is needed to get a later message: the window is set only when connecting.
-            if self.runner.window(session, true)? > self.window {
+            if self.runner.window(session, self.bridge.history().wants_later_messages())? > self.window {
                 return Err(Failure::Stalled { stall: why, wait: Duration::ZERO });
             }
             self.runner.progress.stalled(Some(&why.to_string()));

@@ -4,15 +4,17 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Capability, LINK_WINDOW_BYTES, SEARCH_WINDOW, VERSION_NOTE};
+use quartet_broker::{Capability, LINK_WINDOW_BYTES, RelaySource, SEARCH_WINDOW, VERSION_NOTE};
 use quartet_link::mqtt::BridgeHistory;
-use quartet_link::{BatchHistory, LinkPlan, TargetPlan};
+use quartet_link::{BatchHistory, LinkPlan, TargetPlan, note, read_note};
 
 use crate::error::{Failure, SecretError};
 use crate::http::{HttpTarget, TakenRequests};
 use crate::kafka::KafkaTarget;
 use crate::postgres::PostgresTarget;
-use crate::{HostOrder, LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, mqtt};
+use crate::{
+    HostOrder, LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, losses, mqtt,
+};
 
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// The time for a failed attempt's last acknowledgements to reach the log. If the command that takes the link again overtook them, their
@@ -26,6 +28,9 @@ const HAND_OVER_AFTER: Duration = Duration::from_secs(60);
 /// The default of `--patience`: how long messages wait for a target with temporary errors. It outlasts a deployment, or a transaction that
 /// somebody has left open during a break.
 const USUAL_PATIENCE: Duration = Duration::from_mins(15);
+
+/// The key of the note that says how far the search for a good message has come.
+const SEARCH_NOTE: &str = "search";
 
 /// The secrets of a node. They are read at each attempt, so a new password needs no restart.
 pub trait Secrets: Send + Sync {
@@ -62,6 +67,13 @@ struct History {
     requests: TakenRequests,
 }
 
+impl History {
+    /// While this changes, the link stays on this node, because another node would begin that work anew.
+    fn effort(&self) -> (u64, u64) {
+        (self.batches.waits(), self.bridge.searched())
+    }
+}
+
 impl Runner {
     /// Runs a link that this node holds. Returns `Ok` if another node should try.
     ///
@@ -69,13 +81,14 @@ impl Runner {
     /// [`LinkLost`] if this runner no longer owns the link.
     pub async fn run(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
         let usual = if session.note(VERSION_NOTE).is_empty() { Duration::ZERO } else { USUAL_PATIENCE };
-        let batches = BatchHistory::with_patience(self.plan.patience.unwrap_or(usual));
+        let mark = read_note(&session.note(SEARCH_NOTE)).unwrap_or_default();
+        let batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
         let (mut wait, mut worked_at, mut history) =
             (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
         while worked_at.elapsed() < HAND_OVER_AFTER {
             let (held_at, before, began) = (session.view()?.taken_at, self.progress.report(), Instant::now());
-            let (advances, tries) = (history.batches.advances(), history.batches.tries());
-            let postponements = history.batches.postponements();
+            let (advances, effort, mark) =
+                (history.batches.advances(), history.effort(), history.batches.mark().clone());
             let Err(failure) = self.attempt(session, &mut history).await;
             if matches!(failure, Failure::Lost) {
                 return Err(LinkLost);
@@ -91,9 +104,18 @@ impl Runner {
                 tokio::time::sleep(LAST_ANSWERS).await;
                 session.take(0).await?;
             }
+            if *history.batches.mark() != mark {
+                losses::commit(
+                    self,
+                    session,
+                    None,
+                    vec![RelaySource::Note(note(SEARCH_NOTE, history.batches.mark()))],
+                )
+                .await?;
+            }
             self.progress.failed(&format!("{}: {failure}", self.plan.url.host_list()));
             tokio::time::sleep(wait.mul_f64(rand::random_range(0.75..=1.0)).max(failure.retry_after())).await;
-            if history.batches.tries() > tries || history.batches.postponements() > postponements {
+            if history.effort() != effort {
                 worked_at = Instant::now();
             }
             wait = (wait * 2).min(LONGEST_WAIT);
@@ -133,10 +155,12 @@ impl Runner {
 
     /// The number of unacknowledged messages that the next attempt allows. It is `SEARCH_WINDOW` if rejected messages have filled the
     /// window, so that no later message could test the target.
-    pub(crate) fn window(&self, session: &dyn LinkSession, has_suspects: bool) -> Result<u16, LinkLost> {
+    pub(crate) fn window(&self, session: &dyn LinkSession, wants_later: bool) -> Result<u16, LinkLost> {
         let view = session.view()?;
-        let needs_room = view.waiting_bytes >= LINK_WINDOW_BYTES && view.queued > 0;
-        Ok(if has_suspects && needs_room && Capability::LinkNotes.is_in(session.cluster_version()) {
+        let needs_room = view.queued + view.unread > 0
+            || view.inflight > self.plan.window().into()
+            || view.waiting_bytes > LINK_WINDOW_BYTES;
+        Ok(if wants_later && needs_room && Capability::LinkNotes.is_in(session.cluster_version()) {
             SEARCH_WINDOW
         } else {
             self.plan.window()

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_broker::{Ack, LinkNote, LinkView, MessageHandle, RelayStep, Relayed, Timestamp};
-use quartet_link::SessionEvent;
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::sparkplug::Scope;
+use quartet_link::{Record, SessionEvent};
 use quartet_packet::{PacketId, PublishProperties, Topic};
 
 /// This runner does not own the link any more.
@@ -30,6 +30,9 @@ pub trait LinkSession: Send {
 
     /// Like `receive`, but returns only answers to commands. Records stay queued, where they take no memory.
     fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
+
+    /// Reads some queued messages after this position, without taking them. They have the positions that they get if none is dropped.
+    fn look_ahead(&mut self, after: u64) -> BoxFuture<'_, Vec<Record>>;
 
     /// Checks a message that enters through the link against the rules for messages from MQTT clients.
     ///

@@ -4,7 +4,7 @@
 //! ```text
 //!   record ──► Stage ── all written ────────────────────────────► Commit, with the position ──► acknowledged
 //!                │ rejected as a whole: halve the batch               ▲
-//!                │ rejected alone: a suspect (`fault.rs`)             │
+//!                │ rejected alone: a suspect (`search.rs`)            │
 //!                └─ at fault, or unreadable ──► DeadLetter in the log ┘
 //! ```
 //! A target that stores a position gets its records in order. Records after a *suspect* (a rejected record that may be at fault) are
@@ -13,20 +13,17 @@
 
 mod answers;
 mod history;
+mod size;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_broker::{Ack, LinkMarks, Mutants, mutant};
+use quartet_broker::{Ack, LinkMarks, Mutants, Timestamp, mutant};
 
 use crate::error::{ContentError, Stall};
 use crate::{Hint, Record, Refusal, Rejection};
 pub use history::BatchHistory;
-
-/// The pause before a record that has failed alone is sent again. It is short, because during an outage the search for a bad record tries
-/// many records.
-const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the runner has to do next.
 #[derive(Debug)]
@@ -48,8 +45,8 @@ pub enum BatchStep {
     Postpone(Duration, String),
     /// Wait for more records.
     Wait,
-    /// A record was rejected. Wait briefly for a later record that can show whether the target works, and call
-    /// [`Batches::no_later_message`] if none comes.
+    /// A record was rejected. Wait briefly for a later record that can show whether the target works. If none comes, call
+    /// [`Batches::look_ahead`] or [`Batches::no_later_message`].
     Doubt,
     /// End the attempt: the target is at fault.
     Fail(Stall),
@@ -84,15 +81,6 @@ pub enum Disposition {
 struct Pending {
     record: Record,
     state: State,
-    /// Set if the target has rejected a batch that held only this record. The value is the likely cause.
-    failed_alone: Option<Hint>,
-    /// How often the record has failed since a later record succeeded.
-    last_tries: u32,
-    /// How often the record has failed alone before any later record succeeded.
-    first_tries: u32,
-    /// Whether a later record has already succeeded once. After an error that suggests an outage, this record is blamed only after a second
-    /// such success.
-    had_later_success: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +88,7 @@ enum State {
     Fresh,
     Staged,
     Filtered,
+    Expired,
     /// The record has to become a dead letter.
     AtFault(Refusal),
     DeadLetter(Refusal),
@@ -117,17 +106,16 @@ pub struct Batches {
     /// The position of the newest record.
     newest: u64,
     largest_batch: usize,
-    /// Maximum number of records in the next batch.
-    limit: usize,
-    /// The last position of a batch that must be sent again unchanged, or 0 if there is none.
-    repeated: u64,
-    /// Up to this position, any failure starts the search for a bad record, even if the error suggests an outage.
-    searched: u64,
-    /// Up to this position, records are sent one at a time, because each step of bisecting the batch would cost a time-out.
-    singly: u64,
-    /// The indexes in `pending` of the records in the batch that is being written.
+    /// Records from behind the window. They only test the target, and come through the session later.
+    ahead: VecDeque<Pending>,
+    /// The indexes of the records in the batch that is being written: in `ahead` if `is_ahead`, or else in `pending`.
     sent: Vec<usize>,
-    /// The number of consecutive answers in which a single record has failed and none has succeeded.
+    is_ahead: bool,
+    /// The pause before the next batch.
+    pause: Duration,
+    /// The wait that the target has asked of a suspect. It comes before the last tries.
+    asked: Duration,
+    /// The number of records that have used up their tries since the last success.
     failed_alone: usize,
     /// A step that `next_step` returns before any other.
     due: Option<BatchStep>,
@@ -147,7 +135,10 @@ impl Batches {
         mut history: BatchHistory,
         largest_batch: usize,
     ) -> Self {
-        history.suspects.pause();
+        history.search.end_round();
+        if stored.is_some() {
+            history.until = 0;
+        }
         Self {
             is_ordered: stored.is_some(),
             stored: stored.unwrap_or(history.after),
@@ -155,11 +146,11 @@ impl Batches {
             pending: VecDeque::new(),
             newest: 0,
             largest_batch,
-            limit: largest_batch,
-            singly: if history.searches() && history.hint == Some(Hint::Silent) { history.until } else { 0 },
-            repeated: if stored.is_some() { 0 } else { history.until },
-            searched: if history.searches() { history.until } else { 0 },
+            ahead: VecDeque::new(),
             sent: Vec::new(),
+            is_ahead: false,
+            pause: Duration::ZERO,
+            asked: Duration::ZERO,
             failed_alone: 0,
             due: None,
             postponement: None,
@@ -171,7 +162,7 @@ impl Batches {
 
     /// Enables deliberate bugs (mutants), so that tests can check that they are detected.
     pub fn set_mutants(&mut self, mutants: Mutants) {
-        (self.mutants, self.history.suspects.mutants) = (mutants, mutants);
+        (self.mutants, self.history.search.mutants) = (mutants, mutants);
     }
 
     /// Sets the current time, measured from the runner's start. Call this before [`staged`](Self::staged).
@@ -188,19 +179,50 @@ impl Batches {
             return self.acks.push(if is_dead_lettered { record.ack(false) } else { record.ack_filtered() });
         } else if is_dead_lettered {
             State::DeadLetter(Refusal::earlier())
+        } else if self.was_taken_ahead(&record) {
+            self.history.taken_ahead.retain(|id| Some(*id) != record.message.id);
+            State::Staged
         } else if position <= self.marks.skipped && !record.is_only_context() {
             State::AtFault(Refusal::skipped())
         } else {
             State::Fresh
         };
-        self.pending.push_back(Pending {
-            record,
-            state,
-            failed_alone: None,
-            last_tries: 0,
-            first_tries: 0,
-            had_later_success: false,
-        });
+        self.pending.push_back(Pending { record, state });
+        self.ahead.clear();
+    }
+
+    fn was_taken_ahead(&self, record: &Record) -> bool {
+        record.message.id.is_some_and(|id| self.history.taken_ahead.contains(&id))
+    }
+
+    /// The position after which a `Doubt` step wants records.
+    #[must_use]
+    pub fn wanted_after(&self) -> u64 {
+        self.history.search.cursor().max(self.newest)
+    }
+
+    /// Answers a `Doubt` step with records that are still in the link's queue, under the positions that they will get.
+    pub fn look_ahead(&mut self, mut records: Vec<Record>) {
+        let last = records.last().map(Record::position);
+        records.retain(|record| !self.was_taken_ahead(record));
+        if let Some(last) = last.filter(|_| records.is_empty()) {
+            self.history.search.pass(last);
+        }
+        self.ahead = records.into_iter().map(|record| Pending { record, state: State::Fresh }).collect();
+    }
+
+    /// Drops the records whose Message Expiry Interval is over. A batch that is being repeated expires only as a whole, so that it keeps
+    /// its idempotency key.
+    pub fn expire(&mut self, now: Timestamp) {
+        let until = if self.is_ordered { 0 } else { self.history.until };
+        let repeated = self.pending.partition_point(|pending| pending.record.position() <= until);
+        let is_whole = self.newest >= until
+            && self.pending.range(..repeated).all(|pending| pending.record.has_expired(now));
+        for pending in self.pending.range_mut(if is_whole { 0 } else { repeated }..) {
+            if pending.state == State::Fresh && pending.record.has_expired(now) {
+                pending.state = State::Expired;
+            }
+        }
     }
 
     /// Returns the next step for the runner. Report the end of `DeadLetter` with `dead_letter`, and that of `Commit` with
@@ -220,7 +242,7 @@ impl Batches {
                 State::AtFault(refusal) | State::DeadLetter(refusal) => {
                     refused.push((record.clone(), refusal.clone()))
                 }
-                State::Fresh | State::Staged | State::Filtered => {}
+                State::Fresh | State::Staged | State::Filtered | State::Expired => {}
             }
         }
         if !at_fault.is_empty() {
@@ -229,9 +251,8 @@ impl Batches {
         if settled().next().is_some() {
             return BatchStep::Commit { until: self.done_until(), refused };
         }
-        let suspects = &self.history.suspects;
-        match suspects.explain() {
-            Some(why) if self.failed_alone >= suspects.patience() => BatchStep::Fail(why),
+        match self.history.search.explain() {
+            Some(why) if self.history.search.is_round_over() => BatchStep::Fail(why),
             doubt => match self.choose() {
                 batch if !batch.is_empty() => BatchStep::Stage(batch),
                 _ if doubt.is_some() => BatchStep::Doubt,
@@ -252,54 +273,40 @@ impl Batches {
         fresh.map_or(self.newest, |pending| pending.record.position() - 1)
     }
 
+    fn has_suspects(&self) -> bool {
+        self.history.search.is_suspect(self.done_until() + 1)
+    }
+
+    fn limit(&self) -> usize {
+        self.history.size.limit.min(self.largest_batch)
+    }
+
     fn choose(&mut self) -> Vec<Record> {
         self.sent.clear();
-        if self.newest < self.repeated {
+        if self.newest < self.history.until {
             return Vec::new();
         }
-        let end = Some(std::mem::take(&mut self.repeated))
-            .filter(|end| *end > self.done_until())
-            .unwrap_or(u64::MAX);
-        let suspects = &self.history.suspects;
-        let untried = self.pending.iter().enumerate().filter(|(_, pending)| {
-            pending.state == State::Fresh && !suspects.waits(pending.record.position())
-        });
-        // After a long run of bad records, jump to the newest ones, which are the likeliest to succeed. That preserves the order only if
-        // the target can roll them back.
-        let looks_ahead = self.is_ordered && 2 * self.failed_alone >= suspects.patience();
-        let passed = if looks_ahead { untried.clone().count().saturating_sub(self.limit) } else { 0 };
-        for (place, Pending { record, failed_alone, .. }) in untried.skip(passed) {
-            if self.sent.len() >= self.limit
-                || record.position() > end
-                || (failed_alone.is_some() && !self.sent.is_empty())
-            {
-                break;
-            }
-            self.sent.push(place);
-            if failed_alone.is_some() || record.position() <= self.singly {
-                break;
+        let (done, cursor, limit) = (self.done_until(), self.history.search.cursor(), self.limit());
+        let end = Some(self.history.until).filter(|end| *end > done).unwrap_or(u64::MAX);
+        for (is_ahead, list) in [(false, &self.pending), (true, &self.ahead)] {
+            let first = list.partition_point(|pending| pending.record.position() <= cursor);
+            let fresh = (first..list.len()).filter(|place| list[*place].state == State::Fresh);
+            self.sent.extend(fresh.take(limit).take_while(|place| list[*place].record.position() <= end));
+            let batch = Vec::from_iter(self.sent.iter().map(|place| list[*place].record.clone()));
+            if let Some(last) = batch.last() {
+                self.is_ahead = is_ahead;
+                (self.history.after, self.history.until) =
+                    (done, if cursor == 0 { last.position() } else { 0 });
+                return batch;
             }
         }
-        let batch: Vec<_> = self.sent.iter().map(|place| self.pending[*place].record.clone()).collect();
-        if let Some(last) = batch.last() {
-            let is_first = self.sent[0] == 0;
-            (self.history.after, self.history.until) =
-                (self.done_until(), if is_first { last.position() } else { 0 });
-        }
-        batch
+        Vec::new()
     }
 
     /// How long the runner has to wait before the `Stage` that it has just got.
     #[must_use]
     pub fn pause(&self) -> Duration {
-        let Some(first) = self.sent.first().map(|place| &self.pending[*place]) else { return Duration::ZERO };
-        match first.failed_alone {
-            Some(hint) if self.history.suspects.has_last_try(first.record.position()) => {
-                hint.pause_before(first.last_tries).unwrap_or(hint.wait())
-            }
-            Some(_) => REPETITION_PAUSE,
-            None => Duration::ZERO,
-        }
+        self.pause
     }
 
     /// The wait that the target has asked for with its last failure.
@@ -312,7 +319,7 @@ impl Batches {
     /// than `bytes` bytes.
     #[must_use]
     pub fn could_fill(&self, bytes: usize) -> bool {
-        (1..self.limit).contains(&self.pending.len()) && self.is_calm() && self.bytes() < bytes
+        (1..self.limit()).contains(&self.pending.len()) && self.is_calm() && self.bytes() < bytes
     }
 
     /// The bytes of all pending records.
@@ -324,9 +331,7 @@ impl Batches {
     /// Whether no failure of the target or of a record is unresolved.
     #[must_use]
     pub fn is_calm(&self) -> bool {
-        self.history.hint.is_none()
-            && !self.history.has_suspects()
-            && self.pending.iter().all(|pending| pending.failed_alone.is_none())
+        self.history.hint.is_none() && !self.has_suspects()
     }
 
     /// Reports that the records of the `DeadLetter` step are committed to the log.
@@ -341,8 +346,13 @@ impl Batches {
 
     /// Reports that the target has completed the `Commit` step. Returns the numbers of written and of filtered records.
     pub fn committed(&mut self) -> (u64, u64) {
-        (self.history.after, self.history.until) = (self.done_until(), 0);
-        self.history.advance();
+        let done = self.done_until();
+        self.history.after = done;
+        self.history.search.forget(|first| first <= done);
+        // Expiry behind a batch that is being repeated does not end its repetitions.
+        if self.history.until <= done || self.is_ordered {
+            self.history.advance();
+        }
         self.history.patience.passed(self.history.after);
         let (mut place, settled, mut written, mut filtered) = (0, self.settled(), 0, 0);
         self.pending.retain(|Pending { record, state, .. }| {
@@ -352,10 +362,10 @@ impl Batches {
             }
             written += u64::from(*state == State::Staged);
             filtered += u64::from(*state == State::Filtered);
-            self.acks.push(if *state == State::Filtered {
-                record.ack_filtered()
-            } else {
-                record.ack(*state == State::Staged)
+            self.acks.push(match state {
+                State::Filtered => record.ack_filtered(),
+                State::Expired => record.ack_expired(),
+                other => record.ack(*other == State::Staged),
             });
             false
         });
@@ -364,16 +374,15 @@ impl Batches {
 
     /// Reports that no record has arrived during the `Doubt` step. Either the only rejected record is then blamed, or the attempt fails.
     pub fn no_later_message(&mut self) {
-        let Some((position, rejection)) = self.history.suspects.guess() else {
-            self.due = self.history.suspects.explain().map(BatchStep::Fail);
-            return;
-        };
-        if let Some(pending) = self.pending.iter_mut().find(|pending| pending.record.position() == position) {
-            match pending.failed_alone {
-                Some(_) => self.history.suspects.accuse(position, rejection),
-                None => pending.state = State::AtFault(rejection.into_refusal()),
-            }
+        if self.history.search.guess().is_none() {
+            self.due = self.history.search.explain().map(BatchStep::Fail);
         }
+    }
+
+    /// The number of pending records.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.pending.len()
     }
 
     /// Whether no record is pending.
@@ -384,10 +393,7 @@ impl Batches {
 
     /// Ends this attempt, and returns the retry state for the next one.
     #[must_use]
-    pub fn into_history(mut self) -> BatchHistory {
-        if self.history.searches() {
-            self.history.until = self.history.until.max(self.history.after + 1);
-        }
+    pub fn into_history(self) -> BatchHistory {
         self.history
     }
 

@@ -1,21 +1,9 @@
-//! Decides whether the message or the target is at fault when a target rejects a message. The error alone does not tell: a missing
-//! partition and a bad value can have the same code.
-//!
-//! A rejected message is at first only a *suspect*. It is at fault if a later message succeeds and the suspect then fails again. While all
-//! messages fail, the target is at fault, and the messages wait.
+//! What a target's rejection says. It decides the pauses and the number of tries, but not who is at fault: a missing partition and a bad
+//! value can have the same code. `search.rs` finds that out.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quartet_broker::{Mutants, mutant};
-
-use crate::error::Stall;
 use crate::{Refusal, RefusalReason};
-
-/// The number of consecutive rejected messages after which a link first pauses, so that a broken target is not flooded.
-const FIRST_PATIENCE: usize = 8;
-/// How often `FIRST_PATIENCE` doubles, once per pause, up to 256 messages. If that many fail in a row, an operator has to skip messages.
-const DOUBLINGS: u32 = 5;
 
 /// A target's rejection of a message or a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +16,8 @@ pub struct Rejection {
     pub code: Option<u16>,
     /// Whether the target says that it may take the message later.
     pub says_later: bool,
+    /// Whether time ran out, so that a smaller batch may pass.
+    pub is_timeout: bool,
     /// A hash of the messages' destination at the target, such as a URL. `None` if their topic identifies the destination.
     pub place: Option<u64>,
 }
@@ -50,25 +40,34 @@ pub enum Hint {
 }
 
 impl Hint {
-    /// How often a batch is sent unchanged before its messages are tried separately.
-    pub(crate) fn repetitions(self) -> u32 {
+    /// How often a batch is sent before it is divided, and a message before the next may overtake it.
+    pub(crate) fn tries(self) -> u32 {
         match self {
             Self::Silent => 2,
             Self::Busy(_) => 6,
             Self::Target => 3,
-            Self::Open | Self::Message => 0,
+            Self::Open | Self::Message => 1,
         }
     }
 
-    /// The pause before the `nth` retry of a rejected message after a later message has succeeded. `None` if no tries are left.
-    pub(crate) fn pause_before(self, nth: u32) -> Option<Duration> {
-        let (tries, first) = match self {
-            Self::Silent => (1, 0),
-            Self::Busy(_) => (5, 100),
-            Self::Target => (3, 100),
-            Self::Open | Self::Message => (2, 5),
+    /// How often a message is tried after a later one has succeeded.
+    pub(crate) fn last_tries(self) -> u32 {
+        if self == Self::Silent { 1 } else { self.tries().max(2) }
+    }
+
+    /// The pause after the `nth` of the last tries.
+    pub(crate) fn pause_after(self, nth: u32) -> Duration {
+        let unit = match self {
+            Self::Busy(_) => 50,
+            Self::Target => 100,
+            Self::Silent | Self::Open | Self::Message => 5,
         };
-        (nth < tries).then(|| Duration::from_millis(first << nth).max(self.wait()))
+        Duration::from_millis(unit << nth)
+    }
+
+    /// Whether a further try runs into a time-out, or comes earlier than the target has asked.
+    pub(crate) fn is_costly(self) -> bool {
+        self == Self::Silent || !self.wait().is_zero()
     }
 
     pub(crate) fn wait(self) -> Duration {
@@ -84,7 +83,7 @@ impl Hint {
 impl Rejection {
     /// A rejection with this hint.
     pub fn new(hint: Hint, answer: impl Into<String>) -> Self {
-        Self { answer: answer.into(), hint, code: None, says_later: false, place: None }
+        Self { answer: answer.into(), hint, code: None, says_later: false, is_timeout: false, place: None }
     }
 
     /// A temporary rejection by a target that has no status codes, for example because of a lock, a deadlock or a lack of space.
@@ -94,107 +93,5 @@ impl Rejection {
 
     pub(crate) fn into_refusal(self) -> Refusal {
         Refusal::new(RefusalReason::Refused, &self.answer)
-    }
-}
-
-/// The rejected messages that may be at fault, by position. The window of the link's session bounds their number.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Suspects {
-    waiting: BTreeMap<u64, Rejection>,
-    /// The rejected messages after which a later message has succeeded. If they fail again, they become dead letters.
-    on_last_try: BTreeMap<u64, Rejection>,
-    /// How often the link has paused since a message last succeeded.
-    pauses: u32,
-    /// Whether `guess` has blamed a message without proof that the target works. The next success resets this.
-    has_guessed: bool,
-    pub(crate) mutants: Mutants,
-}
-
-impl Suspects {
-    /// Records the rejection of a single message. Returns a refusal if that was its last try, so that it must become a dead letter.
-    pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        if self.on_last_try.remove(&position).is_some() || mutant!(self.mutants, BlamedAtFirstFailure) {
-            return Some(rejection.into_refusal());
-        }
-        self.waiting.insert(position, rejection);
-        None
-    }
-
-    /// Records that the message at `position` has succeeded. Returns whether earlier rejected messages now get their last try.
-    pub(crate) fn succeeded(&mut self, position: u64) -> bool {
-        (self.pauses, self.has_guessed) = (0, false);
-        self.forget(position);
-        if self.waiting.first_key_value().is_none_or(|(first, _)| *first > position) {
-            return false;
-        }
-        let later = self.waiting.split_off(&position);
-        self.on_last_try.extend(std::mem::replace(&mut self.waiting, later));
-        true
-    }
-
-    /// Gives a rejected message its last tries, although no later message has shown that the target works.
-    pub(crate) fn accuse(&mut self, position: u64, rejection: Rejection) {
-        self.on_last_try.insert(position, rejection);
-    }
-
-    pub(crate) fn forget(&mut self, position: u64) {
-        self.waiting.remove(&position);
-        self.on_last_try.remove(&position);
-    }
-
-    /// Whether the message at `position` was rejected, and must not be resent until a later message succeeds.
-    pub(crate) fn waits(&self, position: u64) -> bool {
-        self.waiting.contains_key(&position)
-    }
-
-    pub(crate) fn has_last_try(&self, position: u64) -> bool {
-        self.on_last_try.contains_key(&position)
-    }
-
-    /// The oldest rejected message that waits for a later message to succeed.
-    pub(crate) fn first(&self) -> Option<(u64, &Rejection)> {
-        self.waiting.first_key_value().map(|(position, rejection)| (*position, rejection))
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.waiting.len()
-    }
-
-    /// How many messages may fail in a row before the link pauses.
-    pub(crate) fn patience(&self) -> usize {
-        match self.first().map(|(_, rejection)| rejection.hint) {
-            // Allow few tries here: each one runs into a time-out, or comes earlier than the target has asked.
-            Some(hint) if hint == Hint::Silent || !hint.wait().is_zero() => 2 << self.pauses.min(1),
-            Some(Hint::Busy(_)) => 2 << self.pauses.min(DOUBLINGS),
-            _ => FIRST_PATIENCE << self.pauses.min(DOUBLINGS),
-        }
-    }
-
-    /// Called when no later message has arrived to test the target. Removes and returns the only rejected message, if [its
-    /// hint](Hint::Message) lets it become a dead letter anyway.
-    pub(crate) fn guess(&mut self) -> Option<(u64, Rejection)> {
-        let is_alone =
-            self.len() == 1 && self.first().is_some_and(|(_, rejection)| rejection.hint == Hint::Message);
-        if !is_alone || std::mem::replace(&mut self.has_guessed, true) {
-            return None;
-        }
-        self.waiting.pop_first()
-    }
-
-    /// Blames the target for now: forgets all rejections, so that the messages are tried again in order.
-    pub(crate) fn pause(&mut self) {
-        self.pauses += u32::from(!self.waiting.is_empty());
-        self.waiting.clear();
-        self.on_last_try.clear();
-    }
-
-    /// Describes why the link is stalled. `None` if no rejected message is waiting.
-    pub(crate) fn explain(&self) -> Option<Stall> {
-        let (position, rejection) = self.first()?;
-        let answer = rejection.answer.clone();
-        Some(match self.len() {
-            1 => Stall::OneSuspect { answer, position },
-            count => Stall::AllFail { answer, position, count },
-        })
     }
 }

@@ -7,7 +7,7 @@
 //!   Batches                                     records in batches, for PostgreSQL, Kafka and HTTP
 //!   Bridge                                      handshakes with another broker
 //!   Patience                                    how long batches wait for a target that says "later", or is flaky
-//!   Suspects                                    whose fault a failure is; both of them ask it
+//!   Search                                      whose fault a failure is; both of them ask it
 //! ```
 
 mod batches;
@@ -26,6 +26,7 @@ mod patience;
 mod plan;
 pub mod postgres;
 mod record;
+mod search;
 pub mod sparkplug;
 mod url;
 
@@ -37,4 +38,5 @@ pub use fault::{Hint, Rejection};
 pub use notes::{Loss, Losses, note, read_note};
 pub use plan::{LinkPlan, TargetPlan};
 pub use record::{Record, SessionEvent};
+pub use search::SearchMark;
 pub use url::{Host, TargetUrl};

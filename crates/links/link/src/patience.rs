@@ -1,4 +1,4 @@
-//! Decides how long a link waits for a failing target to recover, before it looks for a bad message (`fault.rs`).
+//! Decides how long a link waits for a failing target to recover, before it looks for a bad message (`search.rs`).
 //!
 //! The link waits if the target reports a temporary error, or is *flaky*: other messages have got the same error and then succeeded. The
 //! batch is resent unchanged for up to the link's *patience* (`--patience`), once per outage. A destination at the target (a *place*: a
@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
+
+use quartet_broker::SEARCH_WINDOW;
 
 use crate::{Hint, Rejection};
 
@@ -63,7 +65,7 @@ pub(crate) struct Patience {
     waited: u64,
     /// Whether a message was found at fault since the full wait ran out. If none was, the cause was only a long outage.
     has_blamed: bool,
-    /// The batches that have failed since the last recovery, by their first position. The link's window bounds them.
+    /// The batches that have failed since the last recovery, by their first position. At most `SEARCH_WINDOW` are kept.
     failed: BTreeMap<u64, FailedBatch>,
     /// For each error code: how often a batch has succeeded after that error, and when it last did.
     recoveries: BTreeMap<u16, (u32, Duration)>,
@@ -123,6 +125,9 @@ impl Patience {
             return Verdict::Search;
         };
         let place = |topic| rejection.place.unwrap_or(topic);
+        if self.failed.len() >= SEARCH_WINDOW.into() {
+            self.failed.pop_last();
+        }
         self.failed.insert(first, FailedBatch { last, code, topic, place: place(topic) });
         (self.successes, self.postponements) = (0, self.postponements + u64::from(says_later));
         match topics.iter().map(|topic| self.faults(*topic, place(*topic), code)).max() {

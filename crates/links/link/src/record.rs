@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quartet_broker::{
-    Ack, AckKind, LinkDelivery, Message, MessageHandle, Namespace, ServerPacket, Timestamp,
+    Ack, AckKind, LinkDelivery, Message, MessageHandle, Namespace, ServerPacket, Timestamp, Undelivered,
 };
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_packet::{PacketId, ReasonCode, Topic};
@@ -97,6 +97,20 @@ impl Record {
     #[must_use]
     pub fn time_text(&self) -> String {
         humantime::format_rfc3339_millis(self.time()).to_string()
+    }
+
+    /// Whether the Message Expiry Interval is over at this date. A message that came from a stream's past has none.
+    pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
+        let interval = self.delivery.message_expiry.and(self.message.message_expiry);
+        interval.is_some_and(|seconds| self.delivery.time.plus_seconds(seconds) < now)
+    }
+
+    pub(crate) fn ack_expired(&self) -> Ack {
+        Ack {
+            kind: AckKind::Discard,
+            packet_id: self.delivery.packet_id,
+            reason: Undelivered::Expired.code(),
+        }
     }
 
     /// The acknowledgement of a record that the link has filtered out, or may have.

@@ -61,6 +61,8 @@ impl LinkSession for Session {
             queued: 0,
             waiting_bytes: 0,
             overflowed: 0,
+            unread: 0,
+            missed: 0,
             expired: 0,
             dead_letters: self.dead_letters.len() as u64,
             free_packet_id: PacketId::new(u16::MAX).expect("not 0"),
@@ -84,6 +86,10 @@ impl LinkSession for Session {
 
     fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>> {
         Box::pin(pending())
+    }
+
+    fn look_ahead(&mut self, _: u64) -> BoxFuture<'_, Vec<Record>> {
+        Box::pin(async { Vec::new() })
     }
 
     fn check(&self, _: &Topic, _: &PublishProperties) -> Result<(), ForbiddenMessage> {

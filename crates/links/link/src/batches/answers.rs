@@ -6,17 +6,28 @@ use std::time::Duration;
 
 use quartet_broker::text_digest;
 
+use super::size::SLOW;
 use super::{Answer, BatchStep, Batches, Disposition, Pending, State};
 use crate::error::Stall;
 use crate::patience::Verdict;
 use crate::{Hint, Refusal, Rejection};
 
-/// If a batch takes longer than this, the next batch is smaller. Twice this time is still within the time-outs.
-const SLOW: Duration = Duration::from_secs(9);
+/// The pause before a record that has failed alone is sent again.
+const REPETITION_PAUSE: Duration = Duration::from_millis(20);
+
+/// Only this many failing records in a row get pauses between their tries. The target has then had that time to recover.
+const PAUSED_RECORDS: usize = 8;
+
+/// The most ids in `taken_ahead`. It seldom has more than two. A forgotten message is sent again, with the same idempotency key.
+const MOST_TAKEN_AHEAD: usize = 1024;
+
+/// The HTTP status with which a server says that a request with the same idempotency key is in progress.
+const CONFLICT: u16 = 409;
 
 impl Batches {
     /// Handles the target's answer to a `Stage` step. `took` is how long the target needed.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
+        self.pause = Duration::ZERO;
         match answer {
             Answer::Each(dispositions) => self.each(dispositions, took),
             Answer::Whole(count, rejection) => self.whole(count, rejection, took),
@@ -45,130 +56,169 @@ impl Batches {
     }
 
     fn each(&mut self, dispositions: Vec<Disposition>, took: Duration) {
-        let (last_written, count) = (
-            dispositions.iter().rposition(|disposition| *disposition == Disposition::Written),
-            dispositions.len(),
-        );
-        if let Some(positions) = last_written.and(self.positions(count)) {
-            self.history.patience.succeeded(positions, topics(&self.pending, &self.sent[..count]));
+        let (count, is_probe) = (dispositions.len(), self.history.search.cursor() > 0);
+        let last_written = dispositions.iter().rposition(|disposition| *disposition == Disposition::Written);
+        let positions = self.positions(count);
+        let (list, history) =
+            (if self.is_ahead { &mut self.ahead } else { &mut self.pending }, &mut self.history);
+        if let Some(positions) = last_written.and(positions) {
+            history.patience.succeeded(positions, topics(list, &self.sent[..count]));
+            (self.pause, self.failed_alone) = (std::mem::take(&mut self.asked), 0);
         }
-        let mut has_failed = false;
+        let (ends_search, mut has_failed) = (is_probe && last_written.is_some(), false);
         for (nth, (disposition, place)) in dispositions.into_iter().zip(&self.sent).enumerate() {
-            let (pending, suspects) = (&mut self.pending[*place], &mut self.history.suspects);
-            let position = pending.record.position();
-            pending.state = match disposition {
+            let Pending { record, state } = &mut list[*place];
+            history.search.pass(record.position());
+            *state = match disposition {
                 Disposition::Written => {
-                    suspects.succeeded(position);
+                    history.search.succeeded(record.position());
+                    history
+                        .taken_ahead
+                        .extend(record.message.id.filter(|_| self.is_ahead && !self.is_ordered));
                     State::Staged
                 }
                 Disposition::Filtered => State::Filtered,
                 Disposition::Unreadable(why) => State::AtFault(Refusal::unreadable(why)),
                 Disposition::Rejected(rejection) if Some(nth) < last_written => {
-                    suspects.forget(position);
                     State::AtFault(rejection.into_refusal())
                 }
+                Disposition::Rejected(_) if ends_search => State::Fresh,
                 Disposition::Rejected(rejection) => {
-                    suspects.rejected(position, rejection).map_or(State::Fresh, State::AtFault)
+                    let refusal = history.search.rejected(record.position(), rejection);
+                    has_failed |= refusal.is_none();
+                    refusal.map_or(State::Fresh, State::AtFault)
                 }
             };
-            has_failed |= pending.state == State::Fresh;
         }
-        self.failed_alone =
-            if last_written.is_some() { 0 } else { self.failed_alone + usize::from(has_failed) };
-        self.limit = if took > SLOW { (count / 2).max(1) } else { (self.limit * 2).min(self.largest_batch) };
+        history.next_batch();
+        history.taken_ahead.drain(..history.taken_ahead.len().saturating_sub(MOST_TAKEN_AHEAD));
+        if has_failed {
+            history.search.step();
+        }
+        if ends_search { self.ahead.clear() } else { history.size.passed(count, took) }
+    }
+
+    fn list(&self) -> &VecDeque<Pending> {
+        if self.is_ahead { &self.ahead } else { &self.pending }
     }
 
     /// The range of positions of the first `count` records of the batch that was sent.
     fn positions(&self, count: usize) -> Option<RangeInclusive<u64>> {
-        let position = |nth: usize| Some(self.pending[*self.sent.get(nth)?].record.position());
+        let position = |nth: usize| Some(self.list()[*self.sent.get(nth)?].record.position());
         Some(position(0)?..=position(count.checked_sub(1)?)?)
     }
 
-    fn whole(&mut self, count: usize, mut rejection: Rejection, took: Duration) {
-        let Some((&place, positions)) = self.sent.first().zip(self.positions(count)) else { return };
-        let (topics, last) = (Vec::from_iter(topics(&self.pending, &self.sent[..count])), *positions.end());
+    /// A rejected batch first waits, then has its tries, and is then divided. A single record becomes a suspect instead.
+    fn whole(&mut self, count: usize, rejection: Rejection, took: Duration) {
+        let Some(positions) = self.positions(count) else { return };
+        let (first, last, mut rejection) =
+            (*positions.start(), *positions.end(), self.in_context(rejection, took));
+        let (topics, has_suspects) =
+            (Vec::from_iter(topics(self.list(), &self.sent[..count])), self.has_suspects());
         // The records after `last` were not tried, so they do not belong to the batch that is repeated.
         self.history.until = self.history.until.min(last);
-        match self.history.patience.rejected(positions, &topics, &rejection) {
+        let (has_shrunk, history) = (rejection.is_timeout && self.timed_out(count), &mut self.history);
+        match history.patience.rejected(positions, &topics, &rejection) {
             Verdict::Wait(pause, why) => {
-                (self.repeated, self.postponement) = (last, Some(BatchStep::Postpone(pause, why)));
+                self.postponement = Some(BatchStep::Postpone(pause, why));
                 return;
             }
+            _ if has_shrunk => return,
             Verdict::SearchQuickly => rejection.hint = Hint::Open,
             // A later record has succeeded, so the wait that the target asks for would only hold up others.
-            Verdict::SearchNow
-                if self.history.suspects.has_last_try(last) && !rejection.hint.wait().is_zero() =>
-            {
+            Verdict::SearchNow if history.search.has_last_try(last) && !rejection.hint.wait().is_zero() => {
                 rejection.hint = Hint::Busy(Duration::ZERO)
             }
-            Verdict::SearchNow => self.searched = self.searched.max(last),
+            Verdict::SearchNow => history.divided = history.divided.max(last),
             Verdict::Search => {}
+        }
+        let hint = *history.hint.insert(rejection.hint);
+        history.failures += 1;
+        if first > history.divided && !has_suspects && history.failures < hint.tries() {
+            history.repetitions += 1;
+            self.due = Some(BatchStep::Fail(Stall::BatchRejected { answer: rejection.answer }));
+        } else if count == 1 {
+            self.rejected_alone(first, rejection);
+        } else if !rejection.is_timeout {
+            history.next_batch();
+            history.divided = history.divided.max(last);
+            history.size.limit = if hint.is_outage() { 1 } else { count / 2 };
+        }
+    }
+
+    /// Completes a rejection with what the answer alone does not show.
+    fn in_context(&self, mut rejection: Rejection, took: Duration) -> Rejection {
+        if rejection.code == Some(CONFLICT) && rejection.hint == Hint::Open {
+            // The server may still be working on an earlier request with this key.
+            rejection.says_later = self.history.timeouts > 0;
+            if rejection.says_later || self.list()[self.sent[0]].record.delivery.dup {
+                rejection.hint = Hint::Target;
+            }
         }
         if took > SLOW && rejection.hint == Hint::Busy(Duration::ZERO) {
             rejection.hint = Hint::Silent;
         }
-        let (position, history, hint) =
-            (self.pending[place].record.position(), &mut self.history, rejection.hint);
-        let searches = position <= self.searched
-            || history.suspects.len() > 0
-            || history.suspects.has_last_try(position);
-        history.hint = Some(hint);
-        history.failures += u32::from(hint.repetitions() > 0);
-        if hint.repetitions() > 0 && !searches {
-            self.due = Some(BatchStep::Fail(Stall::BatchRejected { answer: rejection.answer }));
-        } else if count > 1 {
-            self.limit = if hint.is_outage() { 1 } else { count / 2 };
-        } else {
-            self.rejected_alone(place, rejection);
+        rejection.is_timeout |= took > SLOW && matches!(rejection.hint, Hint::Silent | Hint::Target);
+        rejection
+    }
+
+    /// Returns whether the next batch is smaller. A server without transactions may have completed the batch after all, so it first sees
+    /// the same idempotency key once more.
+    fn timed_out(&mut self, count: usize) -> bool {
+        self.history.timeouts += 1;
+        if !self.is_ordered && self.history.timeouts < 2 {
+            return false;
+        }
+        self.history.size.timed_out(count);
+        if count > 1 {
+            self.history.next_batch();
+        }
+        count > 1
+    }
+
+    fn rejected_alone(&mut self, position: u64, rejection: Rejection) {
+        let (history, hint) = (&mut self.history, rejection.hint);
+        let is_last = history.search.has_last_try(position);
+        history.size.limit = 1;
+        let tries = match is_last {
+            true => hint.last_tries(),
+            // With transactions the next record is rolled back, so it cannot overtake this one.
+            false if self.is_ordered || hint.is_costly() => 1,
+            false => hint.tries(),
+        };
+        if history.failures < tries {
+            let pause = if is_last { hint.pause_after(history.failures) } else { REPETITION_PAUSE };
+            self.pause =
+                hint.wait().max(if self.failed_alone < PAUSED_RECORDS { pause } else { Duration::ZERO });
+            return;
+        }
+        history.next_batch();
+        self.failed_alone += 1;
+        // An outage may have begun just after the later record succeeded.
+        if is_last && hint.is_outage() {
+            history.search.ask_second_success(position, |proven| self.is_ordered || proven != self.newest);
+        }
+        match history.search.rejected(position, rejection) {
+            Some(refusal) if !self.is_ahead => {
+                history.patience.blamed(position);
+                self.pending[self.sent[0]].state = State::AtFault(refusal);
+            }
+            _ => {
+                self.asked = hint.wait();
+                history.search.step();
+            }
         }
     }
 
-    fn rejected_alone(&mut self, place: usize, rejection: Rejection) {
-        let has_later = self
-            .pending
-            .iter()
-            .skip(place + 1)
-            .any(|later| later.state == State::Fresh && later.failed_alone.is_none());
-        let (pending, suspects, hint) =
-            (&mut self.pending[place], &mut self.history.suspects, rejection.hint);
-        let position = pending.record.position();
-        pending.failed_alone = Some(hint);
-        if suspects.has_last_try(position) {
-            pending.last_tries += 1;
-            if hint.pause_before(pending.last_tries).is_some() {
-                return;
-            }
-            // An outage may have begun just after a later record succeeded. Require a second success before blaming this record.
-            if hint.is_outage() && has_later && !std::mem::replace(&mut pending.had_later_success, true) {
-                suspects.forget(position);
-                self.limit = 1;
-            }
-        } else {
-            pending.first_tries += 1;
-            // Without transactions, retry this record first: sending the next one would change their order irreversibly.
-            let is_repeated =
-                !self.is_ordered && position > self.searched && hint != Hint::Silent && hint.wait().is_zero();
-            if is_repeated && pending.first_tries < hint.repetitions() {
-                return;
-            }
-            (self.failed_alone, self.limit) = (self.failed_alone + 1, 1);
-        }
-        pending.state = suspects.rejected(position, rejection).map_or(State::Fresh, State::AtFault);
-        if pending.state != State::Fresh {
-            self.history.patience.blamed(position);
-        }
-    }
-
-    /// Handles `Answer::Partly`. The target has accepted part of the first record, so that record's failure counts are reset.
+    /// Handles `Answer::Partly`. The target has accepted part of the first record, so that record begins anew.
     fn partly(&mut self) {
         self.history.advance();
-        (self.searched, self.failed_alone) = (0, 0);
+        (self.history.divided, self.failed_alone) = (0, 0);
         if let Some(positions) = self.positions(1) {
+            if self.history.search.cursor() == 0 {
+                self.history.search.succeeded(*positions.start());
+            }
             self.history.patience.succeeded(positions, std::iter::empty());
-        }
-        if let Some(pending) = self.sent.first().map(|place| &mut self.pending[*place]) {
-            self.history.suspects.forget(pending.record.position());
-            (pending.failed_alone, pending.first_tries, pending.last_tries) = (None, 0, 0);
         }
     }
 }

@@ -1,10 +1,14 @@
 //! [`BatchHistory`]: what outlasts a failed attempt.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use quartet_broker::MessageId;
+
+use super::size::BatchSize;
 use crate::Hint;
-use crate::fault::Suspects;
 use crate::patience::Patience;
+use crate::search::{Search, SearchMark};
 
 /// The retry state of a link's batches that is kept from one connection attempt to the next.
 #[derive(Clone, Debug, Default)]
@@ -13,31 +17,44 @@ pub struct BatchHistory {
     pub(super) after: u64,
     /// The last position of the batch that follows `after`. That batch is repeated unchanged, so that it keeps its idempotency key.
     pub(super) until: u64,
-
-    /// How often in a row the batch has failed with an error that suggests a fault of the target.
+    /// How often in a row the current batch has failed, and how many of these failures were time-outs.
     pub(super) failures: u32,
+    pub(super) timeouts: u32,
+    /// The last position of the batch that is being divided. Its parts are not repeated.
+    pub(super) divided: u64,
     /// The likely cause of the last failure. `None` if nothing has failed since the last commit.
     pub(super) hint: Option<Hint>,
     /// A progress counter: the number of commits, plus the number of times that the target has accepted part of a record.
     pub(super) advances: u64,
-    pub(super) suspects: Suspects,
+    /// The number of attempts that have ended in order to repeat a batch.
+    pub(super) repetitions: u64,
+    /// The messages from behind the window that a target without transactions has taken.
+    pub(super) taken_ahead: VecDeque<MessageId>,
+    pub(super) size: BatchSize,
+    pub(super) search: Search,
     pub(super) patience: Patience,
 }
 
 impl BatchHistory {
-    /// Creates an empty history. `limit` is how long messages wait for a target that reports temporary errors or fails intermittently.
+    /// The history of a new runner. `patience` is how long messages wait for a target that reports temporary errors or fails
+    /// intermittently. `mark` is from the runner before.
     #[must_use]
-    pub fn with_patience(limit: Duration) -> Self {
+    pub fn new(patience: Duration, mark: SearchMark) -> Self {
         let mut history = Self::default();
-        history.patience.limit = limit;
+        (history.patience.limit, history.search.mark) = (patience, mark);
         history
     }
 
-    /// How often the target has reported a temporary error. While this grows, the link stays on this node: another node would get the same
-    /// errors and restart the wait.
+    /// How far the search for a good message has come.
     #[must_use]
-    pub fn postponements(&self) -> u64 {
-        self.patience.postponements
+    pub fn mark(&self) -> &SearchMark {
+        &self.search.mark
+    }
+
+    /// A counter of the waits and repetitions. While it grows, the link stays on this node, because another node would begin them anew.
+    #[must_use]
+    pub fn waits(&self) -> u64 {
+        self.patience.postponements + self.repetitions
     }
 
     /// A counter that grows whenever the target commits a batch or accepts part of a record.
@@ -46,26 +63,20 @@ impl BatchHistory {
         self.advances
     }
 
-    /// The number of failed tries of the current batch, capped at twice `Hint::repetitions`. While this grows, the link stays on this node,
-    /// because another node would restart the count.
+    /// Whether all records in the window have failed, so that only a wider window can show whether the target works.
     #[must_use]
-    pub fn tries(&self) -> u32 {
-        self.failures.min(self.hint.map_or(0, |hint| 2 * hint.repetitions()))
-    }
-
-    /// Whether a rejected record still waits for a later record to show whether the target works.
-    #[must_use]
-    pub fn has_suspects(&self) -> bool {
-        self.suspects.len() > 0
-    }
-
-    /// Whether the batch has failed unchanged often enough that the link now searches it for a bad record.
-    pub(super) fn searches(&self) -> bool {
-        self.failures > 0 && self.hint.is_some_and(|hint| self.failures >= hint.repetitions())
+    pub fn wants_later_messages(&self) -> bool {
+        self.search.has_run_out
     }
 
     pub(super) fn advance(&mut self) {
-        (self.failures, self.hint) = (0, None);
+        self.next_batch();
+        self.hint = None;
         self.advances += 1;
+    }
+
+    /// Ends the repetitions of the current batch.
+    pub(super) fn next_batch(&mut self) {
+        (self.failures, self.timeouts, self.until) = (0, 0, 0);
     }
 }

@@ -246,6 +246,12 @@ impl Bridge {
         self.outgoing.no_later_message(&mut self.output)
     }
 
+    /// The retry state so far.
+    #[must_use]
+    pub fn history(&self) -> &BridgeHistory {
+        &self.outgoing.history
+    }
+
     /// Sends the rejected messages again.
     pub fn try_again(&mut self) {
         self.outgoing.try_again();

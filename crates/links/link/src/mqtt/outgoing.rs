@@ -1,4 +1,4 @@
-//! The messages that go to another broker on one connection, and whose fault it is if one does not arrive (`fault.rs`).
+//! The messages that go to another broker on one connection, and whose fault it is if one does not arrive (`search.rs`).
 //!
 //! An MQTT 5.0 broker rejects a message with a reason code. An older broker can only close the connection. If it does that twice at the
 //! same message, the link sends messages one at a time. A message at which it then closes twice more counts as rejected.
@@ -11,7 +11,7 @@ use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode
 
 use super::{BridgeOutput, MqttPlan};
 use crate::error::{BridgeError, Stall};
-use crate::fault::Suspects;
+use crate::search::Search;
 use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
 
 /// Maximum number of messages in flight before MQTT 5.0, where a broker cannot announce its limit. This is Mosquitto's default.
@@ -23,7 +23,7 @@ const ENDS: u32 = 2;
 /// The retry state that is kept from one connection to the next.
 #[derive(Clone, Debug, Default)]
 pub struct BridgeHistory {
-    suspects: Suspects,
+    search: Search,
     /// The position of the first unacknowledged message when the last connection ended, and how many connections in a row have ended there.
     ended_at: (u64, u32),
     /// Messages up to this position are sent one at a time.
@@ -33,10 +33,30 @@ pub struct BridgeHistory {
 }
 
 impl BridgeHistory {
-    /// Whether a rejected message waits for a later message to show whether the broker works.
+    /// Whether all messages in the window have failed, so that only a wider window can show whether the broker works.
     #[must_use]
-    pub fn has_suspects(&self) -> bool {
-        self.suspects.len() > 0
+    pub fn wants_later_messages(&self) -> bool {
+        self.search.has_run_out
+    }
+
+    /// The position up to which the search for a good message has come.
+    #[must_use]
+    pub fn searched(&self) -> u64 {
+        self.search.tried()
+    }
+
+    /// A suspect is sent alone, because its answer decides which one is next.
+    fn goes_alone(&self, position: u64) -> bool {
+        position <= self.careful_until
+            || (self.search.is_suspect(position) && !self.search.has_last_try(position))
+    }
+
+    fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
+        let refusal = self.search.rejected(position, rejection);
+        if refusal.is_none() {
+            self.search.step();
+        }
+        refusal
     }
 }
 
@@ -63,7 +83,7 @@ pub(super) struct Outgoing {
     /// The highest position that the broker has received on this connection.
     received: u64,
     pub(super) is_moving: bool,
-    history: BridgeHistory,
+    pub(super) history: BridgeHistory,
 }
 
 impl Outgoing {
@@ -75,8 +95,8 @@ impl Outgoing {
         mut history: BridgeHistory,
     ) -> Self {
         connack.maximum_qos = connack.maximum_qos.min(plan.maximum_qos);
-        if history.suspects.len() >= history.suspects.patience() {
-            history.suspects.pause();
+        if history.search.is_round_over() {
+            history.search.end_round();
         }
         let (waiting, suspects, open) = Default::default();
         Self {
@@ -117,8 +137,8 @@ impl Outgoing {
             None => WINDOW_BEFORE_V5,
         };
         while let Some(position) = self.waiting.front().map(Record::position)
-            && self.open.len() < if position <= self.history.careful_until { 1 } else { window }
-            && self.suspects.len() < self.history.suspects.patience()
+            && self.open.len() < if self.history.goes_alone(position) { 1 } else { window }
+            && !self.history.search.is_round_over()
             && !output.is_full()
             && let Some(record) = self.waiting.pop_front()
         {
@@ -129,7 +149,8 @@ impl Outgoing {
                 output.dead_letters.push((record, Refusal::skipped()));
             } else if let Some((_, refusal)) = self.history.at_fault.take_if(|(at, _)| *at == position) {
                 output.dead_letters.push((record, refusal));
-            } else if self.history.suspects.waits(position) {
+            } else if position <= self.history.search.cursor() && !self.history.search.has_last_try(position)
+            {
                 self.suspects.insert(position, record);
                 self.is_moving = false;
             } else {
@@ -196,7 +217,7 @@ impl Outgoing {
     /// Ends the handshake of a message that the broker will not get.
     pub(super) fn leave_out(&mut self, record: &Record, reason: ReasonCode, output: &mut BridgeOutput) {
         let packet_id = record.delivery.packet_id;
-        self.history.suspects.forget(record.position());
+        self.history.search.forget(|first| first == record.position());
         self.is_moving |= reason.is_error() && self.suspects.is_empty();
         // The broker may hold this identifier since an earlier connection. Only PUBREL frees it.
         if record.delivery.dup && record.message.qos.min(self.connack.maximum_qos) == QoS::ExactlyOnce {
@@ -250,7 +271,7 @@ impl Outgoing {
         );
         // The rejection has freed the packet identifier at the other broker, so a retry has no DUP flag.
         (record.delivery.dup, self.is_moving) = (false, false);
-        match self.history.suspects.rejected(record.position(), rejection) {
+        match self.history.rejected(record.position(), rejection) {
             Some(refusal) => output.dead_letters.push((record, refusal)),
             None => self.suspects.extend([(record.position(), record)]),
         }
@@ -258,11 +279,8 @@ impl Outgoing {
 
     fn succeeded(&mut self, position: u64) {
         (self.received, self.is_moving) = (self.received.max(position), true);
-        if self.history.suspects.succeeded(position) {
-            let later = self.suspects.split_off(&position);
-            let earlier = std::mem::replace(&mut self.suspects, later);
-            self.put_back(earlier);
-        }
+        self.history.search.succeeded(position);
+        self.put_back();
     }
 
     /// Whether rejected messages are waiting, and no later message is in flight to test the broker.
@@ -273,9 +291,13 @@ impl Outgoing {
     /// Called when no new message has arrived after a rejection. Makes the only rejected message a dead letter if its error allows that;
     /// otherwise returns why the link is stalled.
     pub(super) fn no_later_message(&mut self, output: &mut BridgeOutput) -> Option<Stall> {
-        let (position, refusal) = match self.history.suspects.guess() {
+        let (position, refusal) = match self.history.search.guess() {
             Some((position, rejection)) => (position, rejection.into_refusal()),
-            None => return self.history.suspects.explain(),
+            None if let Some(why) = self.history.search.explain() => return Some(why),
+            None => {
+                self.try_again();
+                return None;
+            }
         };
         output.dead_letters.extend(self.suspects.remove(&position).map(|record| (record, refusal)));
         None
@@ -283,13 +305,12 @@ impl Outgoing {
 
     /// Puts the rejected messages back at the front of the send queue.
     pub(super) fn try_again(&mut self) {
-        self.history.suspects.pause();
-        let suspects = std::mem::take(&mut self.suspects);
-        self.put_back(suspects);
+        self.history.search.end_round();
+        self.put_back();
     }
 
-    fn put_back(&mut self, records: BTreeMap<u64, Record>) {
-        for record in records.into_values().rev() {
+    fn put_back(&mut self) {
+        for record in std::mem::take(&mut self.suspects).into_values().rev() {
             self.waiting_bytes += record.message.size() as usize;
             self.waiting.push_front(record);
         }
@@ -320,7 +341,7 @@ impl Outgoing {
         }
         let ends = if history.ended_at.0 == first { history.ended_at.1 + 1 } else { 1 };
         history.ended_at = (first, ends);
-        if ends < ENDS && !(is_careful && history.suspects.has_last_try(first)) {
+        if ends < ENDS && !(is_careful && history.search.has_last_try(first)) {
             return history;
         }
         history.ended_at = (0, 0);
@@ -330,10 +351,8 @@ impl Outgoing {
             } else {
                 "the other broker does not answer"
             };
-            history.at_fault = history
-                .suspects
-                .rejected(first, Rejection::new(Hint::Open, answer))
-                .map(|refusal| (first, refusal));
+            history.at_fault =
+                history.rejected(first, Rejection::new(Hint::Open, answer)).map(|refusal| (first, refusal));
         }
         // Also send the messages after the suspected one singly.
         history.careful_until = last + WINDOW_BEFORE_V5 as u64;

@@ -9,6 +9,7 @@ mod errors;
 mod outputs;
 mod patience;
 mod plant;
+mod progress;
 mod tenants;
 mod values;
 

@@ -27,7 +27,7 @@ fn run(
     mut status: impl FnMut(&[u64], Duration) -> u16,
 ) -> Outcome {
     let (mut outcome, mut history, mut open) =
-        (Outcome::default(), BatchHistory::with_patience(patience), BTreeSet::from_iter(1..=count));
+        (Outcome::default(), BatchHistory::new(patience, Default::default()), BTreeSet::from_iter(1..=count));
     while !open.is_empty() {
         let mut batches = Batches::new(None, Default::default(), history, batch);
         open.iter()
@@ -138,5 +138,5 @@ fn retry_after_for_an_always_failing_device_is_ignored_after_the_maximum_wait() 
 #[test]
 fn failing_message_is_retried_before_the_next_one_is_sent() {
     let outcome = run(Duration::ZERO, 3, 1, |positions, _| if positions == [3] { 200 } else { 500 });
-    assert_eq!(outcome.requests[..8], [1, 1, 1, 1, 2, 2, 2, 3]);
+    assert_eq!(outcome.requests[..7], [1, 1, 1, 2, 2, 2, 3]);
 }

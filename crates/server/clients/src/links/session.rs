@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::LINK_WINDOW_BYTES;
 use quartet_broker::{
     Ack, Acknowledge, Broker, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
     MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
     Timestamp,
 };
+use quartet_broker::{LINK_WINDOW_BYTES, LinkDelivery, QueuedAhead, SessionSlot};
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
 use quartet_host::thread::{BlockingWork, spawn_blocking};
@@ -22,7 +22,7 @@ use quartet_link::sparkplug::Scope;
 use quartet_link::{Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
-use quartet_replica::Urgency;
+use quartet_replica::{Replica, Urgency};
 
 use crate::connection_task::disconnect;
 use crate::context::ClientContext;
@@ -99,16 +99,14 @@ impl TakenLink {
         Ok(())
     }
 
-    fn find_tenants(&self, events: &mut [SessionEvent]) {
+    fn find_tenants<'a>(&self, records: impl Iterator<Item = &'a mut Record>) {
+        if !self.finds_tenants {
+            return;
+        }
         self.context.replica.read(|broker| {
-            for event in events {
-                if let SessionEvent::Record(record) = event {
-                    record.tenant_since = broker.tenant_since(
-                        Some(self.link.slot),
-                        &record.message.topic,
-                        record.delivery.time,
-                    );
-                }
+            for record in records {
+                record.tenant_since =
+                    broker.tenant_since(Some(self.link.slot), &record.message.topic, record.delivery.time);
             }
         });
     }
@@ -150,6 +148,45 @@ impl TakenLink {
             reader_window: None,
         })
     }
+}
+
+fn record(replica: &Replica, delivery: LinkDelivery, mut message: Arc<Message>) -> Record {
+    if let (None, Some(era)) = (message.id, replica.era()) {
+        let id = message.id_at(delivery.handle, era);
+        Arc::make_mut(&mut message).id = Some(id);
+    }
+    Record { delivery, message, context: None, is_key_judged: replica.uses_keys(), tenant_since: None }
+}
+
+/// Reads queued messages of a link, up to the first that is gone. It blocks.
+fn read_ahead(replica: &Replica, link: SessionSlot, after: u64) -> Option<Vec<Record>> {
+    let (first, queued) = replica.read(|broker| broker.inspect().queued_ahead(link, after, READ as u16))?;
+    let items = match queued {
+        QueuedAhead::Here(items) => items,
+        QueuedAhead::OnDisk(request) => replica.items(request).ok()?,
+    };
+    let messages = replica.find_messages(&Vec::from_iter(items.iter().map(|item| item.handle)));
+    let deliveries = replica.read(|broker| {
+        Vec::from_iter((first..).zip(items).map(|(position, item)| {
+            LinkDelivery {
+                handle: item.handle,
+                packet_id: PacketId::MIN,
+                position,
+                time: broker.calendar().date_of(item.link_time),
+                dup: false,
+                message_expiry: item
+                    .expires_at
+                    .map(|at| u32::try_from(at.0.saturating_sub(broker.time().0) / 1000).unwrap_or(u32::MAX)),
+            }
+        }))
+    });
+    Some(
+        deliveries
+            .into_iter()
+            .zip(messages)
+            .map_while(|(delivery, message)| Some(record(replica, delivery, message?)))
+            .collect(),
+    )
 }
 
 /// Returns a large message as one copy shared by all its readers. A link limits how much it reads, so the memory is charged to the node's
@@ -202,19 +239,9 @@ impl LinkSession for TakenLink {
                 .map(|item| match item {
                     // A message can be missing only if a newer owner of the link has acknowledged it, so this node has lost the link.
                     MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
-                        let mut message = message.ok_or(LinkLost)?;
+                        let message = message.ok_or(LinkLost)?;
                         self.largest = self.largest.max(message.size());
-                        if let (None, Some(era)) = (message.id, replica.era()) {
-                            let id = message.id_at(delivery.handle, era);
-                            Arc::make_mut(&mut message).id = Some(id);
-                        }
-                        Ok(SessionEvent::Record(Record {
-                            delivery,
-                            message,
-                            context: None,
-                            is_key_judged: replica.uses_keys(),
-                            tenant_since: None,
-                        }))
+                        Ok(SessionEvent::Record(record(&replica, delivery, message)))
                     }
                     MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
                     MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => {
@@ -222,9 +249,10 @@ impl LinkSession for TakenLink {
                     }
                 })
                 .collect::<Result<_, _>>()?;
-            if self.finds_tenants {
-                self.find_tenants(&mut events);
-            }
+            self.find_tenants(events.iter_mut().filter_map(|event| match event {
+                SessionEvent::Record(record) => Some(record),
+                SessionEvent::Answer(_) => None,
+            }));
             // Prefetch the next messages from disk while the target processes this batch.
             if self.reading.is_none() && !self.connection.items.is_empty() {
                 self.reading = Some(start_reading(&self.context, &self.connection.items));
@@ -238,6 +266,19 @@ impl LinkSession for TakenLink {
             packet.handle().is_none().then(|| vec![SessionEvent::Answer(packet.clone())])
         };
         Box::pin(async move { self.connection.pick(answer).await.ok_or(LinkLost) })
+    }
+
+    fn look_ahead(&mut self, after: u64) -> BoxFuture<'_, Vec<Record>> {
+        let (replica, link) = (self.context.replica.clone(), self.link.slot);
+        Box::pin(async move {
+            let mut records = spawn_blocking(move || read_ahead(&replica, link, after))
+                .await
+                .ok()
+                .flatten()
+                .unwrap_or_default();
+            self.find_tenants(records.iter_mut());
+            records
+        })
     }
 
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage> {

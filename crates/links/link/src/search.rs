@@ -1,0 +1,188 @@
+//! Finds out whether messages or their target are at fault.
+//!
+//! A message that is rejected alone is only a *suspect*. It is at fault if a later message succeeds, and it then fails again. While all
+//! messages fail, they wait, and the link searches for one that succeeds. It does so in *rounds*, with a pause between them:
+//!
+//! ```text
+//!   the first suspect ──► a few other suspects, in turn ──► messages that were never tried
+//! ```
+//! Each round goes on where the last one has ended. So a good message is reached after a fixed number of tries for each bad one, and a
+//! broken target is not flooded. The state is a few positions, however many messages fail.
+
+use std::ops::Range;
+
+use quartet_broker::{Mutants, mutant};
+use serde::{Deserialize, Serialize};
+
+use crate::error::Stall;
+use crate::{Hint, Refusal, Rejection};
+
+/// The most suspects that one round tries again. They are the whole load on a target that stays broken.
+const MOST_AGAIN: usize = 64;
+
+/// The most suspects that a single success during an apparent outage can cost.
+const FEW: u64 = 3;
+
+/// How far a search has come. A link stores this, so that another node can go on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchMark {
+    /// The open messages up to this position are suspects.
+    tried: u64,
+    /// The suspects after `start` are the next to be tried again. At `end` that begins anew.
+    again: Range<u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Search {
+    pub(crate) mark: SearchMark,
+    /// The suspects before this position have seen a later success, and get their last tries.
+    proven: u64,
+    /// The suspects before this position have seen an earlier success too.
+    proven_before: u64,
+    round: Round,
+    /// The number of rounds since a message last succeeded.
+    rounds: u32,
+    /// Whether the search has come to the end of the link's window since a message last succeeded.
+    pub(crate) has_run_out: bool,
+    /// Whether `guess` has blamed a message since one last succeeded.
+    has_guessed: bool,
+    pub(crate) mutants: Mutants,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Round {
+    first: Option<(u64, Rejection)>,
+    /// The round goes on with the first open message after this position.
+    cursor: u64,
+    /// The number of rejected messages.
+    messages: usize,
+    /// The number of failed steps. A database judges a whole batch in one.
+    steps: usize,
+}
+
+impl Search {
+    /// Records the rejection of a single message. Returns a refusal if that was its last try. Otherwise [`step`](Self::step) must follow.
+    pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
+        if self.has_last_try(position) || mutant!(self.mutants, BlamedAtFirstFailure) {
+            return Some(rejection.into_refusal());
+        }
+        self.round.first.get_or_insert((position, rejection));
+        self.round.messages += 1;
+        self.pass(position);
+        None
+    }
+
+    /// Moves a running round past this position.
+    pub(crate) fn pass(&mut self, position: u64) {
+        if self.round.first.is_some() {
+            self.round.cursor = self.round.cursor.max(position);
+            self.mark.tried = self.mark.tried.max(position);
+        }
+    }
+
+    /// Counts a try that has left a suspect, and moves on to the next part of the round.
+    pub(crate) fn step(&mut self) {
+        let (share, SearchMark { tried, again }) = (self.share_of_suspects(), &mut self.mark);
+        let Round { cursor, steps, .. } = &mut self.round;
+        if *steps == 0 && again.is_empty() {
+            *again = *cursor..*tried;
+        }
+        if *steps <= share {
+            again.start = again.start.max(*cursor);
+            *cursor = if *steps == share { *tried } else { again.start };
+        }
+        *steps += 1;
+    }
+
+    /// Records a success. Earlier suspects get their last tries. Later ones are no suspects any more, since the target has changed.
+    pub(crate) fn succeeded(&mut self, position: u64) {
+        *self = Self {
+            mark: SearchMark { tried: self.mark.tried.min(position.saturating_sub(1)), again: 0..0 },
+            proven: position,
+            proven_before: self.proven_before.min(position),
+            mutants: self.mutants,
+            ..Self::default()
+        };
+    }
+
+    /// Makes the suspect at `position` wait for a second success, unless it has seen two. `has_later` says whether a message after a
+    /// position can give one. If none can, one success is enough for a few suspects.
+    pub(crate) fn ask_second_success(&mut self, position: u64, has_later: impl FnOnce(u64) -> bool) {
+        if position >= self.proven_before && (self.proven - position > FEW || has_later(self.proven)) {
+            self.proven_before = std::mem::take(&mut self.proven);
+        }
+    }
+
+    /// Begins the round anew if its first suspect is among the messages that `is_gone` names.
+    pub(crate) fn forget(&mut self, is_gone: impl FnOnce(u64) -> bool) {
+        if self.round.first.as_ref().is_some_and(|(first, _)| is_gone(*first)) {
+            self.round = Round::default();
+        }
+    }
+
+    /// The next message to try is the first open one after this position.
+    pub(crate) fn cursor(&self) -> u64 {
+        self.round.cursor
+    }
+
+    /// Whether the open message at `position` has been rejected alone.
+    pub(crate) fn is_suspect(&self, position: u64) -> bool {
+        position <= self.mark.tried
+    }
+
+    pub(crate) fn tried(&self) -> u64 {
+        self.mark.tried
+    }
+
+    pub(crate) fn has_last_try(&self, position: u64) -> bool {
+        self.is_suspect(position) && position < self.proven
+    }
+
+    pub(crate) fn is_round_over(&self) -> bool {
+        self.round.steps >= self.round_length()
+    }
+
+    /// The number of steps in this round. Rounds grow, but stay short where the error suggests an outage.
+    fn round_length(&self) -> usize {
+        match self.round.first.as_ref().map(|(_, rejection)| rejection.hint) {
+            Some(hint) if hint.is_costly() => 3,
+            Some(Hint::Busy(_)) => 4 << self.rounds.min(4),
+            _ => 8 << self.rounds.min(9),
+        }
+    }
+
+    fn share_of_suspects(&self) -> usize {
+        (self.round_length() / 4).clamp(1, MOST_AGAIN)
+    }
+
+    /// Called when no later message is at hand. If [its hint](Hint::Message) allows that, the only suspect gets its last tries anyway, and
+    /// is returned.
+    pub(crate) fn guess(&mut self) -> Option<(u64, Rejection)> {
+        self.has_run_out |= !self.is_round_over();
+        if self.round.steps <= self.share_of_suspects() {
+            self.mark.again = 0..0;
+        }
+        let (position, rejection) = self.round.first.clone()?;
+        let is_alone = self.round.messages == 1 && rejection.hint == Hint::Message;
+        if !is_alone || std::mem::replace(&mut self.has_guessed, true) {
+            return None;
+        }
+        (self.proven, self.round) = (position + 1, Round::default());
+        Some((position, rejection))
+    }
+
+    /// Blames the target for now. The next round begins with the first suspect.
+    pub(crate) fn end_round(&mut self) {
+        self.rounds += u32::from(std::mem::take(&mut self.round).first.is_some());
+        self.proven = 0;
+    }
+
+    /// Describes why the link is stalled. `None` if no message has failed in this round.
+    pub(crate) fn explain(&self) -> Option<Stall> {
+        let (position, Rejection { answer, .. }) = self.round.first.clone()?;
+        Some(match self.round.messages {
+            1 => Stall::OneSuspect { answer, position },
+            count => Stall::AllFail { answer, position, count },
+        })
+    }
+}
