@@ -8,7 +8,7 @@
 //!   [properties] length, bytes as in a packet
 //!   payload    length, bytes
 //!   [publisher] client id and user, each length and bytes
-//!   [saved]    is-republished(1) date; a saved message has its publisher and this, with bit 6 and without bit 5
+//!   [more]     flags(1) [date] [key(16)]; a saved or keyed message has its publisher and this, with bit 6 and without bit 5
 //!   [id]       era(6) number
 //! ```
 
@@ -16,7 +16,7 @@ use alloc::sync::Arc;
 use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{Era, Message, MessageId, PublishedBy, Timestamp};
+use quartet_broker::{Era, Message, MessageId, PublishKey, PublishedBy, Timestamp};
 use quartet_packet::{PublishProperties, QoS};
 
 use crate::reader::{Malformed, Reader};
@@ -28,6 +28,11 @@ const PROPERTIES: u8 = 1 << 4;
 const PUBLISHER: u8 = 1 << 5;
 const REPUBLISHED: u8 = 1 << 6;
 const ID: u8 = 1 << 7;
+
+/// The flags that follow the publisher. Before cluster version 7 there was only the first.
+const MORE_REPUBLISHED: u8 = 1;
+const MORE_UNDATED: u8 = 1 << 1;
+const MORE_KEYED: u8 = 1 << 2;
 
 /// Appends a message to `out`.
 pub fn encode_message(message: &Message, out: &mut BytesMut) {
@@ -47,13 +52,14 @@ pub fn decode_message(bytes: Bytes) -> Result<Message, Malformed> {
 
 pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
     let Message { topic, qos, retain, message_expiry, properties, payload, published_by, id } = message;
+    let has_more = published_by.as_ref().is_some_and(|by| by.saved_at.is_some() || by.key.is_some());
     let mut flags = qos.value();
     for (set, flag) in [
         (*retain, RETAIN),
         (message_expiry.is_some(), EXPIRY),
         (!properties.is_empty(), PROPERTIES),
-        (published_by.is_some() && message.saved_at().is_none(), PUBLISHER),
-        (published_by.as_ref().is_some_and(|by| by.is_republished || by.saved_at.is_some()), REPUBLISHED),
+        (published_by.is_some() && !has_more, PUBLISHER),
+        (published_by.as_ref().is_some_and(|by| by.is_republished || has_more), REPUBLISHED),
         (id.is_some(), ID),
     ] {
         if set {
@@ -72,9 +78,13 @@ pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
     if let Some(by) = published_by {
         out.bytes(by.client_id.as_bytes());
         out.bytes(by.user.as_bytes());
-        if let Some(date) = by.saved_at {
-            out.bool(by.is_republished);
-            out.u64(date.0);
+        if has_more {
+            let flag = |is_set, flag| if is_set { flag } else { 0 };
+            out.u8(flag(by.is_republished, MORE_REPUBLISHED)
+                | flag(by.saved_at.is_none(), MORE_UNDATED)
+                | flag(by.key.is_some(), MORE_KEYED));
+            by.saved_at.iter().for_each(|date| out.u64(date.0));
+            by.key.iter().for_each(|key| out.raw(&key.0));
         }
     }
     if let Some(MessageId { era, number }) = id {
@@ -109,11 +119,22 @@ pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
         None
     } else {
         let (client_id, user) = (reader.string()?, reader.string()?);
-        let (is_republished, saved_at) = match flags & PUBLISHER {
-            0 => (reader.bool()?, Some(Timestamp(reader.u64()?))),
-            _ => (flags & REPUBLISHED != 0, None),
+        let more = match flags & PUBLISHER {
+            0 => reader.u8()?,
+            _ => MORE_UNDATED | u8::from(flags & REPUBLISHED != 0),
         };
-        Some(Arc::new(PublishedBy { client_id, user, is_republished, saved_at }))
+        if more & !(MORE_REPUBLISHED | MORE_UNDATED | MORE_KEYED) != 0 {
+            return Err(reader.malformed("an unknown flag of a publisher"));
+        }
+        let saved_at = if more & MORE_UNDATED == 0 { Some(Timestamp(reader.u64()?)) } else { None };
+        let key = if more & MORE_KEYED == 0 { None } else { Some(PublishKey(reader.array()?)) };
+        Some(Arc::new(PublishedBy {
+            client_id,
+            user,
+            is_republished: more & MORE_REPUBLISHED != 0,
+            saved_at,
+            key,
+        }))
     };
     let id =
         if flags & ID == 0 { None } else { Some(MessageId { era: era(reader)?, number: reader.u64()? }) };
@@ -127,4 +148,21 @@ pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
         payload,
         published_by,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_of_a_message_encodes_to_the_expected_bytes() {
+        let bytes = b"\x41\x01t\x01p\x01c\x01u\x060123456789abcdef";
+        let read = message(&mut Reader::new("test", Bytes::from_static(bytes))).expect("a message");
+        let mut written = BytesMut::new();
+        put_message(&mut Writer::new(&mut written), &read);
+        assert_eq!(
+            (&written[..], read.published_by.and_then(|by| by.key)),
+            (&bytes[..], Some(PublishKey(*b"0123456789abcdef")))
+        );
+    }
 }

@@ -9,6 +9,7 @@ mod field;
 
 mod jq;
 mod json;
+pub(crate) mod keys;
 
 mod template;
 
@@ -27,6 +28,7 @@ use crate::url::choice;
 use crate::{LinkDefinition, Record};
 pub use field::{Field, FieldValue};
 pub(crate) use jq::Expression;
+use keys::Keys;
 pub use template::Template;
 
 /// Maximum number of parts into which one message is split. They are written in one transaction, or one log entry.
@@ -49,6 +51,19 @@ pub struct Shape {
     shows_deaths: bool,
     /// Whether Sparkplug messages of tenants become dead letters, because the target could not tell the tenants apart.
     pub refuses_tenants: bool,
+    pub(crate) keys: Keys,
+    pub(crate) deletions: Deletions,
+    /// Whether deletions bypass `--where` and `--body` even if jq does not fail on them.
+    passes_deletions: bool,
+}
+
+/// The messages that delete a value at the target.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Deletions {
+    #[default]
+    None,
+    EmptyRetained,
+    Empty,
 }
 
 /// The unit that a link writes: a whole message, one array element that `--each` has selected, or one Sparkplug metric.
@@ -58,6 +73,7 @@ pub struct Part<'a> {
     pub record: &'a Record,
     /// The number of the element or metric within its message, from 1. `None` if the part is the whole message.
     pub number: Option<usize>,
+    keys: &'a Keys,
     /// The payload as a jq value, parsed on first use.
     payload: &'a OnceCell<Result<Val, ContentError>>,
     element: Option<Element<'a>>,
@@ -98,6 +114,9 @@ impl Shape {
             body: parse("body", &definition.body)?,
             shows_deaths: false,
             refuses_tenants: false,
+            keys: Keys::default(),
+            deletions: Deletions::None,
+            passes_deletions: definition.pass_deletions,
             decodes: match (&definition.decode, &definition.each) {
                 (Some(_), Some(_)) => {
                     return Err(DefinitionError::DecodeWithEach);
@@ -121,19 +140,29 @@ impl Shape {
         [&self.condition, &self.each, &self.body].into_iter().flatten()
     }
 
-    /// Returns the shape to apply if the receiver retains messages. An empty retained message on which jq fails is passed on unchanged,
-    /// because it must delete the receiver's copy.
-    pub(crate) fn for_retaining(&self, record: &Record) -> &Self {
-        const PLAIN: &Shape = &Shape {
-            condition: None,
-            each: None,
-            body: None,
-            decodes: false,
-            shows_deaths: false,
-            refuses_tenants: false,
+    /// Whether the record must delete the target's value, although jq fails on it or would filter it out.
+    fn passes_unchanged(&self, record: &Record) -> bool {
+        let deletes = match self.deletions {
+            Deletions::None => false,
+            Deletions::EmptyRetained => record.message.retain,
+            Deletions::Empty => true,
         };
-        let is_deletion = record.message.retain && record.message.payload.is_empty() && self.each.is_none();
-        if is_deletion && self.apply(record, |_| Ok(((), 0))).is_err() { PLAIN } else { self }
+        deletes
+            && record.message.payload.is_empty()
+            && self.each.is_none()
+            && (self.passes_deletions || self.make_parts(record, |_| Ok(((), 0))).is_err())
+    }
+
+    fn part<'a>(&'a self, record: &'a Record, payload: &'a OnceCell<Result<Val, ContentError>>) -> Part<'a> {
+        Part {
+            record,
+            number: None,
+            keys: &self.keys,
+            payload,
+            element: None,
+            json: OnceCell::new(),
+            body: None,
+        }
     }
 
     /// Splits a record into parts and calls `make` on each, which returns an output and its size in bytes. Returns all outputs and their
@@ -144,14 +173,17 @@ impl Shape {
     pub fn apply<T>(
         &self,
         record: &Record,
-        make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
+        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
     ) -> Result<(Vec<T>, usize), ContentError> {
         if record.message.is_lost() || record.is_only_context() {
             return Ok((Vec::new(), 0));
         }
         // Catch panics, so that a bug here or in a library fails only this message and not the whole link.
-        catch_unwind(AssertUnwindSafe(|| self.make_parts(record, make)))
-            .unwrap_or(Err(ContentError::Panicked))
+        let work = || match self.passes_unchanged(record) {
+            true => make(&self.part(record, &OnceCell::new())).map(|(made, bytes)| (vec![made], bytes)),
+            false => self.make_parts(record, make),
+        };
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(ContentError::Panicked))
     }
 
     fn make_parts<T>(
@@ -160,14 +192,7 @@ impl Shape {
         mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
     ) -> Result<(Vec<T>, usize), ContentError> {
         let payload = OnceCell::new();
-        let part = |number, element| Part {
-            record,
-            number,
-            payload: &payload,
-            element,
-            json: OnceCell::new(),
-            body: None,
-        };
+        let part = |number, element| Part { number, element, ..self.part(record, &payload) };
         let (whole, mut all, mut sum) = (part(None, None), Vec::new(), 0);
         let (elements, growth): (Vec<_>, _) = match &self.each {
             _ if self.decodes => (

@@ -53,6 +53,10 @@ pub struct LinkDefinition {
     pub linger: Option<String>,
     /// How long messages wait for a target that reports temporary errors or fails intermittently, as in `15min`.
     pub patience: Option<String>,
+    /// Whether the target gets keys that stay the same over retries and restores, and message ids.
+    pub derive_keys: bool,
+    /// Whether a message that deletes a retained value or a Kafka key bypasses `where` and `body`.
+    pub pass_deletions: bool,
     /// PostgreSQL: the table.
     pub table: Option<String>,
     /// PostgreSQL: further columns, each `NAME[:TYPE]=FIELD`.
@@ -183,6 +187,7 @@ impl LinkDefinition {
     pub fn new_option(&self) -> Option<(String, u16)> {
         let is_local = self.to.starts_with("local:");
         let since = |name: &str| match name {
+            "derive_keys" | "pass_deletions" => Some(Capability::KeysAcrossLinks.since()),
             "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.since()),
             "decode" | "linger" => Some(Capability::LinkNotes.since()),
             _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),

@@ -5,10 +5,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quartet_broker::IDEMPOTENCY_KEY;
 use quartet_packet::PublishProperty;
 use serde_json::json;
 
 use crate::content::Body;
+use crate::content::keys::key_of_all;
 use crate::error::{ContentError, DefinitionError, UrlError};
 use crate::local::with_body;
 use crate::message_json::MessageJson;
@@ -63,6 +65,8 @@ pub struct HttpRequest {
     pub body: Bytes,
     /// Identifies the request's first message in the idempotency key: `POSITION`, or `POSITION.ELEMENT` for a split message.
     first: String,
+    /// The derived key of the request's first message, if the link derives keys.
+    key: Option<String>,
 }
 
 impl HttpPlan {
@@ -121,6 +125,14 @@ impl HttpPlan {
         })
     }
 
+    /// The operator's template for the header `Idempotency-Key`.
+    pub(crate) fn own_key(&self) -> Option<&Template> {
+        self.headers
+            .iter()
+            .rfind(|(name, _)| name.eq_ignore_ascii_case(IDEMPOTENCY_KEY))
+            .map(|(_, value)| value)
+    }
+
     pub(crate) fn reads_tenant(&self) -> bool {
         self.path.reads_tenant() || self.headers.iter().any(|(_, value)| value.reads_tenant())
     }
@@ -138,7 +150,7 @@ impl HttpPlan {
     /// # Errors
     /// The message's content gives no valid URL, header or line.
     pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), ContentError> {
-        let (record, body) = (part.record, part.body());
+        let (record, body, key) = (part.record, part.body(), part.key());
         let first = format!(
             "{}{}",
             record.position(),
@@ -151,10 +163,14 @@ impl HttpPlan {
             Format::Batch => {
                 let message = quartet_broker::Message {
                     message_expiry: record.message.message_expiry,
-                    ..with_body(record, body)
+                    ..with_body(part, body)
                 };
                 let mut message = json!(MessageJson::from(&message));
-                message["idempotency_key"] = format!("{stream}:{first}").into();
+                message["idempotency_key"] =
+                    key.clone().unwrap_or_else(|| format!("{stream}:{first}")).into();
+                if let Some(id) = part.sent_id() {
+                    message["message_id"] = id.into();
+                }
                 message["position"] = record.position().into();
                 message["time"] = record.time_text().into();
                 message.to_string().into()
@@ -175,7 +191,7 @@ impl HttpPlan {
             return Err(ContentError::UrlOrHeaderTooLong { max: LONGEST_FILLED });
         }
         let size = body.len() + lengths().sum::<usize>();
-        Ok((HttpRequest { path, headers, body, first }, size))
+        Ok((HttpRequest { path, headers, body, first, key }, size))
     }
 
     fn usual_type(&self, part: &Part<'_>, body: &Body) -> String {
@@ -223,9 +239,18 @@ impl HttpPlan {
                     [head.into_bytes(), bodies().join(&b','), tail.into_bytes()].concat().into()
                 }
             };
-            request
-                .headers
-                .push(("idempotency-key".to_owned(), format!("{stream}:{}-{}", request.first, last.first)));
+            // The operator's header counts only beside derived keys. An empty one would make all requests equal.
+            let own =
+                request.headers.extract_if(.., |(name, _)| name.eq_ignore_ascii_case(IDEMPOTENCY_KEY)).last();
+            let key = match (shares.iter().map(|share| share.key.as_deref()).collect::<Option<Vec<_>>>(), own)
+            {
+                (None, _) => format!("{stream}:{}-{}", request.first, last.first),
+                (Some(_), Some((_, own))) if !own.is_empty() => {
+                    request.first.split_once('.').map(|(_, number)| format!("{own}.{number}")).unwrap_or(own)
+                }
+                (Some(keys), _) => key_of_all(&keys),
+            };
+            request.headers.push((IDEMPOTENCY_KEY.to_owned(), key));
             Some(request)
         };
         shares.chunks(together).filter_map(request).collect()

@@ -116,7 +116,7 @@ impl KafkaPlan {
                 escaped => (plain.chars().take(LONGEST_TOPIC).collect(), Some(escaped)),
             },
         };
-        let message = with_body(part.record, part.body());
+        let message = with_body(part, part.body());
         let value = Some(message.payload.clone()).filter(|value| !value.is_empty() || !self.has_tombstones);
         let (key, time) = (self.key.fill(part, |value| value)?, part.record.date());
         let record = KafkaRecord { topic, escaped_topic, key, value, headers: headers(part, &message), time };
@@ -142,6 +142,7 @@ fn headers(part: &Part<'_>, message: &Message) -> Vec<(String, Bytes)> {
         text("mqtt.qos", message.qos.value().to_string()),
     ];
     headers.extend(part.number.map(|number| text("quartet.element", number.to_string())));
+    headers.extend(part.sent_id().map(|id| text("quartet.message_id", id)));
     headers.extend(message.retain.then(|| text("mqtt.retain", "true".to_owned())));
     headers.extend(
         part.record.message.message_expiry.map(|seconds| text("mqtt.message_expiry", seconds.to_string())),

@@ -29,6 +29,7 @@ mod record;
 mod search;
 pub mod sparkplug;
 mod url;
+mod warnings;
 
 pub use batches::{Answer, BatchHistory, BatchStep, Batches, Disposition};
 pub use content::{Field, FieldValue, Part, Shape, Template};

@@ -9,7 +9,7 @@ use quartet_packet::{QoS, Topic};
 use crate::content::{Body, MAXIMUM_PARTS};
 use crate::error::{ContentError, DefinitionError, TopicError};
 use crate::kafka::KEY_PROPERTY;
-use crate::{Field, LinkDefinition, Record, Shape, Template};
+use crate::{Field, LinkDefinition, Part, Record, Shape, Template};
 
 /// The settings with which a link publishes messages in this cluster.
 #[derive(Clone, Debug)]
@@ -80,7 +80,7 @@ impl LocalPlan {
             return Ok((Vec::new(), 0));
         }
         let published_by = self.republishes.then(|| Arc::new(PublishedBy { is_republished: true, ..by }));
-        let shape = if self.retains { shape.for_retaining(record) } else { shape };
+
         let mut made = 0;
         shape.apply(record, |part| {
             made += 1;
@@ -98,24 +98,25 @@ impl LocalPlan {
                 original.qos.min(self.maximum_qos),
                 original.retain && self.retains && !is_certificate,
             );
-            let message = Message {
-                topic,
-                qos,
-                retain,
-                published_by: published_by.clone(),
-                ..with_body(record, part.body())
-            };
+            let mut published_by = published_by.clone();
+            if let Some((by, key)) = published_by.as_mut().zip(part.republished_key()) {
+                Arc::make_mut(by).key = Some(key);
+            }
+            let message = Message { topic, qos, retain, published_by, ..with_body(part, part.body()) };
             let size = message.size() as usize;
             Ok((message, size))
         })
     }
 }
 
-/// The message of a record with another payload, and without the properties that describe the old one.
-pub(crate) fn with_body(record: &Record, body: Body) -> Message {
+/// The message of a part with another payload, and without the properties that describe the old one.
+pub(crate) fn with_body(part: &Part<'_>, body: Body) -> Message {
     use quartet_packet::PublishProperty::{ContentType, PayloadFormatIndicator};
-    let message =
-        Message { message_expiry: record.delivery.message_expiry, ..Message::clone(&record.message) };
+    let message = Message {
+        message_expiry: part.record.delivery.message_expiry,
+        properties: part.properties(),
+        ..Message::clone(&part.record.message)
+    };
     if matches!(body, Body::Payload(_)) {
         return message;
     }

@@ -36,6 +36,8 @@ pub struct MqttPlan {
     pub maximum_qos: QoS,
     /// Whether messages keep their RETAIN flag on the way out.
     pub retains: bool,
+    /// Whether the link asks another Quartet for message ids, by which it knows each resend.
+    pub asks_for_ids: bool,
     /// A topic at the other broker whose payload is `1` while the link is connected, and `0` otherwise.
     pub state_topic: Option<Topic>,
 }
@@ -66,6 +68,7 @@ impl MqttPlan {
         Ok(Self {
             maximum_qos: maximum_qos(definition)?,
             retains: !definition.no_retain,
+            asks_for_ids: definition.derive_keys,
             state_topic: state_topic.map_err(|problem| DefinitionError::InvalidStateTopic { problem })?,
             subscriptions: disjoint(&remote_filters),
             retired: filters(&definition.retired_filters, None)?,
@@ -83,9 +86,9 @@ impl MqttPlan {
     /// # Errors
     /// The link's definition cannot be applied to the record's content or topic.
     pub fn message(&self, shape: &Shape, record: &Record) -> Result<Option<Message>, ContentError> {
-        let shape = if self.retains { shape.for_retaining(record) } else { shape };
-        let Some(body) = shape.apply(record, |part| Ok((part.body(), 0)))?.0.pop() else { return Ok(None) };
-        let message = with_body(record, body);
+        let Some(message) = shape.apply(record, |part| Ok((with_body(part, part.body()), 0)))?.0.pop() else {
+            return Ok(None);
+        };
         let topic = with_prefix(&message.topic, &self.local_prefix, &self.remote_prefix)
             .ok_or(ContentError::InvalidRemoteTopic)?;
         Ok(Some(Message {

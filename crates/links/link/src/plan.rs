@@ -5,7 +5,8 @@ use std::time::Duration;
 use quartet_broker::Capability;
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
-use crate::content::Expression;
+use crate::content::keys::{Derive, Keys};
+use crate::content::{Deletions, Expression};
 use crate::error::DefinitionError;
 use crate::http::{Format, HttpPlan};
 use crate::kafka::{KafkaPlan, KafkaSourcePlan};
@@ -104,6 +105,12 @@ impl LinkPlan {
         }
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
         let mut shape = Shape::new(&definition)?;
+        shape.keys = Keys { derive: derive(&definition, &target)?, link: name.to_owned() };
+        shape.deletions = match kind {
+            "mqtt" | "local" if !definition.no_retain => Deletions::EmptyRetained,
+            "kafka" if definition.kafka_tombstones => Deletions::Empty,
+            _ => Deletions::None,
+        };
         // Sparkplug metrics of tenants need a tenant column: their rows have no topic, and two tenants may have edge nodes with equal
         // names.
         shape.refuses_tenants = shape.decodes
@@ -119,6 +126,20 @@ impl LinkPlan {
             batch,
             target,
         })
+    }
+
+    /// Applies what depends on how the link was added: under which name, and at which cluster version.
+    pub fn added_as(&mut self, first_name: &str, cluster_version: u16) {
+        first_name.clone_into(&mut self.shape.keys.link);
+        if matches!(self.target, TargetPlan::Mqtt(_)) && Capability::KeysAcrossLinks.is_in(cluster_version) {
+            self.shape.keys.derive = Derive::ForBroker;
+        }
+    }
+
+    /// Whether the target keeps the link's retained messages.
+    #[must_use]
+    pub fn retains(&self) -> bool {
+        self.shape.deletions == Deletions::EmptyRetained
     }
 
     /// Extra checks for a new definition: rejects a jq expression or a URL that would not behave as written. Links that an earlier release
@@ -250,6 +271,7 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), Definiti
         "header_secrets" | "headers" | "format" | "method" | "content_type" | "url_secret" => kind == "http",
         "decode" => !matches!(kind, "mqtt" | "from"),
         "linger" | "patience" => matches!(kind, "postgresql" | "kafka" | "http"),
+        "pass_deletions" => matches!(kind, "mqtt" | "local" | "kafka"),
         "batch" | "each" => kind != "mqtt",
         "body" => kind != "postgresql",
         "filters" | "from_stream" | "since" => kind != "from",
@@ -260,6 +282,22 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), Definiti
         Some(option) => Err(DefinitionError::ForeignOption { link, option: option.replace('_', " ") }),
         None => Ok(()),
     }
+}
+
+fn derive(definition: &LinkDefinition, target: &TargetPlan) -> Result<Derive, DefinitionError> {
+    let makes_new_messages =
+        definition.each.is_some() || definition.decode.is_some() || definition.body.is_some();
+    Ok(match target {
+        TargetPlan::Local(_) | TargetPlan::FromKafka(_) if makes_new_messages || definition.derive_keys => {
+            Derive::Here
+        }
+        _ if !definition.derive_keys => Derive::Never,
+        TargetPlan::Mqtt(_) => Derive::ForBroker,
+        TargetPlan::Http(plan) if plan.own_key().is_some_and(|key| key.constant().is_some()) => {
+            return Err(DefinitionError::ConstantKey);
+        }
+        _ => Derive::Always,
+    })
 }
 
 fn linger(definition: &LinkDefinition, target: &TargetPlan) -> Result<Duration, DefinitionError> {

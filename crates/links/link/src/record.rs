@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quartet_broker::{
-    Ack, AckKind, LinkDelivery, Message, MessageHandle, Namespace, ServerPacket, Timestamp, Undelivered,
+    Ack, AckKind, IdMask, LinkDelivery, Message, MessageHandle, Namespace, ServerPacket, Timestamp,
+    Undelivered,
 };
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_packet::{PacketId, ReasonCode, Topic};
@@ -34,6 +35,8 @@ pub struct Record {
     /// When the topic's tenant was created, or `None` if the topic has no tenant. Older messages belong to an earlier tenant with the same
     /// name.
     pub tenant_since: Option<Timestamp>,
+    /// Set if the link writes ids as the tenant's clients see them.
+    pub id_mask: Option<IdMask>,
 }
 
 impl Record {
@@ -47,7 +50,14 @@ impl Record {
             context: None,
             is_key_judged: false,
             tenant_since: None,
+            id_mask: None,
         }
+    }
+
+    /// The message's id as text.
+    pub(crate) fn id(&self) -> Option<String> {
+        let id = self.message.id?.to_string();
+        Some(self.id_mask.map(|mask| mask.hide(&id)).unwrap_or(id))
     }
 
     /// The name of the tenant that owns the message's topic, if any.

@@ -55,6 +55,8 @@ pub(crate) struct LinkDefinition {
     patience: Option<String>,
     decode: Option<String>,
     rebirth: Option<bool>,
+    derive_keys: Option<bool>,
+    pass_deletions: Option<bool>,
     no_seq_check: Option<bool>,
     table: Option<String>,
     kafka_topic: Option<String>,

@@ -143,6 +143,7 @@ impl NodeProcess {
                     message: message.into_message(),
                     context: None,
                     is_key_judged: false,
+                    id_mask: None,
                     tenant_since: None,
                 });
             }

@@ -35,7 +35,7 @@ use crate::values::receiver::SessionSlot;
 use crate::values::settings::WhenPublishDenied;
 
 impl Publish {
-    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+    pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
@@ -79,6 +79,9 @@ impl Publish {
                 }
                 KeyVerdict::Refuse(reason) => (PublishVerdict::Refuse(reason), None),
             };
+        if let Some(keyed) = new_key {
+            broker.note_key(keyed, Some(self.session), &mut self.message);
+        }
         let is_retained = self.message.retain;
         let accepted = match verdict {
             PublishVerdict::Refuse(reason) => Err(reason),

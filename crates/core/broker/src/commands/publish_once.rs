@@ -133,7 +133,7 @@ impl PublishOnce {
         broker.store.publish_keys.earlier.get(self.key).filter(is_own)
     }
 
-    fn publish_keyed(self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+    fn publish_keyed(mut self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
         if let Err(refusal) = broker.try_key(keyed) {
             if self.scope != KeyScope::Unkeyed {
                 broker.count_key_refusal(refusal);
@@ -144,6 +144,7 @@ impl PublishOnce {
                 KeyRefusal::NoRoom => PublishOutcome::TooManyKeys,
             };
         }
+        broker.note_key(keyed, None, &mut self.message);
         let outcome = self.publish(broker, effects);
         if outcome == PublishOutcome::Published {
             broker.use_key(keyed);

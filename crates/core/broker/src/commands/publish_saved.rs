@@ -69,7 +69,10 @@ impl SavedMessage {
             Err(KeyRefusal::NoRoom) => return SavedOutcome::Waits(None),
             Err(KeyRefusal::Repeated | KeyRefusal::OtherContent) => None,
         };
-        let Self { mut message, has_known_user, .. } = self;
+        let Self { mut message, has_known_user, key, .. } = self;
+        if let Some(keyed) = keyed.filter(|_| key.is_some()) {
+            broker.note_key(keyed, None, &mut message);
+        }
         let is_current = bring_up_to_date(&mut message, broker);
         let (outcome, is_delivered) = match keyed {
             None => (SavedOutcome::Repeated, false),

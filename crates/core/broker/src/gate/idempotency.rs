@@ -8,19 +8,18 @@
 //! Properties are not compared, because a program that repeats a message may give it a new trace id or expiry. A user that is removed and
 //! added again does not inherit its old keys.
 
-use core::hash::Hasher as _;
+use alloc::sync::Arc;
 use core::num::NonZeroU64;
-
-use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
 use crate::broker::Broker;
 use crate::stores::publish_keys::table::UNKEYED;
 use crate::stores::publish_keys::{KeyCounts, UsedKey};
 use crate::stores::user_usage::user;
-use crate::values::digest::length;
+use crate::values::capability::Capability;
 use crate::values::message::Message;
 use crate::values::message::key::PublishKey;
 use crate::values::publish::KeyRefusal;
+use crate::values::receiver::SessionSlot;
 
 /// The name of the user property that carries an idempotency key.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
@@ -131,6 +130,23 @@ impl Broker {
         self.store.publish_keys.table.insert(key, used, holder);
     }
 
+    /// Stores the key's hash with the message, if a link or a stream may take it. `publisher` is the session that publishes it.
+    pub(crate) fn note_key(&self, keyed: Keyed, publisher: Option<SessionSlot>, message: &mut Message) {
+        let receivers = &self.receivers;
+        if keyed.holder == UNKEYED
+            || !self.cluster.has(Capability::KeysAcrossLinks)
+            || receivers.links.is_empty()
+        {
+            return;
+        }
+        if let Some(session) = publisher.and_then(|slot| receivers.sessions.get(slot)) {
+            message.record_publisher(session.as_publisher());
+        }
+        if let Some(by) = &mut message.published_by {
+            Arc::make_mut(by).key = Some(keyed.key);
+        }
+    }
+
     pub(crate) fn count_key_refusal(&mut self, refusal: KeyRefusal) {
         let KeyCounts { repeated, conflicts, refused } = &mut self.store.publish_keys.counts;
         *match refusal {
@@ -161,12 +177,7 @@ impl Broker {
 
     /// Hashes `parts` with the cluster's seed. Clients do not know the seed, so they cannot construct collisions.
     fn hash(&self, parts: &[&[u8]]) -> PublishKey {
-        let mut hasher = SipHasher13::new_with_keys(self.cluster.seed, 0);
-        for part in parts {
-            hasher.write(&length(part.len()).to_le_bytes());
-            hasher.write(part);
-        }
-        PublishKey(hasher.finish128().as_u128().to_le_bytes())
+        PublishKey(u128::from(self.cluster.seed).to_le_bytes()).derive(parts)
     }
 }
 

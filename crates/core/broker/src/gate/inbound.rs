@@ -1,6 +1,7 @@
 //! The inbound gate: checks the user, bans, the ACL and the limits for every message that goes through the log.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
@@ -432,7 +433,7 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
         let session = publisher.session().and_then(|slot| self.receivers.sessions.get(slot));
-        message.published_by = session.map(Session::as_publisher).or(message.published_by);
+        message.published_by = message.published_by.or_else(|| session.map(Session::as_publisher));
         let login = if let Publisher::HttpUser(login) = publisher {
             Some(login)
         } else {
@@ -448,10 +449,15 @@ impl Broker {
     #[inline(always)]
     fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
         // A dead letter, a message that a link republishes, and the retained copy of a Sparkplug birth are new messages, so they must not
-        // keep the id of their original.
+        // keep the id or the key of their original. A link has derived a key of its own.
         message.id = message.id.filter(|_| {
             !matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. })
         });
+        if matches!(publisher, Publisher::DeadLetter | Publisher::Certificate { .. })
+            && let Some(by) = &mut message.published_by
+        {
+            Arc::make_mut(by).key = None;
+        }
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
             Publisher::System => FanOut::of_system(self, message),

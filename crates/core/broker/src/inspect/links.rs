@@ -6,7 +6,7 @@ use quartet_packet::{PacketId, Utf8String};
 
 use crate::receivers::inspector::Inspector;
 use crate::receivers::link::Link;
-use crate::receivers::link::notes::FIRST_NAME_NOTE;
+use crate::receivers::link::notes::{FIRST_NAME_NOTE, VERSION_NOTE};
 use crate::receivers::session::Session;
 use crate::values::connection_id::ConnectionId;
 use crate::values::digest::length;
@@ -21,6 +21,8 @@ pub struct LinkView {
     pub name: Utf8String,
     /// The name that the link was added with. Its target knows it by that name, also after a rename.
     pub first_name: Utf8String,
+    /// The cluster version at which the link was added; 0 before version 6.
+    pub added_in: u16,
     /// The link's definition and stored state.
     pub link: Link,
     /// The session that holds the link's queue.
@@ -93,6 +95,12 @@ impl Inspector<'_> {
                 .get(*slot, FIRST_NAME_NOTE)
                 .and_then(|first| str::from_utf8(first).ok()?.try_into().ok())
                 .unwrap_or_else(|| name.clone()),
+            added_in: self
+                .receivers
+                .notes
+                .get(*slot, VERSION_NOTE)
+                .and_then(|text| str::from_utf8(text).ok()?.parse().ok())
+                .unwrap_or(0),
             name: name.clone(),
             link: session.link.as_deref()?.clone(),
             slot: *slot,

@@ -206,7 +206,7 @@ impl Session {
 
     pub(crate) fn as_publisher(&self) -> Arc<PublishedBy> {
         let (client_id, user) = (self.client_id.clone(), self.principal.0.clone());
-        Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None })
+        Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None, key: None })
     }
 
     /// Whether a client of this user may connect to the session. Any user may claim an imported session whose user is unknown.

@@ -189,6 +189,8 @@ capabilities! {
     /// A job that keeps failing goes to the back of its queue. A link's dead letters have the link's exemptions from limits. A link can
     /// reserve positions, and expire the messages in its window.
     7 Progress,
+/// A message remembers the hash of its idempotency key for links. A link checks the keys of the messages that another broker resends.
+7 KeysAcrossLinks,
 }
 
 impl Capability {

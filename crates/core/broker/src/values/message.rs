@@ -15,6 +15,7 @@ use quartet_packet::{PublishProperties, QoS, Topic, Utf8String};
 
 use crate::values::collections::paged_map::NumberKey;
 use crate::values::message::id::MessageId;
+use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
 /// A message may be stored with its publisher's client id and user name. They count towards storage limits only beyond this many bytes,
@@ -61,6 +62,8 @@ pub struct PublishedBy {
     pub is_republished: bool,
     /// The original publication date, if the message was recovered from a failed site and republished after the failover.
     pub saved_at: Option<Timestamp>,
+    /// The hash of the cluster, the user, the topic and the idempotency key that the message has used. Links derive their keys from it.
+    pub key: Option<PublishKey>,
 }
 
 impl Message {

@@ -555,8 +555,14 @@ fn relay_command_encodes_to_the_expected_bytes() {
         properties: Default::default(),
         payload: "p".into(),
         published_by: Some(
-            PublishedBy { client_id: text("c"), user: text("u"), is_republished: true, saved_at: None }
-                .into(),
+            PublishedBy {
+                client_id: text("c"),
+                user: text("u"),
+                is_republished: true,
+                saved_at: None,
+                key: None,
+            }
+            .into(),
         ),
         id: None,
     };

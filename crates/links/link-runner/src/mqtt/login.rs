@@ -2,10 +2,13 @@
 
 use std::num::{NonZeroU16, NonZeroU32};
 
+use quartet_broker::MESSAGE_ID;
 use quartet_egress::websocket;
 use quartet_link::Host;
 use quartet_link::mqtt::MqttPlan;
-use quartet_packet::{ConnAck, Connect, Disconnect, Packet, QoS, ReasonCode, Utf8String, Will};
+use quartet_packet::{
+    ConnAck, Connect, Disconnect, Packet, QoS, ReasonCode, UserProperties, Utf8String, Will,
+};
 use tokio_util::either::Either;
 
 use super::UNANSWERED;
@@ -85,6 +88,10 @@ pub(super) fn connect(runner: &Runner, plan: &MqttPlan) -> Result<Connect, Failu
         ..Will::new(topic, "0".into())
     });
     if version.is_v5() {
+        if plan.asks_for_ids {
+            let pair = Utf8String::try_from(MESSAGE_ID).ok().zip(Utf8String::try_from("true").ok());
+            connect.user_properties = UserProperties::new(pair).unwrap_or_default();
+        }
         connect.session_expiry = Some(u32::MAX);
         connect.receive_maximum = NonZeroU16::new(UNANSWERED);
         connect.maximum_packet_size = NonZeroU32::new(runner.maximum_packet_size);

@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use quartet_broker::Message;
 use quartet_link::error::{ContentError, ValueError};
 use quartet_link::message_json::PropertiesJson;
 use quartet_link::{Disposition, Field, Hint, Part, Record, Refusal, Rejection, Shape};
@@ -34,11 +35,12 @@ pub(super) struct Rows {
     fields: Vec<Vec<Option<String>>>,
 }
 
-/// The values that are specific to one row. A record can become several rows, which share its position, topic and properties.
+/// The values that are specific to one row. A record can become several rows, which share its position and topic.
 struct Row {
     time: SystemTime,
     is_live: bool,
     payload: Option<Vec<u8>>,
+    properties: Option<String>,
     /// The values, or why one does not fit its column.
     values: Result<Vec<Option<String>>, ValueError>,
 }
@@ -51,18 +53,18 @@ impl Rows {
         let shape = with_deaths.as_ref().unwrap_or(shape);
         let Shaped { mut dispositions, parts } = Shaped::new(shape, records, |part| row(layout, part));
         let mut rows = Self { fields: vec![Vec::new(); layout.fields.len()], ..Self::default() };
-        let (has_topic, has_properties) = (layout.has("topic"), layout.has("properties"));
+        let has_topic = layout.has("topic");
         for (place, parts) in parts {
             if let Some(why) = parts.iter().find_map(|row| row.values.as_ref().err()) {
                 dispositions[place] = Disposition::Rejected(Rejection::new(Hint::Message, why.to_string()));
                 continue;
             }
             let record = &records[place];
-            for Row { time, is_live, payload, values } in parts {
+            for Row { time, is_live, payload, properties, values } in parts {
                 rows.are_live.extend(shape.decodes.then_some(is_live));
                 rows.push(place, record, time);
                 rows.topics.extend(has_topic.then(|| record.message.topic.as_str().to_owned()));
-                rows.properties.extend(has_properties.then(|| properties(record)));
+                rows.properties.extend(properties);
                 rows.payloads.extend(payload);
                 rows.fields
                     .iter_mut()
@@ -84,7 +86,7 @@ impl Rows {
             rows.topics.push(text(record.message.topic.as_str()));
             rows.payloads.push(record.message.payload.to_vec());
             rows.properties.push(
-                Some(properties(record))
+                Some(properties(&record.message))
                     .filter(|json| has_utf8 || json.is_ascii())
                     .unwrap_or_else(|| "{}".to_owned()),
             );
@@ -129,6 +131,9 @@ fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), ContentError> {
         time: part.time(),
         is_live: part.is_live(),
         payload: layout.has("payload").then(|| part.bytes().to_vec()),
+        properties: layout.has("properties").then(|| {
+            properties(&Message { properties: part.properties(), ..Message::clone(&part.record.message) })
+        }),
         values: texts.collect(),
     };
     let (message, values) =
@@ -138,6 +143,6 @@ fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), ContentError> {
     Ok((row, size))
 }
 
-fn properties(record: &Record) -> String {
-    serde_json::to_string(&PropertiesJson::from(&*record.message)).unwrap_or_default()
+fn properties(message: &Message) -> String {
+    serde_json::to_string(&PropertiesJson::from(message)).unwrap_or_default()
 }

@@ -61,6 +61,7 @@ impl LinkSession for Session {
             queued: 0,
             waiting_bytes: 0,
             overflowed: 0,
+            added_in: 0,
             unread: 0,
             missed: 0,
             expired: 0,

@@ -116,14 +116,14 @@ impl Field {
                 let found = at_path(part.bytes(), path).map(Ok).or_else(repaired)?;
                 return found.map_err(|error| ContentError::PayloadNotJson { error: error.to_string() });
             }
-            Self::Property(wanted) => message.properties.iter().find_map(|property| match property {
+            Self::Property(wanted) => part.field_properties().iter().find_map(|property| match property {
                 PublishProperty::UserProperty(name, value) if name.as_str() == wanted => {
                     Some(value.as_str().to_owned())
                 }
                 _ => None,
             }),
             Self::Position => Some(record.position().to_string()),
-            Self::MessageId => message.id.map(|id| id.to_string()),
+            Self::MessageId => record.id(),
             Self::Time => Some(humantime::format_rfc3339_millis(part.time()).to_string()),
             Self::Metric(read) => {
                 part.metric().and_then(|(topic, metric)| read(topic, metric, record.context.as_ref()?))

@@ -39,7 +39,7 @@ const VARIABLES: [(&str, Variable); 14] = [
     ("$properties", |part| Ok(properties(part))),
     ("$client", |part| Ok(super::field::client(part).map_or(Val::Null, text))),
     ("$user", |part| Ok(super::field::user(part).map_or(Val::Null, text))),
-    ("$message_id", |part| Ok(part.record.message.id.map_or(Val::Null, |id| text(&id.to_string())))),
+    ("$message_id", |part| Ok(part.record.id().map_or(Val::Null, |id| text(&id)))),
     ("$position", |part| Ok(Val::Num(Num::from_integral(part.record.position())))),
     ("$time", |part| Ok(Val::Num(Num::from_integral(part.milliseconds())))),
     ("$qos", |part| Ok(usize::from(part.record.message.qos.value()).into())),
@@ -236,7 +236,7 @@ fn text(text: &str) -> Val {
 /// The message's user properties as a jq object. If a name is repeated, its first value is used.
 fn properties(part: &Part<'_>) -> Val {
     let mut all = jaq_json::Map::default();
-    for property in part.record.message.properties.iter() {
+    for property in part.field_properties().iter() {
         if let PublishProperty::UserProperty(name, value) = property {
             all.entry(text(name.as_str())).or_insert_with(|| text(value.as_str()));
         }

@@ -30,6 +30,10 @@ pub enum DefinitionError {
     BatchSize { max: u16 },
     #[error("--linger needs batches; add --format lines or --format batch")]
     LingerWithoutBatches,
+    #[error(
+        "the header Idempotency-Key would be the same for all requests; give it a field, such as {{message_id}}"
+    )]
+    ConstantKey,
     #[error("--linger is a time such as 500ms, and {max_seconds}s at most")]
     InvalidLinger { max_seconds: u64 },
     #[error("--patience is a time such as 15min, and 30d at most")]

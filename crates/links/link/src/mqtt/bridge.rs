@@ -9,10 +9,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quartet_broker::{Ack, AckKind, LinkMarks, Message, PublishVerdict, ServerPacket, Undelivered};
+use quartet_broker::{
+    Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, MESSAGE_ID, Message, PublishVerdict, ServerPacket, Undelivered,
+};
 use quartet_packet::{
-    ConnAck, Packet, PacketId, PubAck, PubComp, PubRec, Publish, ReasonCode, Subscribe, SubscriptionOptions,
-    SubscriptionRequest, Unsubscribe, matches,
+    ConnAck, Packet, PacketId, PubAck, PubComp, PubRec, Publish, PublishProperties, PublishProperty, QoS,
+    ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Unsubscribe, Utf8String, matches,
 };
 
 use super::outgoing::Outgoing;
@@ -46,6 +48,8 @@ pub enum BridgeCommand {
         message: Message,
         /// Whether the message is published here.
         verdict: PublishVerdict,
+        /// What a resend of this message at QoS 1 is known by.
+        key: Option<Utf8String>,
     },
 }
 
@@ -318,10 +322,33 @@ impl Bridge {
             }
         };
         self.unanswered += 1;
+        let (properties, key) = self.take_key(properties, packet_id.filter(|_| qos == QoS::AtLeastOnce));
         let message =
             Message { topic, qos, retain, message_expiry, properties, payload, published_by: None, id: None };
-        self.output.commands.push(BridgeCommand::Publish { packet_id, dup, message, verdict });
+        self.output.commands.push(BridgeCommand::Publish { packet_id, dup, message, verdict, key });
         Ok(())
+    }
+
+    /// Returns the properties without the id that the link has asked for, and the key for a resend under `packet_id`. The packet
+    /// identifier is a part of it, because the publishers at the other broker may use equal keys.
+    fn take_key(
+        &self,
+        mut properties: PublishProperties,
+        packet_id: Option<PacketId>,
+    ) -> (PublishProperties, Option<Utf8String>) {
+        let has_ids = self.outgoing.plan.asks_for_ids
+            && self.outgoing.connack.user_properties.iter().any(|(name, _)| name.as_str() == MESSAGE_ID);
+        let key = properties
+            .last_user_property(if has_ids { MESSAGE_ID } else { IDEMPOTENCY_KEY })
+            .filter(|key| !key.is_empty());
+        if has_ids {
+            let mut all = Vec::from_iter(properties.iter());
+            all.pop_if(
+                |last| matches!(last, PublishProperty::UserProperty(name, _) if name.as_str() == MESSAGE_ID),
+            );
+            properties = PublishProperties::new(all).unwrap_or(properties);
+        }
+        (properties, packet_id.zip(key).and_then(|(id, key)| format!("{id}:{key}").try_into().ok()))
     }
 
     /// Handles the local session's answer to a packet of the other broker, and forwards the acknowledgement.

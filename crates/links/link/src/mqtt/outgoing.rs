@@ -10,6 +10,7 @@ use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
 use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
 
 use super::{BridgeOutput, MqttPlan};
+use crate::content::keys::{Derive, with_key};
 use crate::error::{BridgeError, Stall};
 use crate::search::Search;
 use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
@@ -195,13 +196,13 @@ impl Outgoing {
         publish.retain = message.retain && self.connack.retain_available;
         if self.plan.version.is_v5() {
             (publish.message_expiry, publish.properties) = (message.message_expiry, message.properties);
-            // Replace the idempotency key with a unique one. The other broker sees the link as one user, and would treat equal keys of two
-            // publishers as a duplicate.
-            if record.is_key_judged && publish.properties.last_user_property(IDEMPOTENCY_KEY).is_some() {
-                let own = record.message.id.map(|id| format!("{id}-{}", record.position()));
-                let own = own.as_deref().map(|key| (IDEMPOTENCY_KEY, key));
-                let others = publish.properties.without_user_properties(|name| name == IDEMPOTENCY_KEY);
-                publish.properties = others.with_user_properties(own.as_slice());
+            // A link from before 0.7.0 makes the key unique in this way. The other broker sees the link as one user.
+            if record.is_key_judged
+                && self.shape.keys.derive == Derive::Never
+                && publish.properties.last_user_property(IDEMPOTENCY_KEY).is_some()
+                && let Some(id) = record.message.id
+            {
+                publish.properties = with_key(&publish.properties, &format!("{id}-{}", record.position()));
             }
         }
         let largest = self.connack.maximum_packet_size.map_or(usize::MAX, |size| size.get() as usize);

@@ -46,6 +46,7 @@ fn client_and_user_fields_name_the_publisher() {
         user: "u".try_into().expect("text"),
         is_republished: false,
         saved_at: None,
+        key: None,
     };
     record.message = Message { published_by: Some(by.into()), ..Message::clone(&record.message) }.into();
     assert_eq!(made(template, &record).expect("a record")[0].0, r#"c|u|["c","u"]"#);

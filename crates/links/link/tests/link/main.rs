@@ -6,6 +6,7 @@ mod bridge;
 mod content;
 mod definitions;
 mod errors;
+mod keys;
 mod outputs;
 mod patience;
 mod plant;

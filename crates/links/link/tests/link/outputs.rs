@@ -167,3 +167,18 @@ fn kafka_key_may_contain_slashes_only_at_the_end_of_a_topic_template() {
     assert_eq!(topic("back/{key}").ok(), Some(json!("back/x/y")));
     assert!(topic("{key}/set").is_err());
 }
+
+#[test]
+fn tombstone_bypasses_jq_that_fails_on_it_and_with_the_option_any_jq() {
+    for (condition, passes, records) in [(".t > 90", false, 1), (".t? > 90", false, 0), (".t? > 90", true, 1)]
+    {
+        let link = plan(
+            "kafka://h",
+            json!({ "kafka_tombstones": true, "where": condition, "body": "{t}", "pass_deletions": passes }),
+        )
+        .expect("a link");
+        let TargetPlan::Kafka(kafka) = &link.target else { panic!() };
+        let made = link.shape.apply(&record(1, ""), |part| kafka.record(part)).expect("records").0;
+        assert_eq!(Vec::from_iter(made.into_iter().map(|record| record.value)), vec![None; records]);
+    }
+}

@@ -29,6 +29,12 @@ pub(super) struct DefinitionFlags {
     /// Payload decoder: sparkplug forwards each Sparkplug B metric separately, with the name and type from its birth message
     #[arg(long, value_name = "FORMAT")]
     decode: Option<String>,
+    /// Send an idempotency key that stays the same over retries and restores, and the message id
+    #[arg(long)]
+    derive_keys: bool,
+    /// Let a message that deletes a retained value or a Kafka key bypass --where and --body
+    #[arg(long)]
+    pass_deletions: bool,
     /// With --decode: ask an edge node for a rebirth when its data lacks a birth, at most every 30 s
     #[arg(long)]
     rebirth: bool,
@@ -195,6 +201,8 @@ impl DefinitionFlags {
             patience: self.patience.map(|time| format!("{}s", time.as_millis().div_ceil(1000))),
             decode: self.decode,
             rebirth: self.rebirth,
+            derive_keys: self.derive_keys,
+            pass_deletions: self.pass_deletions,
             no_seq_check: self.no_seq_check,
             table: self.table,
             columns: self.column,

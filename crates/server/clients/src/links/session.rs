@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, Broker, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
+    Ack, Acknowledge, Broker, Capability, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
     MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
     Timestamp,
 };
@@ -49,6 +49,8 @@ pub struct TakenLink {
     reading: Option<Reading>,
     /// Whether to look up each message's tenant. Links that do not need it avoid locking the replicated state.
     pub(super) finds_tenants: bool,
+    /// Whether a tenant's messages have the ids that its clients see.
+    pub(super) masks_ids: bool,
     window: u16,
     /// The acknowledgements since the last urgent ones.
     unawaited: usize,
@@ -66,6 +68,7 @@ impl TakenLink {
             link,
             reading: None,
             finds_tenants: false,
+            masks_ids: false,
             window: 0,
             unawaited: 0,
             largest: 0,
@@ -107,6 +110,11 @@ impl TakenLink {
             for record in records {
                 record.tenant_since =
                     broker.tenant_since(Some(self.link.slot), &record.message.topic, record.delivery.time);
+                let tenant = record
+                    .tenant()
+                    .filter(|_| self.masks_ids)
+                    .and_then(|name| broker.registry().tenants().named(name));
+                record.id_mask = tenant.map(|tenant| broker.id_mask(tenant.id));
             }
         });
     }
@@ -155,7 +163,14 @@ fn record(replica: &Replica, delivery: LinkDelivery, mut message: Arc<Message>) 
         let id = message.id_at(delivery.handle, era);
         Arc::make_mut(&mut message).id = Some(id);
     }
-    Record { delivery, message, context: None, is_key_judged: replica.uses_keys(), tenant_since: None }
+    Record {
+        delivery,
+        message,
+        context: None,
+        is_key_judged: replica.uses_keys(),
+        tenant_since: None,
+        id_mask: None,
+    }
 }
 
 /// Reads queued messages of a link, up to the first that is gone. It blocks.
@@ -359,10 +374,12 @@ impl LinkSession for TakenLink {
             let mut permit =
                 self.context.replica.permit(Connection::permit_size(commands.iter().map(size).sum())).await;
             let (connection, session) = (self.connection.id, self.link.slot);
+            let checks_keys =
+                self.context.replica.uses_keys() && Capability::KeysAcrossLinks.is_in(self.cluster_version());
             for command in commands {
                 let command = match command {
                     BridgeCommand::Acknowledge(acks) => self.acknowledgement(acks),
-                    BridgeCommand::Publish { packet_id, dup, message, verdict } => {
+                    BridgeCommand::Publish { packet_id, dup, message, verdict, key } => {
                         ConnectionCommand::Publish(Publish {
                             connection,
                             session,
@@ -370,7 +387,7 @@ impl LinkSession for TakenLink {
                             message,
                             verdict,
                             dup,
-                            key: None,
+                            key: key.filter(|_| checks_keys).map(Box::new),
                             marks: Default::default(),
                         })
                     }

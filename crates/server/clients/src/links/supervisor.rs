@@ -114,10 +114,13 @@ impl Supervisor {
                 context.replica.propose_cluster(&command);
                 return Err(LinkLost);
             }
+            let added_in = link.added_in;
             let mut session = TakenLink::hold(context, link).await?;
             match plan {
-                Ok(plan) => {
-                    session.finds_tenants = plan.shape.decodes || plan.reads_tenant();
+                Ok(mut plan) => {
+                    plan.added_as(&name, added_in);
+                    session.masks_ids = plan.definition.derive_keys;
+                    session.finds_tenants = plan.shape.decodes || plan.reads_tenant() || session.masks_ids;
                     running.runner(name, stream, plan, progress).run(&mut session).await
                 }
                 Err(why) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quartet_admin::Perform;
 use quartet_admin::links::{LinkTest, LinkTested, TestLink};
-use quartet_broker::{Broker, Message, PublishedBy};
+use quartet_broker::{Broker, Message, MessageId, PublishedBy};
 use quartet_host::thread::spawn_blocking;
 use quartet_link::message_json::MessageJson;
 use quartet_link::{LinkDefinition, LinkPlan, Record, TargetPlan};
@@ -25,18 +25,26 @@ impl Perform<TestLink> for Service {
             body.definition.as_ref().map(Value::to_string).or(stored).ok_or_else(|| no_such_link(&name))?;
         let first_name =
             link.as_ref().map_or_else(|| name.clone(), |link| link.first_name.as_str().to_owned());
-        let plan = LinkDefinition::from_json(&definition)
+        let mut plan = LinkDefinition::from_json(&definition)
             .and_then(|read| LinkPlan::new(&name, read))
             .and_then(
                 |plan| if body.definition.is_some() { plan.check_new().map(|()| plan) } else { Ok(plan) },
             )
             .map_err(|why| Status::invalid_argument(why.to_string()))?;
+        plan.added_as(
+            &first_name,
+            link.as_ref().map_or(self.replica().cluster_version(), |link| link.added_in),
+        );
         let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;
         let mut record = message(body)
             .map_err(Status::invalid_argument)?
             .map(|message| Record::outside(position, self.replica().read(Broker::date), message));
         // Skip the tenant lookup for a link that reads from Kafka: its record's topic is not an MQTT topic of this cluster.
         if let Some(record) = record.as_mut().filter(|_| plan.definition.from.is_none()) {
+            // No real message has the number 0.
+            Arc::make_mut(&mut record.message).id =
+                self.replica().era().map(|era| MessageId { era, number: 0 });
+            record.is_key_judged = self.replica().uses_keys();
             let slot = link.as_ref().map(|link| link.slot);
             record.tenant_since = self
                 .replica()
@@ -107,7 +115,12 @@ fn message(LinkTest { message, client_id, user, .. }: LinkTest) -> Result<Option
     let name = |text: Option<String>| {
         Utf8String::try_from(text.unwrap_or_default()).map_err(|problem| problem.to_string())
     };
-    let by =
-        PublishedBy { client_id: name(client_id)?, user: name(user)?, is_republished: false, saved_at: None };
+    let by = PublishedBy {
+        client_id: name(client_id)?,
+        user: name(user)?,
+        is_republished: false,
+        saved_at: None,
+        key: None,
+    };
     Ok(Some(Message { published_by: Some(by.into()), ..message }))
 }

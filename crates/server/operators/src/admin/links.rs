@@ -160,12 +160,14 @@ fn change_from(
 ) -> Prepared<'_, ChangedLink> {
     let (replica, name) = (&handle.replica, request.name.as_str());
     check_cluster_version(replica, Capability::Links.since(), "links")?;
+    let mut warnings = Vec::new();
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
         }
         (LinkAction::Add | LinkAction::Replace, _) => {
             let plan = definition::checked_plan(replica, &request, before.as_ref())?;
+            warnings = plan.warnings();
             replica.read(|broker| {
                 if let Some(stream) = &plan.definition.from_stream {
                     super::streams::find(broker, stream).map_err(|status| refused(status.message()))?;
@@ -190,6 +192,7 @@ fn change_from(
     });
     let lines = differences(&format!("link {name}"), &old, &new);
     let mut draft = draft(replica, lines, name.to_owned(), (read_at, before), change).warning(has);
+    draft.plan.warnings.extend(warnings.into_iter().map(str::to_owned));
     let dropped =
         Vec::from_iter(old.as_object().into_iter().flatten().filter(|(field, _)| new[field].is_null()).map(
             |(field, value)| {

@@ -170,6 +170,7 @@ impl Service {
                     user: user.try_into().ok()?,
                     is_republished: false,
                     saved_at: None,
+                    key: None,
                 }
                 .into(),
             )

@@ -78,8 +78,14 @@ impl Service {
         });
         let saved_at = Some(date.map_or_else(|| self.replica().date(), Timestamp));
         message.published_by = Some(
-            PublishedBy { client_id: name(client_id)?, user: name(user)?, is_republished: false, saved_at }
-                .into(),
+            PublishedBy {
+                client_id: name(client_id)?,
+                user: name(user)?,
+                is_republished: false,
+                saved_at,
+                key: None,
+            }
+            .into(),
         );
         message.id =
             message_id.map(|id| MessageId::parse(&id).ok_or("its message_id is not valid")).transpose()?;

@@ -36,8 +36,10 @@ impl Publish {
         let session = broker.receivers.sessions.get(self.session)?;
         let of_connection =
             mutant!(broker.cluster.mutants, KeyOfConnection).then(|| self.connection.serial.to_string());
+        // A link has no user, and must not share the keys of anonymous clients.
+        let user = if session.link.is_some() { &session.client_id } else { &session.principal.0 };
         Some(broker.keyed_over_mqtt(
-            of_connection.as_deref().unwrap_or(session.principal.0.as_str()),
+            of_connection.as_deref().unwrap_or(user.as_str()),
             session.client_id.as_bytes(),
             key.as_bytes(),
             &self.message,
@@ -49,6 +51,12 @@ impl Publish {
             return KeyVerdict::Pass(None);
         }
         let Err(refusal) = broker.try_key(keyed) else { return KeyVerdict::Pass(Some(keyed)) };
+        // The publishers behind a link may use equal keys, and cannot be told of a refusal. So only the other broker's resend is dropped.
+        let is_link =
+            broker.receivers.sessions.get(self.session).is_some_and(|session| session.link.is_some());
+        if is_link && !(self.dup && refusal == KeyRefusal::Repeated) {
+            return KeyVerdict::Pass(None);
+        }
         broker.count_key_refusal(refusal);
         let is_v5 =
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5());

@@ -126,6 +126,7 @@ pub(crate) fn request(requester: ConnectionId, spec: MessageSpec, user: Option<u
             user: text(name(user)),
             is_republished: false,
             saved_at: None,
+            key: None,
         }
         .into()
     };

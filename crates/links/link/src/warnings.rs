@@ -1,0 +1,56 @@
+//! Finds valid definitions that probably do not do what their author means.
+
+use quartet_packet::TopicFilter;
+
+use crate::mqtt::MqttPlan;
+use crate::{LinkPlan, TargetPlan};
+
+impl LinkPlan {
+    /// What to tell the operator who adds or changes the link.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<&'static str> {
+        let (definition, target) = (&self.definition, &self.target);
+        let has_jq = definition.condition.is_some() || definition.body.is_some();
+        let all = [
+            (
+                matches!(target, TargetPlan::Http(plan) if plan.own_key().is_some())
+                    && !definition.derive_keys,
+                "the link replaces your header Idempotency-Key by its own; add --derive-keys to send yours",
+            ),
+            (
+                matches!(target, TargetPlan::Kafka(_))
+                    && definition.each.is_some()
+                    && !definition.derive_keys,
+                "all records of a message get its header idempotency-key; add --derive-keys if consumers drop duplicates by that",
+            ),
+            (
+                definition.kafka_tombstones && has_jq && !definition.pass_deletions,
+                "--where and --body apply to empty payloads too, which may then delete no key; add --pass-deletions",
+            ),
+            (
+                definition.topic.as_ref().is_some_and(|topic| topic.starts_with("{tenant_topic")),
+                "with this --topic, a tenant can publish to the topics of others; begin it with {tenant}/ or fixed text",
+            ),
+            (
+                matches!(target, TargetPlan::Mqtt(plan) if plan.retains && is_two_way(&self.filters, plan)),
+                "some topics go both ways: where the brokers retain different values, they swap them; publish those again",
+            ),
+        ];
+        all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+    }
+}
+
+fn is_two_way(filters: &[TopicFilter], plan: &MqttPlan) -> bool {
+    let overlap = |here: &TopicFilter, there: &TopicFilter| {
+        let mut here = here.as_str().strip_prefix(&plan.local_prefix).unwrap_or_default().split('/');
+        let mut there = there.as_str().strip_prefix(&plan.remote_prefix).unwrap_or_default().split('/');
+        loop {
+            match (here.next(), there.next()) {
+                (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
+                (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
+                _ => return false,
+            }
+        }
+    };
+    filters.iter().any(|here| plan.remote_filters.iter().any(|there| overlap(here, there)))
+}
