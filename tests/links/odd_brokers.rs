@@ -92,3 +92,19 @@ fn link_resends_retained_messages_and_its_state_after_remote_broker_loses_data()
         Ok(())
     })
 }
+
+#[test]
+fn link_says_when_the_other_broker_has_lost_its_subscriptions() -> Result<()> {
+    on_stage(async |stage| {
+        let mut server = mosquitto(&stage, "").await?;
+        stage.add("hub", &format!("--remote-filter orders/# --to mqtt://{}", stage.port(1883))).await?;
+        ensure!(stage.drained("hub").await?["last_loss"].is_null());
+        server.kill().await?;
+        fs::remove_file(stage.file("mosquitto.db"))?;
+        server.restart().await?;
+        stage
+            .link_where("hub", |link| link["last_loss"].as_str().is_some_and(|text| text.contains("session")))
+            .await
+            .map(drop)
+    })
+}

@@ -1,5 +1,7 @@
 //! Detects that a target has lost data, and records losses in the link's notes (its replicated key-value entries).
 
+use std::time::{Duration, SystemTime};
+
 use quartet_broker::{Capability, RelaySource};
 use quartet_link::{Loss, Losses, note, read_note};
 
@@ -10,6 +12,9 @@ use crate::{LinkLost, LinkSession, Runner};
 
 /// The key of the link's note that records under which stream name, and at which target, the position was last stored.
 const TARGET_NOTE: &str = "target";
+
+/// The key of the note that records under which client id, and at which broker, the link has subscribed.
+const SUBSCRIBER_NOTE: &str = "subscriber";
 
 /// Commits a loss and these changes in one entry. Before cluster version 5 notes are left out.
 pub(crate) async fn commit(
@@ -73,4 +78,38 @@ pub(crate) async fn compare_positions(
         within(WRITE_TIMEOUT, target.commit(written, &[])).await?;
     }
     Ok(commit(runner, session, None, vec![RelaySource::Note(note(TARGET_NOTE, &here))]).await?)
+}
+
+/// Reports that the other broker has lost the link's session, if messages can have been in it. `open` counts the open handshakes.
+pub(crate) async fn check_session(
+    runner: &Runner,
+    session: &mut dyn LinkSession,
+    is_present: bool,
+    open: u64,
+) -> Result<(), LinkLost> {
+    let (definition, position) = (&runner.plan.definition, session.view()?.first_open);
+    let client_id = definition.client_id.as_ref().unwrap_or(&runner.stream);
+    let subscriber = (!definition.remote_filters.is_empty())
+        .then(|| note(SUBSCRIBER_NOTE, &(client_id, runner.plan.url.host_list())));
+    let what = if is_present {
+        None
+    } else if open > 0 {
+        Some(format!(
+            "the other broker has lost the link's session at position {position}: messages of open handshakes may be lost or doubled"
+        ))
+    } else {
+        let now = humantime::format_rfc3339_seconds(
+            SystemTime::UNIX_EPOCH + Duration::from_millis(session.date().0),
+        );
+        subscriber.as_ref().filter(|own| own.value == session.note(SUBSCRIBER_NOTE)).map(|_| {
+format!("the other broker has lost the link's session before {now}: what was published there while the link was away has not come")
+})
+    };
+    commit(
+        runner,
+        session,
+        what.map(|what| Loss { count: open, what }),
+        Vec::from_iter(subscriber.map(RelaySource::Note)),
+    )
+    .await
 }

@@ -10,7 +10,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use quartet_broker::{Capability, RelaySource};
-use quartet_link::Loss;
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan};
 use quartet_packet::{Packet, PingReq};
@@ -69,14 +68,13 @@ pub(crate) async fn carry(
     let unreleased = session.take(window).await?;
     // The packet identifier for SUBSCRIBE comes from the earlier view: it must not belong to a message that was already in flight.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
-    if !connack.session_present && (before.inflight > 0 || !unreleased.is_empty()) {
-        let count = before.inflight + unreleased.len() as u64;
-        let what = format!(
-            "the other broker has lost the link's session at position {}: messages of open handshakes may be lost or doubled",
-            before.first_open
-        );
-        losses::commit(runner, session, Some(Loss { count, what }), Vec::new()).await?;
-    }
+    losses::check_session(
+        runner,
+        session,
+        connack.session_present,
+        before.inflight + unreleased.len() as u64,
+    )
+    .await?;
     // A broker that has lost the session has probably lost its retained messages too, so send them again.
     if !connack.session_present
         && before.position() > 0
