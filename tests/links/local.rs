@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Connect, Reader, Version};
+use serde_json::json;
 
 use crate::links::faults::{Target, endure_with_bad, judge};
 use crate::links::network::Network;
@@ -71,5 +72,38 @@ fn local_links_do_not_loop_and_wait_while_a_receivers_queue_is_full() -> Result<
         stage.link_where("pong", |link| link["filtered"] == 3).await?;
         ensure!(stage.drained("ping").await?["position"] == 2);
         Ok(())
+    })
+}
+
+#[test]
+fn retry_replaces_no_newer_retained_value() -> Result<()> {
+    on_stage(async |stage| {
+        stage.add("copy", "--filter a --to local:// --topic b --body .t").await?;
+        for payload in ["old", r#"{"t": "new"}"#] {
+            stage.publish(json!({ "topic": "a", "payload": payload, "retain": true })).await?;
+        }
+        stage.link_where("copy", |link| link["position"] == 2).await?;
+        stage.run("link change copy --unset body").await?;
+        stage.run("link retry copy").await?;
+        stage.link_where("copy", |link| link["position"] == 3).await?;
+        let mut client = stage.client().await?;
+        client.subscribe(1, &[("b", 1)]).await?;
+        ensure!(client.take().await?.payload == b"new");
+        Ok(())
+    })
+}
+
+#[test]
+fn link_counts_what_it_has_yet_to_read_of_a_stream_and_what_is_gone() -> Result<()> {
+    on_stage(async |stage| {
+        stage.run("stream add past --filter a --keep 1d").await?;
+        stage.send("a", ["x"; 300]).await?;
+        stage.run(&format!("link add late --stream past --filter a --to http://{}", stage.port(1))).await?;
+        stage.link_where("late", |link| link["waiting_messages"] == 300).await?;
+        stage.run("stream change past --keep 1s").await?;
+        stage
+            .link_where("late", |link| link["waiting_messages"] == 0 && link["dropped"] == 300)
+            .await
+            .map(drop)
     })
 }

@@ -260,3 +260,23 @@ fn flaky_url_gets_all_messages_in_order_and_failing_url_dead_letters_only_its_ow
         Ok(())
     })
 }
+
+#[test]
+fn message_that_expires_while_the_server_fails_is_not_sent_afterwards() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = Server::script_with(&stage, "moody.py", 8443, &[("SEED", "0")]).await?;
+        stage.add("hook", &format!("--filter plant/# --to http://{}/{{topic.2}}", stage.port(8443))).await?;
+        stage
+            .publish(
+                json!({ "topic": "plant/sick", "payload": "other", "properties": { "message_expiry": 2 } }),
+            )
+            .await?;
+        stage.send("plant/well", ["good-1"]).await?;
+        stage
+            .link_where("hook", |link| {
+                link["position"] == 2 && link["expired"] == 1 && link["set_aside"] == 0
+            })
+            .await
+            .map(drop)
+    })
+}

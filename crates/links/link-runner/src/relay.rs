@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quartet_broker::{Capability, Limit, RelaySource, RelayStep};
+use quartet_broker::{Capability, Limit, Message, RelaySource, RelayStep};
 use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
 
 use crate::{LinkLost, LinkProgress, LinkSession};
@@ -99,7 +99,12 @@ pub enum RetryError {
 
 /// Gives up to `most` dead letters back to their link, the oldest first. `session` is the session of the dead letters. Returns how many
 /// were retried, and why the retry stopped early, if it did.
-pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<RetryError>) {
+/// A message that `is_outdated` loses its RETAIN flag, so that it replaces no newer value.
+pub async fn retry(
+    session: &mut dyn LinkSession,
+    most: u64,
+    is_outdated: impl Fn(&Message) -> bool,
+) -> (u64, Option<RetryError>) {
     let mut done = 0;
     let work = async {
         let lost = |LinkLost| RetryError::Concurrent;
@@ -114,6 +119,9 @@ pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<Ret
             };
             let mut steps: VecDeque<_> =
                 events.into_iter().filter_map(step).take((wanted - done) as usize).collect();
+            for message in steps.iter_mut().flat_map(|step| &mut step.messages) {
+                message.retain = message.retain && !is_outdated(message);
+            }
             while let before @ 1.. = steps.len() {
                 let limit = relay_some(session, &mut steps).await.map_err(lost)?;
                 done += (before - steps.len()) as u64;

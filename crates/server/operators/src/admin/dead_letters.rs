@@ -14,7 +14,8 @@ use quartet_broker::{
 use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::message_json::MessageJson;
-use quartet_link::note;
+use quartet_link::{LinkDefinition, LinkPlan, note};
+use quartet_replica::Replica;
 use serde_json::json;
 use tonic::Status;
 
@@ -98,6 +99,16 @@ fn shown(viewer: &Viewer, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
     handles.iter().filter_map(one).collect()
 }
 
+/// Whether the topic of a retained message has another value by now.
+fn is_replaced(replica: &Replica, message: &Message) -> bool {
+    let present = replica.read(|broker| broker.retained(&message.topic).map(|retained| retained.handle));
+    present
+        .and_then(|handle| replica.message(handle))
+        .map(|present| present.payload.clone())
+        .unwrap_or_default()
+        != message.payload
+}
+
 impl Perform<RetryRefused> for Service {
     async fn perform(&self, RetryRefused { name, count }: RetryRefused) -> Result<Retried, Status> {
         let (_, link, Some(queue)) = self.with_refused(&name)? else {
@@ -106,9 +117,16 @@ impl Perform<RetryRefused> for Service {
         let taken = TakenLink::hold(Arc::clone(&self.handle.context), queue).await;
         let mut session =
             taken.map_err(|_| refused("another operator retries or clears them at the same time"))?;
-        let (retried, stopped) =
-            quartet_link_runner::retry(&mut session, count.unwrap_or(link.dead_letters).min(RETRIED_AT_ONCE))
-                .await;
+        let plan =
+            LinkDefinition::from_json(&link.link.definition).and_then(|read| LinkPlan::new(&name, read));
+        let retains = plan.is_ok_and(|plan| plan.retains());
+        let is_outdated = |message: &Message| retains && is_replaced(self.replica(), message);
+        let (retried, stopped) = quartet_link_runner::retry(
+            &mut session,
+            count.unwrap_or(link.dead_letters).min(RETRIED_AT_ONCE),
+            is_outdated,
+        )
+        .await;
         tracing::info!(link = name, retried, "an operator has retried dead letters");
         Ok(Retried { retried, stopped: stopped.map(|why| why.to_string()) })
     }
