@@ -246,3 +246,75 @@ fn message_id_column_matches_the_id_that_subscribers_receive() -> Result<()> {
         expect(&stage, "SELECT id, by_jq FROM rows", &format!("{id}|{id}")).await
     })
 }
+
+#[test]
+fn offsets_have_the_signs_of_iso_8601_and_the_time_fits_days_and_numbers() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        sql(&stage, "CREATE TABLE log (time bigint, payload jsonb, at timestamptz, day date)").await?;
+        for (name, zone) in [("east", "+12:00"), ("west", "UTC-12")] {
+            stage
+                .add(
+                    name,
+                    &format!(
+                        "{} --table log --time-zone {zone} --column at=.at --column day=time",
+                        flags(&stage, 5432)
+                    ),
+                )
+                .await?;
+        }
+        stage
+            .send(
+                "plant/a",
+                [
+                    "\u{feff}{\"at\": \"2027-01-01 13:00\", \"n\": nan}\0",
+                    r#"{"at": "Fri Jan 01 2027 18:30:00 GMT+0100"}"#,
+                ],
+            )
+            .await?;
+        for name in ["east", "west"] {
+            stage.link_where(name, |link| link["position"] == 2).await?;
+        }
+        expect(
+            &stage,
+            "SELECT DISTINCT at, payload->>'n' FROM log ORDER BY at",
+            "2027-01-01 01:00:00+00|NaN\n2027-01-01 17:30:00+00|\n2027-01-02 01:00:00+00|NaN",
+        )
+        .await?;
+        expect(&stage, "SELECT max(day) - min(day), now() - to_timestamp(min(time) / 1000) BETWEEN '-1 min' AND '5 min' FROM log WHERE payload ? 'n'", "1|t").await
+    })
+}
+
+#[test]
+fn upsert_warns_of_the_users_own_columns_and_can_leave_them_alone() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        sql(&stage, "CREATE TABLE machines (id text PRIMARY KEY, position text, t real); INSERT INTO machines VALUES ('a', 'hall 2')").await?;
+        stage
+            .add(
+                "machines",
+                &format!("{} --column id=topic.2 --column t=.t*1.8+32 --upsert id", flags(&stage, 5432)),
+            )
+            .await?;
+        stage
+            .link_where("machines", |link| {
+                link["last_error"].as_str().is_some_and(|text| text.contains("--skip-column position"))
+            })
+            .await?;
+        stage.run("link change machines --skip-column position").await?;
+        stage.send("plant/a", [r#"{"t": 21.4}"#]).await?;
+        stage.link_where("machines", |link| link["position"] == 1).await?;
+        expect(&stage, "SELECT * FROM machines", "a|hall 2|70.52").await
+    })
+}
+
+#[test]
+fn good_row_gets_past_more_bad_ones_than_any_window_holds() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = start(&stage).await?;
+        stage.add("rows", &format!("{} --column n:integer=payload", flags(&stage, 5432))).await?;
+        stage.send("plant/a", std::iter::repeat_n("bad", 12_000).chain(["7"])).await?;
+        stage.link_where("rows", |link| link["position"] == 12_001 && link["set_aside"] == 12_000).await?;
+        expect(&stage, "SELECT position, n FROM rows", "12001|7").await
+    })
+}

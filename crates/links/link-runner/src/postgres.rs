@@ -76,6 +76,7 @@ impl<'a> PostgresTarget<'a> {
         let position = claimed.first().ok_or(PostgresError::Fenced)?.try_get(0)?;
         connection.client.batch_execute("COMMIT").await?;
         connection.is_open = false;
+        layout.warning.iter().for_each(|warning| runner.progress.warn(warning));
         Ok(Self {
             runner,
             connection,

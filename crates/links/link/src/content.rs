@@ -8,7 +8,7 @@
 mod field;
 
 mod jq;
-mod json;
+pub(crate) mod json;
 pub(crate) mod keys;
 
 mod template;

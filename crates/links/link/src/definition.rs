@@ -63,6 +63,8 @@ pub struct LinkDefinition {
     pub columns: Vec<String>,
     /// PostgreSQL: the key columns of an upsert. Only the latest row for each key is kept.
     pub upsert: Vec<String>,
+    /// PostgreSQL: the standard columns that the link leaves alone.
+    pub skip_columns: Vec<String>,
     /// PostgreSQL: the time zone for timestamps that have none.
     pub time_zone: Option<String>,
     /// Kafka: the template of the topic. With `from`, the topics that are read, with commas between them.
@@ -187,7 +189,7 @@ impl LinkDefinition {
     pub fn new_option(&self) -> Option<(String, u16)> {
         let is_local = self.to.starts_with("local:");
         let since = |name: &str| match name {
-            "derive_keys" | "pass_deletions" => Some(Capability::KeysAcrossLinks.since()),
+            "derive_keys" | "skip_columns" | "pass_deletions" => Some(Capability::KeysAcrossLinks.since()),
             "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.since()),
             "decode" | "linger" => Some(Capability::LinkNotes.since()),
             _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),

@@ -260,7 +260,7 @@ pub(crate) const BRIDGED: SubscriptionOptions = SubscriptionOptions {
 /// Refuses options of other kinds of targets.
 fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), DefinitionError> {
     let fits = |option: &str| match option {
-        "table" | "columns" | "upsert" | "time_zone" => kind == "postgresql",
+        "table" | "columns" | "skip_columns" | "upsert" | "time_zone" => kind == "postgresql",
         "kafka_topic" => matches!(kind, "kafka" | "from"),
         "kafka_key" | "kafka_compression" | "kafka_tombstones" | "kafka_escape" => kind == "kafka",
         "kafka_from_beginning" => kind == "from",

@@ -4,6 +4,7 @@ mod column;
 mod connection;
 mod decimal;
 mod value;
+mod zone;
 
 use crate::error::{DefinitionError, TableError};
 use crate::{Field, LinkDefinition, TargetUrl, sparkplug};
@@ -14,6 +15,15 @@ pub use value::ColumnType;
 
 /// Maximum length of a table name in bytes. PostgreSQL allows 63, and the table of refused rows appends `_refused`.
 const LONGEST_TABLE: usize = 55;
+
+/// The names and types of the standard columns. In an existing table, the link fills only the standard columns that are present.
+pub const STANDARD: [(&str, &str); 5] = [
+    ("position", "bigint"),
+    ("time", "timestamptz"),
+    ("topic", "text"),
+    ("payload", "bytea"),
+    ("properties", "jsonb"),
+];
 
 /// The validated settings of a link to PostgreSQL.
 #[derive(Clone, Debug)]
@@ -30,6 +40,10 @@ pub struct PostgresPlan {
     pub upsert: Vec<String>,
     /// Whether each row is a metric of Sparkplug.
     pub has_metrics: bool,
+    /// `--time-zone`, as PostgreSQL must be given it.
+    pub time_zone: Option<String>,
+    /// The standard columns that the link does not write.
+    pub skipped: Vec<String>,
 }
 
 impl PostgresPlan {
@@ -68,7 +82,23 @@ impl PostgresPlan {
             return Err(TableError::UnknownKey { key: key.clone() }.into());
         }
         definition.time_zone.iter().try_for_each(|zone| check_identifier(zone, LONGEST_TABLE))?;
-        Ok(Self { connection, schema, table, columns, upsert, has_metrics })
+        let skipped = Vec::from_iter(
+            definition
+                .skip_columns
+                .iter()
+                .flat_map(|names| names.split(','))
+                .map(|name| name.trim().to_owned()),
+        );
+        let is_needed =
+            |name: &String| upsert.contains(name) || columns.iter().any(|column| column.name == *name);
+        if let Some(name) = skipped
+            .iter()
+            .find(|name| is_needed(name) || STANDARD.iter().all(|(standard, _)| standard != name))
+        {
+            return Err(TableError::NotSkippable { name: name.clone() }.into());
+        }
+        let time_zone = definition.time_zone.as_deref().map(zone::for_database);
+        Ok(Self { connection, schema, table, columns, upsert, has_metrics, time_zone, skipped })
     }
 
     /// The name of the column that holds each row's tenant, if any. With an upsert key, the column must be part of that key.

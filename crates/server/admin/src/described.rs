@@ -19,6 +19,7 @@ pub(crate) struct LinkDefinition {
     topic: Option<String>,
     #[schemars(default)]
     upsert: Vec<String>,
+    skip_columns: Option<Vec<String>>,
     time_zone: Option<String>,
     kafka_compression: Option<String>,
     #[schemars(default)]

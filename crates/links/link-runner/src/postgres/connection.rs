@@ -70,12 +70,7 @@ impl Connection {
         )
         .await?;
         let has_utf8 = connection.parameter("server_encoding").is_none_or(|encoding| encoding == "UTF8");
-        let zone = runner
-            .plan
-            .definition
-            .time_zone
-            .as_deref()
-            .map(|zone| format!("; SET LOCAL TIME ZONE {}", literal(zone)));
+        let zone = plan.time_zone.as_deref().map(|zone| format!("; SET LOCAL TIME ZONE {}", literal(zone)));
         let begin = format!("{BEGIN}{}", zone.unwrap_or_default());
         Ok(Self {
             client,

@@ -1,7 +1,7 @@
 //! Finds, creates and inspects the three PostgreSQL tables of a link: for messages, for refused messages and for positions.
 
 use quartet_link::Field;
-use quartet_link::postgres::{Column, ColumnType, PostgresPlan};
+use quartet_link::postgres::{Column, ColumnType, PostgresPlan, STANDARD};
 use quartet_link::sparkplug::STATE_COLUMNS;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error};
@@ -9,15 +9,6 @@ use tokio_postgres::{Client, Error};
 use super::deaths::DeathsShown;
 use super::statements::quoted;
 use crate::error::{Failure, PostgresError};
-
-/// The names and types of the standard columns. In an existing table, the link fills only the standard columns that are present.
-const STANDARD: [(&str, &str); 5] = [
-    ("position", "bigint"),
-    ("time", "timestamptz"),
-    ("topic", "text"),
-    ("payload", "bytea"),
-    ("properties", "jsonb"),
-];
 
 /// A query whose result changes with the columns of table $1.
 const FINGERPRINT: &str = "SELECT coalesce(string_agg(concat_ws(' ', attname, atttypid, atttypmod, attnotnull, atthasdef), ',' ORDER BY attnum), '')
@@ -55,6 +46,7 @@ pub(super) struct Layout {
     /// The type of the column `time`; empty if there is none.
     pub(super) time_type: String,
     pub(super) deaths: DeathsShown,
+    pub(super) warning: Option<String>,
 }
 
 pub(super) struct FieldColumn {
@@ -99,11 +91,14 @@ impl<'a> Tables<'a> {
     /// The standard columns of a new table. A table of Sparkplug metrics needs no copy of the message, so it gets only `position`, `time`
     /// and those in its key.
     fn standard(&self) -> impl Iterator<Item = (&'a str, &'static str)> {
-        STANDARD.into_iter().filter(|(name, _)| {
-            !self.plan.has_metrics
-                || ["position", "time"].contains(name)
-                || self.plan.upsert.iter().any(|key| key == name)
-        })
+        STANDARD
+            .into_iter()
+            .filter(|(name, _)| !self.plan.skipped.iter().any(|skipped| skipped == name))
+            .filter(|(name, _)| {
+                !self.plan.has_metrics
+                    || ["position", "time"].contains(name)
+                    || self.plan.upsert.iter().any(|key| key == name)
+            })
     }
 
     /// Returns the statements that create the missing tables and columns. Columns are added only to a table that has all standard columns,
@@ -200,7 +195,8 @@ impl<'a> Tables<'a> {
         } else {
             format!("the link will run: {}", missing.join("; "))
         };
-        Ok((words, self.assign(found)?))
+        let layout = self.assign(found)?;
+        Ok((layout.warning.as_ref().map(|warning| format!("{warning}; {words}")).unwrap_or(words), layout))
     }
 
     pub(super) async fn fingerprint(&self, client: &Client) -> Result<String, Error> {
@@ -230,8 +226,21 @@ impl<'a> Tables<'a> {
         Ok(Layout { fingerprint, ..self.assign(self.columns(client).await?)? })
     }
 
-    fn assign(&self, found: Vec<Found>) -> Result<Layout, PostgresError> {
-        let (plan, table, mut layout) = (self.plan, &self.rows, Layout::default());
+    /// Warns if an upsert fills columns of the user's own table only because of their names.
+    fn overwritten(&self, found: &[Found]) -> Option<String> {
+        let has = |name: &str| found.iter().any(|column| column.name == name);
+        let is_unasked = |name: &&str| has(name) && self.plan.columns.iter().all(|own| own.name != *name);
+        let names = Vec::from_iter(["position", "properties"].into_iter().filter(is_unasked)).join(",");
+        let is_own = self.standard().all(|(name, _)| has(name));
+        (!self.plan.upsert.is_empty() && !is_own && !names.is_empty()).then(|| {
+format!("--upsert overwrites {names} in the table {} with the link's own values; to keep yours, add --skip-column {names}", self.rows)
+})
+    }
+
+    fn assign(&self, mut found: Vec<Found>) -> Result<Layout, PostgresError> {
+        found.retain(|column| !self.plan.skipped.contains(&column.name));
+        let (plan, table, mut layout) =
+            (self.plan, &self.rows, Layout { warning: self.overwritten(&found), ..Layout::default() });
         let lacks = |name: &str| found.iter().all(|column| column.name != name);
         if let Some(name) = plan
             .columns
@@ -276,12 +285,19 @@ impl<'a> Tables<'a> {
             let value = if let Some(field) =
                 own.or((name == "payload" && column_type.name != "bytea").then_some(Field::Payload))
             {
-                let value = column_type.sql(&format!("field_{}", layout.fields.len()));
+                let text = format!("field_{}", layout.fields.len());
+                let of_time = column_type
+                    .sql_of_time(&text, plan.time_zone.is_some())
+                    .filter(|_| matches!(field, Field::Time));
+                let value = of_time.unwrap_or_else(|| column_type.sql(&text));
                 layout.fields.push(FieldColumn { field, column_type });
                 value
             } else if let Some((standard, _)) = STANDARD.into_iter().find(|(standard, _)| *standard == name) {
                 layout.standard.push(standard);
-                format!("{}::{}", quoted(standard), column_type.name)
+                column_type
+                    .sql_of_time(&quoted(standard), true)
+                    .filter(|_| standard == "time")
+                    .unwrap_or_else(|| format!("{}::{}", quoted(standard), column_type.name))
             } else if is_required {
                 return Err(PostgresError::RequiredColumn { table: table.clone(), name });
             } else {

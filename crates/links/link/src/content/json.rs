@@ -15,17 +15,17 @@ pub(super) const DEEPEST: usize = 128;
 const LONGEST_NUMBER: usize = 1000;
 
 /// The words for NaN, infinity and its negative, in this order.
-pub(super) type Words = [&'static str; 3];
+pub(crate) type Words = [&'static str; 3];
 
 /// NaN and the infinities as PostgreSQL reads them from text.
-pub(super) const AS_STRINGS: Words = ["\"NaN\"", "\"Infinity\"", "\"-Infinity\""];
+pub(crate) const AS_STRINGS: Words = ["\"NaN\"", "\"Infinity\"", "\"-Infinity\""];
 const AS_NUMBERS: Words = ["NaN", "Infinity", "-Infinity"];
 
 /// Returns the text without a byte order mark and trailing NULs, and with NaN and the infinities spelled as in `words`.
 ///
 /// # Errors
 /// The JSON is nested too deeply, or has a number that is too long.
-pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, ContentError> {
+pub(crate) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, ContentError> {
     let text = text
         .trim_start_matches('\u{feff}')
         .trim_end_matches(|end: char| end == '\0' || end.is_ascii_whitespace());

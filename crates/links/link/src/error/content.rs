@@ -102,6 +102,8 @@ pub enum ValueError {
     NotANumber { name: String, text: String },
     #[error("{text} is no time in seconds, milli-, micro- or nanoseconds since 1970")]
     NotATime { text: String },
+    #[error("{text} may be a date with its time, or milliseconds since 1970; convert it with jq")]
+    AmbiguousTime { text: String },
     #[error(transparent)]
     Array(#[from] serde_json::Error),
 }

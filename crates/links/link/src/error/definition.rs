@@ -148,6 +148,10 @@ pub enum UrlError {
 pub enum TableError {
     #[error("--upsert names {key:?}, which is neither topic nor a --column of the link")]
     UnknownKey { key: String },
+    #[error(
+        "--skip-column {name:?}: name position, time, topic, payload or properties, and none that --column or --upsert has"
+    )]
+    NotSkippable { name: String },
     #[error("a link has at most {max} columns")]
     TooManyColumns { max: usize },
     #[error("column {text:?}: {why}")]

@@ -1,12 +1,15 @@
 //! Converts a field's value to text for a PostgreSQL column. Values that PostgreSQL would silently round or truncate are rejected here. All
 //! other checks are left to PostgreSQL.
 
+use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime};
 
 use serde_json::value::RawValue;
 
 use super::decimal::Decimal;
+use super::zone::with_plain_offset;
 use crate::FieldValue;
+use crate::content::json::{AS_STRINGS, repaired};
 use crate::error::ValueError;
 
 /// The letter that is put before a timestamp with a time zone when it is sent to the database. `LOCAL` marks a timestamp without a zone.
@@ -34,6 +37,12 @@ impl ColumnType {
     pub fn text(&self, value: FieldValue, may_be_cut: bool) -> Result<Option<String>, ValueError> {
         let text = match (value, self.name.strip_suffix("[]")) {
             (FieldValue::Json(json), _) if matches!(&*self.name, "json" | "jsonb") => json,
+            (FieldValue::Text(text), _) if matches!(&*self.name, "json" | "jsonb") => {
+                match repaired(&text, AS_STRINGS) {
+                    Ok(json) if json != text.trim_end() && !json.is_empty() => json.into_owned(),
+                    _ => text,
+                }
+            }
             (FieldValue::Json(json), Some(element)) if json.starts_with('[') => self.array(element, &json)?,
             (value, _) => match value.into_text() {
                 Some(text) if may_be_cut => text,
@@ -67,6 +76,24 @@ impl ColumnType {
                   ELSE 'no such time in this zone: ' || {time} END)::timestamptz"
             ),
             name => format!("{text}::{name}"),
+        }
+    }
+
+    /// Like [`sql`](Self::sql) for the time of publishing, where a plain cast would fail, or ignore the link's time zone.
+    #[must_use]
+    pub fn sql_of_time(&self, time: &str, has_zone: bool) -> Option<String> {
+        let seconds = format!("extract(epoch FROM {time}::timestamptz)");
+        match &*self.name {
+            "integer" => Some(format!("floor({seconds})::integer")),
+            name @ ("bigint" | "numeric" | "double precision") => {
+                Some(format!("round({seconds} * 1000)::{name}"))
+            }
+            name @ ("date" | "time without time zone" | "time with time zone")
+                if has_zone || name != "date" =>
+            {
+                Some(format!("{time}::timestamptz::{name}"))
+            }
+            _ => None,
         }
     }
 
@@ -132,7 +159,7 @@ impl ColumnType {
             "real"
                 if number()
                     .zip(text.trim().parse::<f32>().ok())
-                    .is_some_and(|(number, stored)| !number.survives(stored)) =>
+                    .is_some_and(|(number, stored)| !number.survives(stored) && !is_noise(&text, stored)) =>
             {
                 changed("rounded")
             }
@@ -153,6 +180,9 @@ impl ColumnType {
             {
                 changed("cut to a day")
             }
+            _ if name.starts_with("timestamp") && is_compact_time(&text) => {
+                Err(ValueError::AmbiguousTime { text })
+            }
             _ if name.starts_with("time") => {
                 let since_1970 =
                     number().filter(|_| name.starts_with("timestamp") && !is_compact_date(&text));
@@ -165,7 +195,7 @@ impl ColumnType {
                 if precision < MICROSECONDS && fraction.len() as i64 > precision {
                     changed("rounded")
                 } else {
-                    Ok(time.unwrap_or(text))
+                    Ok(time.unwrap_or_else(|| with_plain_offset(text)))
                 }
             }
             _ => Ok(text),
@@ -197,6 +227,24 @@ fn is_no_number(text: &str) -> bool {
 
 fn is_compact_date(text: &str) -> bool {
     text.len() == 8 && text.bytes().all(|digit| digit.is_ascii_digit()) && ("1970".."2100").contains(&text)
+}
+
+/// Whether twelve digits read as `YYYYMMDDhhmm` or `YYMMDDhhmmss`. As milliseconds they would be a time before 2001.
+fn is_compact_time(text: &str) -> bool {
+    let fits = |limits: [RangeInclusive<u8>; 6]| {
+        (0..).step_by(2).zip(limits).all(|(at, limit)| {
+            text.get(at..at + 2).and_then(|pair| pair.parse().ok()).is_some_and(|pair| limit.contains(&pair))
+        })
+    };
+    text.len() == 12
+        && (fits([19..=20, 0..=99, 1..=12, 1..=31, 0..=24, 0..=59])
+            || fits([20..=69, 1..=12, 1..=31, 0..=24, 0..=59, 0..=60]))
+}
+
+/// Whether a fraction differs from what a `real` shows only by the error of calculating with doubles, as 70.52000000000001 does.
+fn is_noise(text: &str, stored: f32) -> bool {
+    let both = text.trim().parse::<f64>().ok().zip(stored.to_string().parse::<f64>().ok());
+    both.is_some_and(|(exact, shown)| (exact - shown).abs() <= shown.abs().min(1e3) * 1e-11)
 }
 
 /// The time of day in a text, without its zone: `08:15:00.120`.

@@ -24,6 +24,11 @@ fn value_that_fits_its_column_type_is_converted_to_postgres_text() {
         ("numeric", CENTS, "21.500", "21.500"),
         ("numeric", -1, "1.000000000000000000001", "1.000000000000000000001"),
         ("real", -1, "21.7", "21.7"),
+        ("real", -1, "70.52000000000001", "70.52000000000001"),
+        ("real", -1, "0.14000000000000057", "0.14000000000000057"),
+        (TIMESTAMPTZ, -1, r#""Jan 01 2027 18:30:00 GMT+0100 (CET)""#, "IJan 01 2027 18:30:00 +01:00"),
+        (TIMESTAMPTZ, -1, r#""2027-01-01 18:30 utc-5""#, "I2027-01-01 18:30 -05:00"),
+        (TIMESTAMPTZ, -1, r#""2027-01-01 18:30 Etc/GMT+5""#, "I2027-01-01 18:30 Etc/GMT+5"),
         ("real", -1, "21.700000762939453", "21.700000762939453"),
         ("double precision", -1, "0.10000000000000001", "0.10000000000000001"),
         ("numeric[]", -1, "[[1, null], [2.5, \"3\"]]", r#"{{"1",NULL},{"2.5","3"}}"#),
@@ -62,6 +67,9 @@ fn value_that_its_column_cannot_store_exactly_is_refused() {
         (TIMESTAMPTZ, 3, r#""2026-03-01T08:15:00.1234Z""#),
         (TIMESTAMPTZ, -1, "20260301081500"),
         (TIMESTAMPTZ, -1, "-1"),
+        (TIMESTAMPTZ, -1, "202701011830"),
+        (TIMESTAMPTZ, -1, "270101183000"),
+        ("real", -1, "70.5200001"),
     ] {
         assert!(text(name, modifier, json).is_err(), "{json} as {name}");
     }

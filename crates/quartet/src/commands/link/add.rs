@@ -7,7 +7,7 @@ use quartet_admin::links::{ChangedLink, LinkAction, LinkState};
 
 use super::NamedLink;
 use super::definition::DefinitionFlags;
-use crate::commands::plan::PlanFlags;
+use crate::commands::plan::{PlanFlags, warn};
 
 /// How long the command waits for the result of the link's first attempt.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(15);
@@ -69,6 +69,9 @@ pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyh
     {
         tokio::time::sleep(POLL).await;
         link = named.find(&members).await.unwrap_or(link);
+    }
+    if let Some(warning) = link.last_error.as_ref().filter(|_| link.state() == LinkState::Running) {
+        warn(warning);
     }
     let state = match link.state() {
         LinkState::Running => format!("and runs on {}", link.node()),

@@ -79,7 +79,11 @@ pub(super) struct DefinitionFlags {
     #[arg(long, value_name = "KEY", help_heading = "PostgreSQL")]
     upsert: Vec<String>,
 
-    /// Time zone for timestamps that have none, such as Europe/Berlin; by default the database's
+    /// Do not write this standard column, such as position, because your table uses its name otherwise; may be repeated
+    #[arg(long, value_name = "NAME", help_heading = "PostgreSQL")]
+    skip_column: Vec<String>,
+
+    /// Time zone for timestamps that have none, such as Europe/Berlin or +02:00; by default the database's
     #[arg(long, value_name = "ZONE", help_heading = "PostgreSQL")]
     time_zone: Option<String>,
 
@@ -207,6 +211,7 @@ impl DefinitionFlags {
             table: self.table,
             columns: self.column,
             upsert: self.upsert,
+            skip_columns: self.skip_column,
             time_zone: self.time_zone,
             kafka_topic: self.kafka_topic,
             kafka_key: self.kafka_key,

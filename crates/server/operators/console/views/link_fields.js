@@ -59,6 +59,7 @@ export const SECTIONS = {
     ["pass_deletions", "Deletions bypass the filter and the new payload", "flag", ["mqtt", "local", "kafka"]],
     ["time_zone", "Time zone", "text", ["postgresql"], "the database's"],
     ["upsert", "Key columns for upserts", "lines", ["postgresql"]],
+    ["skip_columns", "Standard columns to leave alone", "lines", ["postgresql"]],
     ["headers", "Headers", "lines", ["http"], "X-Topic={topic}"],
     ["kafka_compression", "Compression", ["gzip", "snappy", "lz4", "zstd"], ["kafka"]],
     ["kafka_tombstones", "An empty payload deletes its key", "flag", ["kafka"]],

@@ -1,0 +1,45 @@
+//! Offsets from UTC. People write them as in ISO 8601, where `+02:00` is east of Greenwich. PostgreSQL reads a zone of that form, and
+//! `UTC+2` in a timestamp, by the rules of POSIX, where it is west.
+
+/// The name under which PostgreSQL knows the zone that an operator means.
+pub(super) fn for_database(zone: &str) -> String {
+    match offset(without_utc(zone).unwrap_or(zone)) {
+        Some((sign, hours, minutes)) => format!(
+            "<{sign}{hours:02}{minutes:02}>{}{hours:02}:{minutes:02}",
+            if sign == '+' { '-' } else { '+' }
+        ),
+        None => zone.to_owned(),
+    }
+}
+
+/// Rewrites an offset such as `GMT+0100` in a timestamp as `+01:00`. The zone's name that JavaScript adds in brackets is left out.
+pub(super) fn with_plain_offset(text: String) -> String {
+    let rewritten = text.match_indices(['+', '-']).find_map(|(sign, _)| {
+        let (before, zone) =
+            text.split_at_checked(sign.checked_sub(3)?).filter(|(before, _)| !before.ends_with('/'))?;
+        let zone = without_utc(zone)?;
+        let (zone, after) = zone.split_at(zone.find(' ').unwrap_or(zone.len()));
+        let (sign, hours, minutes) = offset(zone)?;
+        Some(format!(
+            "{before}{sign}{hours:02}:{minutes:02}{}",
+            if after.starts_with(" (") { "" } else { after }
+        ))
+    });
+    rewritten.unwrap_or(text)
+}
+
+fn without_utc(text: &str) -> Option<&str> {
+    let (name, rest) = text.split_at_checked(3)?;
+    ["UTC", "GMT"].iter().any(|known| name.eq_ignore_ascii_case(known)).then_some(rest.trim_start())
+}
+
+/// Reads `+2`, `-05:30` or `+0100`.
+fn offset(text: &str) -> Option<(char, u8, u8)> {
+    let (sign, digits) = (text.chars().next()?, text.strip_prefix(['+', '-'])?);
+    let (hours, minutes) = match digits.split_once(':') {
+        Some((hours, minutes)) => (hours, minutes.strip_suffix(":00").unwrap_or(minutes)),
+        None if digits.len() > 2 => digits.split_at_checked(digits.len() - 2)?,
+        None => (digits, "0"),
+    };
+    Some((sign, hours.parse().ok()?, minutes.parse().ok()?))
+}
