@@ -262,3 +262,23 @@ fn mosquitto_compatible_settings_drop_denied_wills_and_filter_denied_subscriptio
         everything.silence().await
     })
 }
+
+#[test]
+fn qos_0_for_a_group_goes_to_a_member_that_may_receive_its_topic() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start().await?;
+        let mut members = [("a", come(&cluster, 1, "a").await?), ("b", come(&cluster, 2, "b").await?)];
+        for (_, member) in &mut members {
+            member.subscribe(1, &[("$share/g/#", 0)]).await?;
+        }
+        load(&cluster, "default allow\ndeny client a receive b\ndeny client b receive a\n").await?;
+        let mut publisher = come(&cluster, 1, "publisher").await?;
+        for (topic, member) in &mut members {
+            for _ in 0..4 {
+                publisher.publish(topic, "", 0, 0).await?;
+                gets(member, topic).await?;
+            }
+        }
+        Ok(())
+    })
+}

@@ -195,3 +195,38 @@ fn bridge_publishes_its_state_and_subscribes_to_eight_filters_per_packet() -> Re
     assert!(bridge.is_subscribed());
     Ok(())
 }
+
+#[test]
+fn good_message_gets_past_any_number_of_refused_ones_after_an_outage_too() -> Result<(), BridgeError> {
+    for (bad, outage, window) in [(1, 0, 1), (3000, 0, 20), (3000, 0, 1024), (300, 5000, 20)] {
+        let connack =
+            ConnAck { maximum_qos: QoS::AtLeastOnce, receive_maximum: window.try_into().ok(), ..resumed() };
+        let (mut bridge, mut tries, mut set_aside) = (bridge(json!({}), connack, &[]), 0, Vec::new());
+        (1..=bad + 1).for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
+        for step in 0.. {
+            assert!(step < 100_000 && tries <= outage + 3 * bad, "{tries} tries for {bad}");
+            bridge.publish_waiting();
+            let output = bridge.take_output();
+            output.dead_letters.iter().for_each(|(record, _)| bridge.dead_letter(record));
+            set_aside.extend(output.dead_letters.iter().map(|(record, _)| record.position()));
+            if set_aside.len() >= bad.into() {
+                break;
+            }
+            if bridge.is_in_doubt() && bridge.no_later_message().is_some() {
+                bridge.try_again();
+            }
+            for packet in output.packets {
+                let Packet::Publish(Publish { packet_id: Some(id), .. }) = packet else { continue };
+                tries += 1;
+                let reason = if id.get() > bad && tries > outage {
+                    ReasonCode::Success
+                } else {
+                    ReasonCode::NotAuthorized
+                };
+                bridge.packet(Packet::PubAck(PubAck::with_reason(id, reason)))?;
+            }
+        }
+        assert!(set_aside.into_iter().eq(1..=bad.into()));
+    }
+    Ok(())
+}

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, BudgetBasis, ChangeLink, ClusterCommand,
     Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest,
-    LinkChange, LoadAccess, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges,
-    NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishMarks, PublishOnce,
+    LinkChange, LinkNote, LoadAccess, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown,
+    NodeGauges, NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishMarks, PublishOnce,
     PublishSystem, PublishVerdict, QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay,
     RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder,
     SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade,
@@ -300,6 +300,10 @@ impl Stage {
                 filters: line.words[3..].iter().map(filter).collect::<Outcome<_>>()?,
                 options: SubscriptionOptions { no_local: true, ..SubscriptionOptions::new(qos(line)?) },
             },
+            "note" => LinkChange::Note(LinkNote {
+                key: line.word(3)?.to_owned(),
+                value: line.word(4)?.to_owned().into(),
+            }),
             "pause" => LinkChange::Pause,
             "resume" => LinkChange::Resume,
             "remove" => LinkChange::Remove,
