@@ -218,7 +218,7 @@ pub use values::publish::{
     KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, SavedOutcome,
 };
 pub use values::receiver::{
-    GroupId, MAX_COLLECTORS, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
+    GroupId, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
     dead_letter_queue_name, link_client_id, link_name,
 };
 pub use values::settings::table::{Setting, SettingKind};

@@ -53,14 +53,17 @@ impl Acknowledge {
             confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
         };
         let worker = broker.receivers.sessions.get(self.session).filter(|_| {
-            broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
+            broker
+                .receivers
+                .collectors
+                .queues_of(self.session)
+                .any(|(_, queue)| queue.has_jobs_at(self.session))
         });
         let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
         let latest_job = worker.and_then(|session| self.latest_job(session));
         let returns_denied = broker.cluster.has(Capability::Grants);
         let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
-        let awaits_letters =
-            broker.receivers.collectors.queues().any(|(_, queue)| !queue.letters.jobs.is_empty());
+        let awaits_letters = broker.receivers.collectors.sums().with_letters > 0;
         let mut ends = MessageOutcomes { taken: awaits_letters.then(Vec::new), ..MessageOutcomes::default() };
         let freed = broker.receivers.sessions.change(self.session, |session| {
             let was_wound_down = session.outbound.is_wound_down();

@@ -110,7 +110,7 @@ impl Broker {
             || self.acl.recheck_from.is_some()
             || self.registry.head.sweep.is_some()
             || self.registry.tenants.first_removing().is_some()
-            || self.receivers.collectors.queues().any(|(_, queue)| queue.progress.is_behind)
+            || self.receivers.collectors.sums().behind > 0
             || length(self.receivers.ends.len()) > u64::from(self.cluster.settings.remembered_ends)
             || self.next_deadline().is_some_and(|at| at <= self.cluster.time)
     }

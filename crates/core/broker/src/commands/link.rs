@@ -32,9 +32,7 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
 use crate::values::principal::Principal;
-use crate::values::receiver::{
-    MAX_COLLECTORS, RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id,
-};
+use crate::values::receiver::{RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id};
 use crate::values::stream_request::StreamRequest;
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::{LogIndex, NEVER};
@@ -177,7 +175,7 @@ impl ChangeLink {
             LinkChange::Collect(_) => (
                 "{}".into(),
                 broker.cluster.has(Capability::Collectors)
-                    && broker.receivers.collectors.len() < MAX_COLLECTORS,
+                    && broker.receivers.collectors.len() < broker.max_collectors(),
             ),
             LinkChange::Pause
             | LinkChange::Resume

@@ -1,13 +1,16 @@
 //! The tasks of work queues that need the whole `Broker`: dispatching jobs, which may disconnect a stuck worker, and restoring the workers'
 //! shared subscription when a queue is removed. The rest is in `receivers/jobs.rs`.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
 use crate::receivers::work_queue::WorkQueue;
+use crate::values::connection_id::ConnectionId;
+use crate::values::digest::length;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
-use crate::values::receiver::worker_filter;
+use crate::values::receiver::{SessionSlot, worker_filter};
 use crate::values::subscription::Subscription;
 
 /// How many jobs a work queue may process for each unit of `work_per_entry`, the limit on a log entry's background work. A job costs about
@@ -20,22 +23,25 @@ impl Broker {
         self.work_queues().invalidate_rosters();
         // Each queue has its own work budget, so that a busy queue starves neither other queues nor other background work.
         let share = self.cluster.settings.work_per_entry.max(1).saturating_mul(JOBS_PER_UNIT);
-        let mut queues = Vec::from_iter(
-            self.receivers.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot, share)),
-        );
-        queues.sort_unstable();
+        let due = self.receivers.collectors.due(self.cluster.time);
+        let mut order = self.receivers.in_serving_order(self.receivers.queues_with_work().chain(due));
+        let (mut left, mut next) = (BTreeMap::new(), order.first().copied());
         // Handle the timeouts of all queues first, because a timeout in one queue changes its worker's capacity for the others.
-        for (_, slot, steps) in &mut queues {
-            for stuck in self.work_queues().handle_job_deadlines(*slot, steps, effects) {
-                self.close(stuck, CloseReason::JobsUnanswered, effects);
+        while let Some(turn @ (_, slot)) = next {
+            let steps = left.entry(slot).or_insert(share);
+            for stuck in self.work_queues().handle_job_deadlines(slot, steps, effects) {
+                self.close_stuck(stuck, &mut order, effects);
                 *steps = 0;
             }
-            self.work_queues().expire_jobs(*slot, steps, effects);
-            self.work_queues().expire_in_doubt(*slot);
+            self.work_queues().expire_jobs(slot, steps, effects);
+            self.work_queues().expire_in_doubt(slot);
+            next = order.range(turn..).nth(1).copied();
         }
-        for (_, slot, mut steps) in queues {
+        next = order.first().copied();
+        while let Some(turn @ (_, slot)) = next {
+            let mut steps = left.get(&slot).copied().unwrap_or(share);
             if let Some(stuck) = self.work_queues().dispatch(slot, &mut steps, effects) {
-                self.close(stuck, CloseReason::JobsUnanswered, effects);
+                self.close_stuck(stuck, &mut order, effects);
                 // Disconnecting a stuck worker frees its other jobs and may publish its will, which can create work for queues that this
                 // loop has already passed. Mark the budget as used up, so that the leader proposes another entry for that work.
                 steps = 0;
@@ -49,6 +55,23 @@ impl Broker {
             {
                 queue.progress.is_behind = steps == 0;
             }
+            next = order.range(turn..).nth(1).copied();
+        }
+    }
+
+    /// Closes a stuck worker. Its other jobs and its will may give any queue work, so all join `order`.
+    fn close_stuck(
+        &mut self,
+        worker: ConnectionId,
+        order: &mut BTreeSet<(u64, SessionSlot)>,
+        effects: &mut Effects,
+    ) {
+        self.close(worker, CloseReason::JobsUnanswered, effects);
+        if length(order.len()) < self.receivers.collectors.sums().queues {
+            let known = BTreeSet::from_iter(order.iter().map(|(_, slot)| *slot));
+            let others =
+                self.receivers.collectors.queues().map(|(slot, _)| slot).filter(|slot| !known.contains(slot));
+            order.extend(self.receivers.in_serving_order(others));
         }
     }
 

@@ -8,6 +8,8 @@
 //! bridge, but with no connection to another system. So it is matched, added, removed, limited and stored like a bridge, and its QoS 0
 //! messages go through the log. `Collectors` holds the state that a bridge does not have.
 
+mod index;
+
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
@@ -18,6 +20,7 @@ use core::mem;
 
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
+use crate::receivers::collectors::index::{CollectorIndex, CollectorSums, Summary};
 use crate::receivers::reading::Reading;
 use crate::receivers::session::Session;
 use crate::receivers::session::cursors::Cursor;
@@ -79,8 +82,9 @@ pub enum CollectorKind {
 pub(crate) struct Collectors {
     pub(crate) used_positions: UsedPositions,
     pub(crate) rosters: Rosters,
-    pub(crate) by_slot: BTreeMap<SessionSlot, Arc<Collector>>,
+    by_slot: BTreeMap<SessionSlot, Arc<Collector>>,
     pub(crate) changed: BTreeSet<SessionSlot>,
+    index: CollectorIndex,
 }
 
 /// The streams and work queues that a checkpoint must write (`Some`) or delete (`None`).
@@ -239,7 +243,7 @@ impl Collectors {
 
     /// Finds a stream by the id under which its messages are stored on disk.
     pub(crate) fn stream_with(&self, items: BacklogId) -> Option<&MessageStream> {
-        self.streams().map(|(_, stream)| stream).find(|stream| stream.items.id == items)
+        self.stream(*self.index.streams.get(&items)?)
     }
 
     pub(crate) fn queue(&self, slot: SessionSlot) -> Option<&WorkQueue> {
@@ -256,6 +260,10 @@ impl Collectors {
 
     /// Borrows a stream or work queue mutably, and marks it as changed for the next checkpoint.
     pub(crate) fn get_mut(&mut self, slot: SessionSlot) -> Option<&mut Collector> {
+        if self.index.borrowed.is_none_or(|(last, _)| last != slot) {
+            self.catch_up();
+            self.index.lend(slot, Summary::of(self.get(slot)?));
+        }
         let collector = self.by_slot.get_mut(&slot)?;
         self.changed.insert(slot);
         Some(Arc::make_mut(collector))
@@ -263,7 +271,80 @@ impl Collectors {
 
     /// Inserts a stream or work queue without marking it for the next checkpoint, as when it is loaded from storage.
     pub(crate) fn restore(&mut self, slot: SessionSlot, collector: Arc<Collector>) {
+        self.remove(slot);
+        if let Collector::Queue(queue) = &*collector {
+            let attempts = queue.indexes.open.keys().chain(queue.unanswered.keys()).map(|(worker, _)| worker);
+            self.index.workers.extend(attempts.chain(queue.answered.keys()).map(|worker| (*worker, slot)));
+        }
+        self.index.update(slot, [Summary::default(), Summary::of(&collector)]);
         self.by_slot.insert(slot, collector);
+    }
+
+    pub(crate) fn remove(&mut self, slot: SessionSlot) -> Option<Arc<Collector>> {
+        self.catch_up();
+        let collector = self.by_slot.remove(&slot)?;
+        self.index.update(slot, [Summary::of(&collector), Summary::default()]);
+        self.index.workers.retain(|(_, queue)| *queue != slot);
+        Some(collector)
+    }
+
+    fn catch_up(&mut self) {
+        if let Some((slot, before)) = self.index.borrowed.take() {
+            self.index.update(slot, [before, self.get(slot).map(Summary::of).unwrap_or_default()]);
+        }
+    }
+
+    pub(crate) fn sums(&self) -> CollectorSums {
+        let Some((slot, before)) = &self.index.borrowed else { return self.index.sums };
+        self.index.sums.with_change(before.sums, self.get(*slot).map(CollectorSums::of).unwrap_or_default())
+    }
+
+    /// The deadlines of all collectors. After the first they are in order.
+    fn deadlines(
+        &self,
+    ) -> (Option<(Timestamp, SessionSlot)>, impl Iterator<Item = (Timestamp, SessionSlot)>) {
+        let borrowed = self.index.borrowed.map(|(slot, _)| slot);
+        (
+            borrowed.and_then(|slot| Some((Summary::of(self.get(slot)?).deadline?, slot))),
+            self.index.deadlines.iter().copied().filter(move |(_, slot)| Some(*slot) != borrowed),
+        )
+    }
+
+    /// The collectors whose deadline has come, in no order.
+    pub(crate) fn due(&self, now: Timestamp) -> impl Iterator<Item = SessionSlot> {
+        let ((first, others), is_due) = (self.deadlines(), move |(at, _): &(Timestamp, _)| *at <= now);
+        first.filter(is_due).into_iter().chain(others.take_while(is_due)).map(|(_, slot)| slot)
+    }
+
+    /// The work queues whose jobs or dead letters wait for something, and perhaps one more, by slot.
+    pub(crate) fn busy_queues(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
+        self.index.busy.iter().filter_map(|slot| Some((*slot, self.queue(*slot)?)))
+    }
+
+    /// The work queues from which a worker has jobs, and perhaps some from which it had, by slot.
+    pub(crate) fn queues_of(&self, worker: SessionSlot) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
+        let all = self.index.workers.range((worker, SessionSlot(0))..=(worker, SessionSlot(u32::MAX)));
+        all.filter_map(|(_, slot)| Some((*slot, self.queue(*slot)?)))
+    }
+
+    /// Call this before a worker gets a job, and after it has lost its last.
+    pub(crate) fn set_has_jobs(&mut self, worker: SessionSlot, queue: SessionSlot, has_jobs: bool) {
+        _ = if has_jobs {
+            self.index.workers.insert((worker, queue))
+        } else {
+            self.index.workers.remove(&(worker, queue))
+        };
+    }
+
+    /// Checks an invariant: the index says what a new one would.
+    pub(crate) fn is_indexed(&self) -> bool {
+        let (mut kept, mut new) = (self.clone(), Self::default());
+        kept.catch_up();
+        self.iter().for_each(|(slot, collector)| new.restore(slot, Arc::clone(collector)));
+        let (CollectorIndex { borrowed: _, sums, deadlines, busy, streams, workers }, new) =
+            (kept.index, new.index);
+        (sums, deadlines, busy, streams) == (new.sums, new.deadlines, new.busy, new.streams)
+            && workers.is_superset(&new.workers)
     }
 
     pub(crate) fn changed(&self) -> usize {
@@ -280,25 +361,25 @@ impl Collectors {
 
     /// The on-disk size of all streams and work queues, except new jobs that are not yet sorted by key.
     pub(crate) fn on_disk(&self) -> Amount {
-        self.iter().map(|(_, collector)| collector.on_disk()).fold(Amount::default(), Amount::plus)
+        self.sums().on_disk
     }
 
     /// The number of jobs in all work queues, including failed jobs that are kept, but not new jobs that are yet to be sorted by ordering
     /// key.
     pub(crate) fn jobs(&self) -> u64 {
-        self.queues().map(|(_, queue)| queue.size().messages).sum()
+        self.sums().jobs
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
-        let streams = self.streams().filter_map(|(_, stream)| stream.next_deadline());
-        streams.chain(self.queues().filter_map(|(_, queue)| queue.next_deadline())).min()
+        let (first, mut others) = self.deadlines();
+        first.into_iter().chain(others.next()).map(|(at, _)| at).min()
     }
 
     /// The digest of all streams and work queues. It is 0 if there are none, so that older releases get the same digest. Recomputing it on
     /// each call is affordable, because their in-memory state is bounded.
     pub(crate) fn digest(&self) -> u64 {
         // The used positions have a digest of their own.
-        let Self { used_positions: _, rosters: _, by_slot, changed: _ } = self;
+        let Self { used_positions: _, rosters: _, by_slot, changed: _, index: _ } = self;
         by_slot.iter().fold(0, |digest, (slot, collector)| {
             let mixer = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
             digest

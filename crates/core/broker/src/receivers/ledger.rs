@@ -117,11 +117,12 @@ impl<'a> Ledger<'a> {
     }
 
     fn key_queues_in_memory(&self) -> Amount {
-        let queues = self.receivers.collectors.queues().filter(|_| {
-            self.cluster.has(Capability::KeyQueuesCharged)
-                && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
-        });
-        queues.map(|(_, queue)| queue.in_memory()).fold(Amount::default(), Amount::plus)
+        match self.cluster.has(Capability::KeyQueuesCharged)
+            && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
+        {
+            true => self.receivers.collectors.sums().in_memory,
+            false => Amount::default(),
+        }
     }
 
     /// The bytes that ended sessions and shared subscriptions still hold in memory. Background work releases them gradually. They are not

@@ -190,7 +190,7 @@ impl Routes {
     pub fn receivers(&self, topic: &Topic, qos: Option<QoS>) -> u64 {
         let (all, levels) = (&self.subscriptions, || topic.as_bytes().split(|byte| *byte == b'/'));
         let readers = all
-            .streams_with_readers()
+            .streams_with_readers(topic)
             .map(|name| all.count([b"$stream", name].into_iter().chain(levels()), None));
         let of_certificate = if self.sparkplug_aware && sparkplug::may_be_birth(topic) {
             all.count(sparkplug::certificate_of(topic.as_str()).split('/').map(str::as_bytes), None)

@@ -34,6 +34,7 @@ use crate::receivers::subscriptions::share::Share;
 use crate::receivers::subscriptions::subscribers::{NodeSubscribers, Subscribers};
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
+use crate::values::tenant::namespace::Namespace;
 
 /// The index of a node in the arena.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -217,8 +218,8 @@ impl Subscriptions {
     }
 
     /// The names of the streams that have readers.
-    pub(crate) fn streams_with_readers(&self) -> impl Iterator<Item = &[u8]> {
-        self.max_receivers.streams()
+    pub(crate) fn streams_with_readers(&self, topic: &Topic) -> impl Iterator<Item = &[u8]> {
+        self.max_receivers.streams(Namespace::of_topic(topic.as_str()).map_or("", |tenant| tenant.0))
     }
 
     fn walk<'a>(&self, topic: impl Iterator<Item = &'a [u8]>, mut visit: impl FnMut(&Subscribers)) {

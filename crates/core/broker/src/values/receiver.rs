@@ -14,8 +14,10 @@ pub(crate) const CLIENT_ID_PREFIX: &str = "$link/";
 /// The prefix of the topic filter with which a worker subscribes to a work queue.
 pub const QUEUE_PREFIX: &str = "$queue/";
 
-/// The maximum number of streams and work queues together. It is small because applying a log entry visits all of them.
-pub const MAX_COLLECTORS: usize = 128;
+/// The maximum number of streams and work queues. Each digest and each status reads them all.
+pub(crate) const MAX_COLLECTORS: usize = 4096;
+/// That maximum before cluster version 7, where each log entry visited them all.
+pub(crate) const FEW_COLLECTORS: usize = 128;
 
 /// The index of a session in the session table. Commands carry the slot after CONNACK, so that `apply` needs no lookup by client id.
 /// `apply` always checks that the connection owns the session, so a stale slot is harmless.

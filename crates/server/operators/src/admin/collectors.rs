@@ -3,8 +3,8 @@
 
 use quartet_broker::TenantEdit;
 use quartet_broker::{
-    Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, MAX_COLLECTORS, Namespace,
-    Receiver, WorkRules, link_client_id,
+    Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, Namespace, Receiver, WorkRules,
+    link_client_id,
 };
 use quartet_packet::TopicFilter;
 use quartet_units::parse_span;
@@ -110,9 +110,10 @@ pub(super) fn count(broker: &Broker) -> usize {
 }
 
 pub(super) fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Result<(), Status> {
-    if count(broker) >= MAX_COLLECTORS {
+    let most = broker.max_collectors();
+    if count(broker) >= most {
         return Err(refused(format!(
-            "a cluster has at most {MAX_COLLECTORS} streams and work queues; use wildcards, or remove one"
+            "a cluster has at most {most} streams and work queues; use wildcards, or remove one"
         )));
     }
     match link_client_id(&kind.link(name)).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {

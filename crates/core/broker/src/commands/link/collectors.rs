@@ -11,9 +11,15 @@ use crate::receivers::work_queue::WorkQueue;
 use crate::values::backlog::Removed;
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
-use crate::values::receiver::SessionSlot;
+use crate::values::receiver::{FEW_COLLECTORS, MAX_COLLECTORS, SessionSlot};
 
 impl Broker {
+    /// The most streams and work queues that the cluster can have.
+    #[must_use]
+    pub fn max_collectors(&self) -> usize {
+        if self.cluster.has(Capability::TenantIsolation) { MAX_COLLECTORS } else { FEW_COLLECTORS }
+    }
+
     /// Creates the stream or work queue for the link in `slot`. If it already exists, replaces its rules and keeps its messages.
     pub(crate) fn define_collector(
         &mut self,
@@ -66,7 +72,7 @@ impl Broker {
 
     /// Removes the stream or work queue of the link in `slot`, if the link has one.
     pub(crate) fn remove_collector(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let Some(collector) = self.receivers.collectors.by_slot.remove(&slot) else { return };
+        let Some(collector) = self.receivers.collectors.remove(slot) else { return };
         self.receivers.collectors.changed.insert(slot);
         self.receivers.collectors.rosters.clear();
         match &*collector {

@@ -137,10 +137,11 @@ impl Receivers {
     ) -> bool {
         cluster.has(Capability::QueueReplacesShare)
             && !mutant!(cluster.mutants, ShareBesideQueue)
-            && self
-                .collectors
-                .queues()
-                .any(|(_, queue)| queue.replaces_share(share) && matches(&queue.rules.filter, topic))
+            && !self.collectors.is_empty()
+            && share
+                .share()
+                .and_then(|(name, _)| self.work_queue(name))
+                .is_some_and(|queue| queue.replaces_share(share) && matches(&queue.rules.filter, topic))
     }
 }
 

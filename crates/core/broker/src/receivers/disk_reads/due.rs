@@ -49,7 +49,7 @@ impl DiskReads<'_> {
 
     /// The permanently failed jobs whose messages the leader must read to publish them as dead letters.
     pub(crate) fn dead_jobs(self) -> impl Iterator<Item = DueMessage> {
-        self.receivers.collectors.queues().flat_map(|(slot, queue)| {
+        self.receivers.collectors.busy_queues().flat_map(|(slot, queue)| {
             let dead = queue
                 .indexes
                 .dead

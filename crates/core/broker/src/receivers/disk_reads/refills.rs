@@ -44,7 +44,12 @@ impl DiskReads<'_> {
         later
             .chain(all.take_while(move |name| Some(*name) <= after))
             .filter_map(move |name| self.refill_request(name))
-            .chain(self.receivers.collectors.queues().flat_map(move |(slot, _)| self.key_queue_refills(slot)))
+            .chain(
+                self.receivers
+                    .collectors
+                    .busy_queues()
+                    .flat_map(move |(slot, _)| self.key_queue_refills(slot)),
+            )
     }
 
     /// The items that `queue` needs from the on-disk list `backlog`, or `None` if it needs none. The id is required because a work queue

@@ -28,11 +28,13 @@ impl WorkQueues<'_> {
     pub(crate) fn note_answered(&mut self, worker: SessionSlot, latest: Option<u64>) {
         let latest =
             latest.max(self.latest_answered(worker)).filter(|_| self.cluster.has(Capability::FairAttempts));
-        let changes = self.receivers.collectors.queues().filter_map(|(slot, queue)| {
-            let wanted = latest.filter(|_| queue.has_jobs_at(worker));
-            (wanted.as_ref() != queue.answered.get(&worker)).then_some((slot, wanted))
+        let changes = self.receivers.collectors.queues_of(worker).filter_map(|(slot, queue)| {
+            let has_jobs = queue.has_jobs_at(worker);
+            let wanted = latest.filter(|_| has_jobs);
+            (!has_jobs || wanted.as_ref() != queue.answered.get(&worker)).then_some((slot, wanted, has_jobs))
         });
-        for (slot, wanted) in Vec::from_iter(changes) {
+        for (slot, wanted, has_jobs) in Vec::from_iter(changes) {
+            self.receivers.collectors.set_has_jobs(worker, slot, has_jobs);
             if let Some(queue) = self.receivers.collectors.queue_mut(slot) {
                 queue.answered.remove(&worker);
                 queue.answered.extend(wanted.map(|sequence| (worker, sequence)));
@@ -41,7 +43,11 @@ impl WorkQueues<'_> {
     }
 
     pub(crate) fn latest_answered(&self, worker: SessionSlot) -> Option<u64> {
-        self.receivers.collectors.queues().filter_map(|(_, queue)| queue.answered.get(&worker).copied()).max()
+        self.receivers
+            .collectors
+            .queues_of(worker)
+            .filter_map(|(_, queue)| queue.answered.get(&worker).copied())
+            .max()
     }
 
     /// The job that a worker is presumably processing: the first that was sent after its latest acknowledged job. `None` if there is none.
@@ -78,7 +84,7 @@ impl WorkQueues<'_> {
             .filter(|(at, _)| *at == worker);
         late.count() > 1
             && current.is_some_and(|CurrentJob { id, .. }| {
-                self.receivers.collectors.queues().any(|(_, queue)| {
+                self.receivers.collectors.queues_of(worker).any(|(_, queue)| {
                     queue.unanswered.contains_key(&(worker, id))
                         && !queue.indexes.late.contains_key(&(worker, id))
                 })

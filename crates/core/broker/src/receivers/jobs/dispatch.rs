@@ -1,11 +1,13 @@
 //! Sorts the new jobs of a work queue into per-key queues, and sends them from there to workers. This runs at the end of each log entry.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use quartet_packet::QoS;
 
 use crate::mutant;
+use crate::receivers::all::Receivers;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::jobs::turns::Next;
 use crate::receivers::queue::QueueItem;
@@ -38,6 +40,24 @@ const MAX_DENIED_SETS: usize = 64;
 /// After an acknowledgement, each work queue may spend this many steps on sending jobs before the worker's ordinary messages take the free
 /// window slots. That is enough to fill the usual window.
 const STEPS_BEFORE_BACKLOG: u32 = 40;
+
+impl Receivers {
+    /// The work queues that have waiting jobs, and perhaps one more. A queue may come twice.
+    pub(crate) fn queues_with_work(&self) -> impl Iterator<Item = SessionSlot> {
+        self.collectors
+            .busy_queues()
+            .map(|(slot, _)| slot)
+            .chain(self.sessions.indexes().with_new_jobs.iter().copied())
+    }
+
+    /// Orders work queues by when they last sent a job.
+    pub(crate) fn in_serving_order(
+        &self,
+        slots: impl Iterator<Item = SessionSlot>,
+    ) -> BTreeSet<(u64, SessionSlot)> {
+        slots.filter_map(|slot| Some((self.collectors.queue(slot)?.progress.served_at, slot))).collect()
+    }
+}
 
 impl WorkQueues<'_> {
     /// Sends jobs to workers until jobs, free workers or `steps` run out. If timed-out jobs keep a worker from its next job, stops and
@@ -101,11 +121,7 @@ impl WorkQueues<'_> {
         {
             return;
         }
-        let mut queues = Vec::from_iter(
-            self.receivers.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot)),
-        );
-        queues.sort_unstable();
-        for (_, slot) in queues {
+        for (_, slot) in self.receivers.in_serving_order(self.receivers.queues_with_work()) {
             let mut steps = STEPS_BEFORE_BACKLOG;
             self.dispatch(slot, &mut steps, effects);
         }
@@ -137,6 +153,7 @@ impl WorkQueues<'_> {
 
     /// Sends the first job of `key` to a worker, unless the job has expired.
     fn hand_out(&mut self, (slot, key): KeyQueueName, worker: Worker, effects: &mut Effects) {
+        self.receivers.collectors.set_has_jobs(worker.slot, slot, true);
         let served_at = if self.cluster.has(Capability::WindowPerQueue)
             && !mutant!(self.cluster.mutants, SecondQueueStarves)
         {

@@ -62,11 +62,7 @@ impl Receivers {
 
     /// The earliest time at which `expire_jobs` has a job to expire in any work queue. `None` if there is no such job.
     pub(crate) fn next_job_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
-        self.collectors
-            .queues()
-            .filter_map(|(slot, _)| self.first_to_expire(cluster, slot))
-            .map(|(at, _)| at)
-            .min()
+        self.queues_with_work().filter_map(|slot| self.first_to_expire(cluster, slot)).map(|(at, _)| at).min()
     }
 
     /// The time at which the next job of a work queue expires, and the job's key. The key is `None` for a new job that is not yet sorted

@@ -1,16 +1,31 @@
 //! Keeps the [`Roster`] (the cached ranking of workers) of each work queue up to date.
 
-use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::mem;
 
 use crate::mutant;
+use crate::receivers::collectors::CollectorKind;
 use crate::receivers::inspector::Inspector;
 use crate::receivers::jobs::WorkQueues;
+use crate::receivers::session::Session;
 use crate::receivers::work_queue::WorkQueue;
 use crate::receivers::work_queue::roster::{Roster, Rosters, living_boots};
 use crate::receivers::work_queue::worker::Worker;
 use crate::values::capability::Capability;
-use crate::values::receiver::{SessionSlot, worker_filter};
+use crate::values::collections::index::replace;
+use crate::values::receiver::{QUEUE_PREFIX, SessionSlot, worker_filter};
+
+/// With so few work queues, it is quicker to mark a changed worker in all than to look up its own.
+const FEW_ROSTERS: usize = 1;
+
+/// The names of the work queues that a session's filters may stand for.
+fn queue_names(session: &Session) -> impl Iterator<Item = &str> {
+    let own = session
+        .filters
+        .beginning_with(QUEUE_PREFIX)
+        .map_while(|(filter, _)| filter.as_str().strip_prefix(QUEUE_PREFIX)?.split('/').next());
+    own.chain(session.filters.shared().filter_map(|(filter, _)| Some(filter.share()?.0)))
+}
 
 impl Roster {
     fn of(queue: &WorkQueue, state: Inspector<'_>) -> Self {
@@ -33,8 +48,15 @@ impl Roster {
         roster
     }
 
-    fn refresh(&mut self, queue: &WorkQueue, Inspector { receivers, cluster, rights, .. }: Inspector<'_>) {
+    /// Ranks the stale sessions again. Returns those that have become workers, or are none any more.
+    fn refresh(
+        &mut self,
+        queue: &WorkQueue,
+        Inspector { receivers, cluster, rights, .. }: Inspector<'_>,
+    ) -> Vec<SessionSlot> {
+        let mut changed = Vec::new();
         while let Some(slot) = self.stale.pop_first() {
+            let count = self.workers.len();
             if let Some((_, Some(rank))) = self.workers.remove(&slot) {
                 self.ranked.remove(&(rank, slot));
             }
@@ -45,7 +67,9 @@ impl Roster {
             }) {
                 self.add(worker, queue, &receivers.sessions);
             }
+            changed.extend((self.workers.len() != count).then_some(slot));
         }
+        changed
     }
 }
 
@@ -57,9 +81,20 @@ impl WorkQueues<'_> {
         if !rosters.are_valid_for(self.cluster, self.rights.version) {
             let versions = (self.rights.version, self.cluster.cluster_version);
             *rosters =
-                Rosters { by_queue: BTreeMap::new(), versions, boots: living_boots(self.cluster).collect() };
+                Rosters { versions, boots: living_boots(self.cluster).collect(), ..Rosters::default() };
         }
-        rosters.mark_stale(self.receivers.sessions.changed_workers());
+        let (sessions, links) = (&self.receivers.sessions, &self.receivers.links);
+        for worker in sessions.changed_workers() {
+            if rosters.by_queue.len() <= FEW_ROSTERS {
+                rosters.by_queue.values_mut().for_each(|roster| _ = roster.stale.insert(*worker));
+            } else {
+                let names = sessions.get(*worker).into_iter().flat_map(queue_names);
+                rosters.mark_stale(
+                    *worker,
+                    names.filter_map(|name| links.get(CollectorKind::Queue.link(name).as_bytes()).copied()),
+                );
+            }
+        }
         self.receivers.sessions.forget_changed_workers();
     }
 
@@ -74,8 +109,17 @@ impl WorkQueues<'_> {
             rights: self.rights,
         };
         let queue = self.receivers.collectors.queue(slot)?;
+        let is_new = known.is_none();
         let mut roster = known.unwrap_or_else(|| Roster::of(queue, state));
-        roster.refresh(queue, state);
+        let mut changed = roster.refresh(queue, state);
+        changed.extend(roster.workers.keys().take_while(|_| is_new));
+        for worker in changed {
+            let is_member = roster.workers.contains_key(&worker);
+            replace(
+                &mut self.receivers.collectors.rosters.members,
+                [!is_member, is_member].map(|is| is.then_some((worker, slot))),
+            );
+        }
         let cached = self.receivers.collectors.rosters.by_queue.entry(slot).or_default();
         *cached = roster;
         Some(cached)
@@ -103,7 +147,8 @@ impl Inspector<'_> {
                     && roster.choose(queue, sessions) == queue.choose_worker(&roster.workers(), sessions)
             })
         };
-        !rosters.are_valid_for(self.cluster, self.rights.version)
-            || rosters.by_queue.iter().all(is_consistent)
+        self.receivers.collectors.is_indexed()
+            && (!rosters.are_valid_for(self.cluster, self.rights.version)
+                || rosters.by_queue.iter().all(is_consistent))
     }
 }

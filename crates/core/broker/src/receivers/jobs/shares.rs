@@ -35,6 +35,7 @@ impl WorkQueues<'_> {
         };
         let now = self.cluster.time;
         for worker in Vec::from_iter(members.attached().chain(members.away())) {
+            self.receivers.collectors.set_has_jobs(worker, slot, true);
             let Some(queue) =
                 self.receivers.collectors.queue_mut(slot).filter(|queue| queue.jobs() < MAX_INHERITED_JOBS)
             else {

@@ -88,7 +88,7 @@ impl WorkQueues<'_> {
     fn takes_suspect(&self, queue: &WorkQueue, worker: Worker, suspect: &Place) -> bool {
         let Some(session) = self.receivers.sessions.get(worker.slot) else { return false };
         let (answered, mut suspects) = (self.latest_answered(worker.slot), 1);
-        for (slot, other) in self.receivers.collectors.queues() {
+        for (slot, other) in self.receivers.collectors.queues_of(worker.slot) {
             let is_passed = |id| session.outbound.sequence_of(id) <= answered;
             let is_own =
                 |attempt| other.name == queue.name && other.indexes.late.get(&attempt) == Some(&suspect.key);

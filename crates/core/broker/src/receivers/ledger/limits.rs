@@ -252,8 +252,7 @@ impl Ledger<'_> {
         settings.when_queue_full == WhenQueueFull::Keep
             || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.receivers.links.is_empty())
             || !self.receivers.queue_rules.is_empty()
-            || (self.cluster.has(Capability::CommonGates)
-                && self.receivers.collectors.queues().next().is_some())
+            || (self.cluster.has(Capability::CommonGates) && self.receivers.collectors.sums().queues > 0)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::receivers::ledger::largest::{MAX_CANDIDATES, by_size};
 use crate::receivers::ledger::limits::{Excess, LEFT_FOR_OTHERS, QueueLoad};
 use crate::values::amount::{Amount, weight};
 use crate::values::limit::Limit;
-use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
+use crate::values::receiver::{QueueName, Receiver, ReceiverKind};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
 
@@ -39,14 +39,7 @@ impl Ledger<'_> {
 
     /// A tenant's streams and work queues.
     pub(crate) fn collectors_of(&self, tenant: TenantId) -> impl Iterator<Item = QueueName> {
-        let all = (tenant, SessionSlot(0))..=(tenant, SessionSlot(u32::MAX));
-        self.receivers
-            .sessions
-            .indexes()
-            .tenants()
-            .collectors
-            .range(all)
-            .map(|(_, slot)| QueueName::Session(*slot))
+        self.receivers.sessions.indexes().tenants().collectors_of(tenant).map(QueueName::Session)
     }
 
     /// The queues of a tenant's sessions and shared subscriptions, in approximately descending order of size.

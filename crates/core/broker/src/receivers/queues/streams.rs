@@ -117,8 +117,15 @@ impl Queues<'_> {
 
     /// The size in bytes and the slot of each stream of `tenant`. `None` selects the streams that have no tenant.
     fn streams_of(&self, tenant: Option<TenantId>) -> impl Iterator<Item = (u64, SessionSlot)> {
-        let all = self.receivers.collectors.streams().map(|(slot, stream)| (stream.bytes(), slot));
-        all.filter(move |(_, slot)| self.ledger().tenant_of(QueueName::Session(*slot)) == tenant)
+        let (all, sessions) = (&self.receivers.collectors, &self.receivers.sessions);
+        let own = tenant.into_iter().flat_map(|tenant| sessions.indexes().tenants().collectors_of(tenant));
+        let plain = tenant
+            .is_none()
+            .then(|| all.iter().map(|(slot, _)| slot))
+            .into_iter()
+            .flatten()
+            .filter(|slot| self.ledger().tenant_of(QueueName::Session(*slot)).is_none());
+        own.chain(plain).filter_map(|slot| Some((all.stream(slot)?.bytes(), slot)))
     }
 
     /// Evicts up to about `bytes` bytes of a stream's oldest messages. Returns false if there is no such stream.
@@ -132,14 +139,9 @@ impl Queues<'_> {
 
     /// Background work: deletes the messages that exceed their stream's age or size limit. Each deleted range uses one unit of `budget`.
     pub(crate) fn shorten_streams(&mut self, budget: &mut u32) {
-        let is_due = |stream: &MessageStream, now| stream.next_deadline().is_some_and(|at| at <= now);
         while *budget > 0 {
-            let due = self
-                .receivers
-                .collectors
-                .streams()
-                .find(|(_, stream)| is_due(stream, self.cluster.time))
-                .map(|(slot, _)| slot);
+            let all = &self.receivers.collectors;
+            let due = all.due(self.cluster.time).filter(|slot| all.stream(*slot).is_some()).min();
             let Some(stream) = due.and_then(|slot| self.receivers.collectors.stream_mut(slot)) else {
                 return;
             };

@@ -13,7 +13,7 @@ use crate::values::collections::index::{replace, reschedule, set_membership};
 use crate::values::connection_id::{ConnectionId, Origin};
 use crate::values::digest::length;
 use crate::values::faults::{FaultKind, Faults};
-use crate::values::receiver::SessionSlot;
+use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
@@ -56,6 +56,7 @@ pub(super) struct IndexedProperties {
     user: u64,
     tenant: Option<TenantId>,
     is_link: bool,
+    has_new_jobs: bool,
     totals: Totals,
 }
 
@@ -82,6 +83,9 @@ impl IndexedProperties {
             user: session.user,
             tenant: session.login.tenant,
             is_link: session.link.is_some(),
+            has_new_jobs: session.link.is_some()
+                && !outbound.queue().is_empty()
+                && session.kind() == ReceiverKind::WorkQueue,
             totals: Totals {
                 queued: outbound.queue().len(),
                 queued_bytes: outbound.queue().bytes(),
@@ -147,6 +151,8 @@ pub(crate) struct Indexes {
     unpumped: BTreeSet<SessionSlot>,
     pub(crate) needing_refill: BTreeSet<SessionSlot>,
     reading: BTreeSet<SessionSlot>,
+    /// The work queues whose input queue is not empty.
+    pub(crate) with_new_jobs: BTreeSet<SessionSlot>,
     stuck: BTreeSet<SessionSlot>,
     by_size: BTreeSet<(u32, SessionSlot)>,
     /// Sessions ordered by user, by whether they are connected, and by size.
@@ -312,6 +318,10 @@ impl Indexes {
         set_membership(&mut self.needing_refill, slot, after.needs_refill);
         set_membership(&mut self.stuck, slot, after.is_stuck);
         set_membership(&mut self.reading, slot, after.is_reading);
+        replace(
+            &mut self.with_new_jobs,
+            [before.has_new_jobs, after.has_new_jobs].map(|has| has.then_some(slot)),
+        );
         let sizes = [before, after]
             .map(|properties| (properties.size_class > 0).then_some((properties.size_class, slot)));
         replace(&mut self.by_size, sizes);

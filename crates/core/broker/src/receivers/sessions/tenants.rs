@@ -41,6 +41,13 @@ pub(crate) struct TenantSessions {
 }
 
 impl TenantSessions {
+    /// A tenant's streams and work queues.
+    pub(crate) fn collectors_of(&self, tenant: TenantId) -> impl Iterator<Item = SessionSlot> {
+        self.collectors
+            .range((tenant, SessionSlot(0))..=(tenant, SessionSlot(u32::MAX)))
+            .map(|(_, slot)| *slot)
+    }
+
     pub(crate) fn counts(&self, tenant: TenantId) -> SessionCounts {
         self.counts.get(&tenant).copied().unwrap_or_default()
     }

@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use quartet_packet::TopicFilter;
 
 use crate::values::digest::{DigestHasher, DigestKind};
-use crate::values::receiver::MAX_COLLECTORS;
+use crate::values::receiver::FEW_COLLECTORS;
 use crate::values::stream_request::STREAM_PREFIX;
 
 /// An upper bound for the subscriptions that one message matches. Among filters of the same length with the same wildcards at the same
@@ -22,7 +22,8 @@ pub(super) struct Reach {
     filters: BTreeMap<(u64, usize), usize>,
     sum: usize,
     /// The number of readers of each stream.
-    readers: BTreeMap<Box<str>, usize>,
+    /// They are grouped by the stream's tenant, which is empty if it has none.
+    readers: BTreeMap<Box<str>, BTreeMap<Box<str>, usize>>,
 }
 
 impl Reach {
@@ -30,8 +31,12 @@ impl Reach {
         self.sum
     }
 
-    pub(super) fn streams(&self) -> impl Iterator<Item = &[u8]> {
-        self.readers.keys().take(MAX_COLLECTORS).map(|name| name.as_bytes())
+    pub(super) fn streams(&self, tenant: &str) -> impl Iterator<Item = &[u8]> {
+        [self.readers.get(""), self.readers.get(tenant).filter(|_| !tenant.is_empty())]
+            .into_iter()
+            .flatten()
+            .flat_map(|of_tenant| of_tenant.keys().take(FEW_COLLECTORS))
+            .map(|name| name.as_bytes())
     }
 
     /// Updates the bound after the number of a filter's subscribers has changed from `before` to `now`.
@@ -39,8 +44,11 @@ impl Reach {
         if let Some(name) =
             filter.as_str().strip_prefix(STREAM_PREFIX).and_then(|rest| rest.split('/').next())
         {
-            let readers = self.readers.remove(name).unwrap_or(0) + now - before;
-            self.readers.extend((readers > 0).then(|| (name.into(), readers)));
+            let tenant = name.split_once(':').map_or("", |(tenant, _)| tenant);
+            let mut of_tenant = self.readers.remove(tenant).unwrap_or_default();
+            let readers = of_tenant.remove(name).unwrap_or(0) + now - before;
+            of_tenant.extend((readers > 0).then(|| (name.into(), readers)));
+            self.readers.extend((!of_tenant.is_empty()).then(|| (tenant.into(), of_tenant)));
         }
         let shape = shape(filter);
         self.sum -= self.max_subscribers(shape);

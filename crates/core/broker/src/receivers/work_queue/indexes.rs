@@ -54,6 +54,16 @@ pub struct Indexes {
 }
 
 impl Indexes {
+    /// Whether any job waits for a worker, for the disk or for its expiry.
+    pub(crate) fn has_work(&self) -> bool {
+        !(self.ready.is_empty()
+            && self.suspects.is_empty()
+            && self.withheld.is_empty()
+            && self.dead.is_empty()
+            && self.expiries.is_empty()
+            && self.needing_refill.is_empty())
+    }
+
     /// The numbers of a worker's open jobs at QoS 1 and at QoS 2.
     pub(crate) fn open_counts(&self, worker: SessionSlot) -> [u64; 2] {
         [QoS::AtLeastOnce, QoS::ExactlyOnce].map(|qos| self.counts.get(&(worker, qos)).copied().unwrap_or(0))

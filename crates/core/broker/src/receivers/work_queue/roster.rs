@@ -40,6 +40,8 @@ pub(crate) struct Roster {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rosters {
     pub(crate) by_queue: BTreeMap<SessionSlot, Roster>,
+    /// Each worker with the work queues whose lists have it.
+    pub(crate) members: BTreeSet<(SessionSlot, SessionSlot)>,
     /// The version of the access rights and the cluster version for which the cache is valid.
     pub(crate) versions: (u64, u16),
     /// The node processes that were alive when the cache was built. It becomes invalid when a node starts, dies or restarts.
@@ -86,11 +88,15 @@ impl Rosters {
     /// Discards the cached worker lists. Called when an operator has changed a work queue or its jobs.
     pub(crate) fn clear(&mut self) {
         self.by_queue.clear();
+        self.members.clear();
     }
 
-    /// Marks these sessions to be ranked again in every work queue.
-    pub(crate) fn mark_stale(&mut self, workers: &[SessionSlot]) {
-        self.by_queue.values_mut().for_each(|roster| roster.stale.extend(workers));
+    /// Marks a session to be ranked again where it is a worker, and in the work queues that it `subscribes` to.
+    pub(crate) fn mark_stale(&mut self, worker: SessionSlot, subscribes: impl Iterator<Item = SessionSlot>) {
+        let known = self.members.range((worker, SessionSlot(0))..=(worker, SessionSlot(u32::MAX)));
+        for queue in known.map(|(_, queue)| *queue).chain(subscribes) {
+            self.by_queue.entry(queue).and_modify(|roster| _ = roster.stale.insert(worker));
+        }
     }
 
     /// Whether the cache is still valid: the access rights, the cluster version and the live nodes are unchanged.

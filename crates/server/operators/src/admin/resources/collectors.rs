@@ -8,8 +8,7 @@ use quartet_admin::streams::{AddStream, ChangeStream, RemoveStream};
 use quartet_admin::work_queues::{AddWorkQueue, ChangeWorkQueue, RemoveWorkQueue, WorkValues};
 use quartet_broker::LinkChange;
 use quartet_broker::{
-    AnnotationKey, AnnotationKind, Broker, CollectorKind, CollectorRules, MAX_COLLECTORS, Page, Settings,
-    StreamRules,
+    AnnotationKey, AnnotationKind, Broker, CollectorKind, CollectorRules, Page, Settings, StreamRules,
 };
 use quartet_units::{ByteSize, Span};
 use serde_json::{Value, json};
@@ -51,7 +50,7 @@ impl ResourceKind for CollectorKind {
     }
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
-        MAX_COLLECTORS.saturating_sub(collectors::count(broker))
+        broker.max_collectors().saturating_sub(collectors::count(broker))
     }
 
     fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
