@@ -95,7 +95,9 @@ impl Search {
     }
 
     /// Records a success. Earlier suspects get their last tries. Later ones are no suspects any more, since the target has changed.
+    /// Only a few keep the last tries that they have earned.
     pub(crate) fn succeeded(&mut self, position: u64) {
+        let position = if self.proven <= position + FEW { position.max(self.proven) } else { position };
         *self = Self {
             mark: SearchMark { tried: self.mark.tried.min(position.saturating_sub(1)), again: 0..0 },
             proven: position,
