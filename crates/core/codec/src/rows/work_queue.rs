@@ -246,8 +246,9 @@ fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied, t
     out.length(denied.len());
     denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]).for_each(|number| out.u64(number));
     if has_turn {
-        let Turn { silences, behind } = *turn;
+        let Turn { silences, was_cleared, behind } = *turn;
         out.u8(silences);
+        out.bool(was_cleared);
         out.u64(behind);
     }
 }
@@ -260,7 +261,11 @@ fn handling(reader: &mut Reader, has_turn: bool) -> Result<Handling, Malformed> 
         denied: reader.list(3, |reader| {
             Ok(ConnectionId { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?), serial: reader.u64()? })
         })?,
-        turn: if has_turn { Turn { silences: reader.u8()?, behind: reader.u64()? } } else { Turn::default() },
+        turn: if has_turn {
+            Turn { silences: reader.u8()?, was_cleared: reader.bool()?, behind: reader.u64()? }
+        } else {
+            Turn::default()
+        },
     })
 }
 
@@ -274,12 +279,15 @@ mod tests {
 
     #[test]
     fn turn_of_a_job_encodes_to_the_expected_bytes() {
-        let bytes = b"\0\0\0\0\0\0\0\x01\x03\x08\0\0\0\0\x02\x09\x01\0\0";
+        let bytes = b"\0\0\0\0\0\0\0\x01\x03\x08\0\0\0\0\x02\x01\x09\x01\0\0";
         let (key, read) =
             key_queue(&mut Reader::new("test", Bytes::from_static(bytes))).expect("a key queue");
         let mut written = BytesMut::new();
         put_key_queue(&mut Writer::new(&mut written), key, &read);
-        assert_eq!((&written[..], read.handling.turn), (&bytes[..], Turn { silences: 2, behind: 9 }));
+        assert_eq!(
+            (&written[..], read.handling.turn),
+            (&bytes[..], Turn { silences: 2, was_cleared: true, behind: 9 })
+        );
     }
 
     #[test]

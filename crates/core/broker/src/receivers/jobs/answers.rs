@@ -273,6 +273,7 @@ impl WorkQueues<'_> {
     }
 
     fn finish_job(&mut self, (slot, key): KeyQueueName, effects: &mut Effects) {
+        self.clear_suspects_after((slot, key));
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         queue.progress.done += 1;
         queue

@@ -16,7 +16,7 @@ use crate::values::receiver::SessionSlot;
 /// The job that a worker is presumably processing: the first that was sent after its latest acknowledged job.
 #[derive(Clone, Copy)]
 pub(crate) struct CurrentJob {
-    id: PacketId,
+    pub(super) id: PacketId,
     sequence: u64,
     message: Option<MessageHandle>,
 }

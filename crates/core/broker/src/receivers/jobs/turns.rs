@@ -5,15 +5,27 @@
 //!
 //! A job that got no answer twice is also a *suspect*. Of several unanswered jobs only the first loses an attempt (`begun.rs`), so a
 //! worker gets its next suspect only when it has passed the last one. That way each run of a suspect counts.
+//!
+//! Slow workers and outages make suspects of good jobs. So a worker has time to answer late, and a suspect that succeeds clears others.
+
+use alloc::vec::Vec;
 
 use crate::receivers::jobs::WorkQueues;
+use crate::receivers::jobs::begun::CurrentJob;
 use crate::receivers::work_queue::indexes::Place;
+use crate::receivers::work_queue::key_queue::Stage;
 use crate::receivers::work_queue::rules::{JobKey, MAX_DOUBLINGS};
 use crate::receivers::work_queue::worker::Worker;
 use crate::receivers::work_queue::{ALL_IDS, KeyQueueName, WorkQueue};
 use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::receiver::{QueueName, SessionSlot};
+
+/// A silent worker keeps its connection for this many attempts of its current job. A reconnect would lose its late answers.
+const PATIENT_ATTEMPTS: u32 = 5;
+
+/// The most suspects that one success clears. Their successes clear more, so this only bounds the work of one acknowledgement.
+const MOST_CLEARED: usize = 64;
 
 /// What a work queue with a free worker does next.
 pub(crate) enum Next {
@@ -39,6 +51,29 @@ impl WorkQueues<'_> {
                 if turn.is_suspect() || key_queue.attempts > MAX_DOUBLINGS {
                     turn.behind = next;
                 }
+            });
+        }
+    }
+
+    /// Called when a job is done. If it was a suspect, the workers were probably at fault, so the next suspects run like fresh jobs again.
+    /// Each gets that chance once.
+    pub(crate) fn clear_suspects_after(&mut self, (slot, done): KeyQueueName) {
+        let Some(queue) =
+            self.receivers.collectors.queue_mut(slot).filter(|queue| !queue.indexes.suspects.is_empty())
+        else {
+            return;
+        };
+        let turn = |key: &u64| {
+            queue.key_queues.get(key).map(|key_queue| key_queue.handling.turn).unwrap_or_default()
+        };
+        if !turn(&done).is_suspect() && !turn(&done).was_cleared {
+            return;
+        }
+        let next = queue.indexes.suspects.iter().take(MOST_CLEARED).map(|place| place.key);
+        for key in Vec::from_iter(next.filter(|key| !turn(key).was_cleared)) {
+            queue.change(key, |key_queue| {
+                let turn = &mut key_queue.handling.turn;
+                (turn.silences, turn.was_cleared) = (1, true);
             });
         }
     }
@@ -73,15 +108,38 @@ impl WorkQueues<'_> {
         }) && self.receivers.admits_next_job(slot)
     }
 
-    /// Finds a worker for a suspect, or else one that has only timed-out jobs, and would take it after a reconnect.
+    /// Finds a worker for a suspect, or else a step for one that has only timed-out jobs.
     fn place_suspect(&self, slot: SessionSlot, queue: &WorkQueue, suspect: &Place) -> Option<Next> {
         let roster = self.receivers.collectors.rosters.by_queue.get(&slot)?;
-        let mut free = roster.ranked.iter().filter_map(|(_, slot)| Some(roster.workers.get(slot)?.0));
+        let free = roster.ranked.iter().filter_map(|(_, slot)| Some(roster.workers.get(slot)?.0));
         if let Some(worker) = free.clone().find(|worker| self.takes_suspect(queue, *worker, suspect)) {
             return Some(Next::Job(suspect.key, worker));
         }
-        free.find(|worker| worker.timed_out > 0 && queue.indexes.open_counts(worker.slot) == [0, 0])
-            .map(|worker| Next::Close(worker.connection))
+        free.filter(|worker| worker.timed_out > 0 && queue.indexes.open_counts(worker.slot) == [0, 0])
+            .find_map(|worker| self.step_for_silent(slot, worker))
+    }
+
+    /// A silent worker gets its current job again, or waits for that. When the job has had its attempts, only a reconnect lets another
+    /// become the current one.
+    fn step_for_silent(&self, slot: SessionSlot, worker: Worker) -> Option<Next> {
+        let current = self.current_job(worker.slot).and_then(|CurrentJob { id, .. }| {
+            self.receivers.collectors.queues_of(worker.slot).find_map(|(at, queue)| {
+                let open = || queue.open_at(worker.slot, id..=id).next().map(|(key, _)| key);
+                let key = queue.indexes.late.get(&(worker.slot, id)).copied().or_else(open)?;
+                let job = queue.key_queues.get(&key).filter(|job| job.attempts < PATIENT_ATTEMPTS)?;
+                Some((at, key, job.stage, queue.rules.timeout.saturating_mul(PATIENT_ATTEMPTS)))
+            })
+        });
+        match current {
+            Some((at, key, Stage::Ready, _)) if at == slot => Some(Next::Job(key, worker)),
+            Some((_, _, Stage::Open(open), _)) if open.deadline.is_some() => None,
+            Some((_, _, Stage::Paused(until), longest))
+                if until <= self.cluster.time.plus_seconds(longest) =>
+            {
+                None
+            }
+            _ => Some(Next::Close(worker.connection)),
+        }
     }
 
     /// Whether a worker has passed all other suspects and timed-out jobs, and keeps half of its usable window for fresh keys.

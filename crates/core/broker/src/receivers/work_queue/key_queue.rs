@@ -54,6 +54,8 @@ pub struct Handling {
 pub struct Turn {
     /// How often the job has timed out, or its worker was lost at it or at a suspect before it.
     pub silences: u8,
+    /// Whether `silences` was once reset, because another suspect succeeded.
+    pub was_cleared: bool,
     /// Jobs with a lower message number go first. 0 if the job has kept its place.
     pub behind: u64,
 }
@@ -68,13 +70,15 @@ impl Turn {
 impl Handling {
     /// Adds nothing to the digest while all fields are empty, so that older releases get the same digest.
     fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let Self { since, late, is_done, denied, turn: Turn { silences, behind } } = self;
+        let Self { since, late, is_done, denied, turn: Turn { silences, was_cleared, behind } } = self;
         if *self == Self::default() {
             return mixer;
         }
         let late = late.iter().flat_map(|(worker, id)| [worker.0.into(), id.get().into()]);
         let denied = denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]);
-        let turn = [u64::from(*silences), *behind].into_iter().filter(|word| *word > 0);
+        let turn = [u64::from(*silences) | u64::from(*was_cleared) << 8, *behind]
+            .into_iter()
+            .filter(|word| *word > 0);
         late.chain(denied)
             .chain(turn)
             .fold(mixer.optional(since.map(|at| at.0)).flag(*is_done), DigestHasher::word)

@@ -53,6 +53,19 @@ struct Shop {
 }
 
 impl Shop {
+    fn open(broker: Broker, window: usize, attempts: u32, pause: u32) -> Self {
+        let (clients, now, serial, published, bad_jobs, bad_runs, waiting) = Default::default();
+        let subject = Subject::new(broker);
+        let mut shop = Shop { subject, clients, now, serial, published, bad_jobs, bad_runs, waiting };
+        shop.run(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }));
+        let LinkChange::Collect(CollectorRules::Queue(rules)) = commands::queue("b", window, 0) else {
+            panic!()
+        };
+        shop.change(LinkChange::Collect(CollectorRules::Queue(WorkRules { attempts, pause, ..rules })));
+        shop.connect(PUBLISHER, 1);
+        shop
+    }
+
     fn run(&mut self, command: impl Into<Command>) {
         let mut next = Some(command.into());
         while let Some(command) = next {
@@ -133,17 +146,7 @@ fn history(seed: u64) -> Result<(), String> {
     let (window, attempts) = ([1, 2, 5, 20][dice.below(4)], [2, 5, u32::MAX][dice.below(3)]);
     let (workers, receive_maximum) = (1 + dice.below(3), [3, 1000, 1000][dice.below(3)]);
     let settings = Settings { queued_in_memory: [4, 1000][dice.below(2)], ..Settings::of_new_clusters() };
-    let (clients, now, serial, published, bad_jobs, bad_runs, waiting) = Default::default();
-    let subject = Subject::new(Broker::of_new_cluster(seed, settings));
-    let mut shop = Shop { subject, clients, now, serial, published, bad_jobs, bad_runs, waiting };
-    shop.run(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }));
-    let LinkChange::Collect(CollectorRules::Queue(rules)) = commands::queue("b", window, 0) else { panic!() };
-    shop.change(LinkChange::Collect(CollectorRules::Queue(WorkRules {
-        attempts,
-        pause: dice.below(2) as u32,
-        ..rules
-    })));
-    shop.connect(PUBLISHER, 1);
+    let mut shop = Shop::open(Broker::of_new_cluster(seed, settings), window, attempts, dice.below(2) as u32);
     (0..dice.below(2 * window * workers + 5)).for_each(|_| shop.publish(BAD));
     let (mut retried, mut failed) = (0, Vec::new());
     while shop.now < 100 || !shop.waiting.is_empty() || (attempts != u32::MAX && failed.len() < shop.bad_jobs)
@@ -196,4 +199,41 @@ fn good_job_is_done_whatever_stands_before_it() {
         (0..env_number("QUARTET_SIM_SEEDS").unwrap_or(300)).filter_map(|seed| history(seed).err()),
     );
     assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
+}
+
+/// Runs good jobs on one worker that does them side by side. `takes` gives the seconds that a job needs, by the time at which it begins.
+/// Returns when all were done, and the number of the worker's connections.
+fn side_by_side(jobs: usize, takes: impl Fn(u64) -> u64) -> (u64, u64) {
+    let mut shop = Shop::open(Broker::of_new_cluster(0, Settings::of_new_clusters()), 20, 5, 1);
+    (0..jobs).for_each(|_| shop.publish(GOOD));
+    let mut running = Vec::new();
+    while !shop.waiting.is_empty() {
+        assert!(shop.now < 500 && shop.subject.failed("b").is_empty());
+        let peer = shop.clients[0].peer.unwrap_or_else(|| {
+            running.clear();
+            let peer = shop.connect(0, 1000);
+            shop.run(commands::subscribe(peer, Sub::Worker("b"), QoS::AtLeastOnce));
+            peer
+        });
+        let now = shop.now;
+        running.extend(shop.clients[0].inbox.drain(..).map(|job| (now + takes(now), job)));
+        for (_, job) in running.extract_if(.., |(end, _)| *end <= now) {
+            shop.waiting.remove(&job.number);
+            shop.run(commands::answer(peer, job, Answer::Done));
+        }
+        shop.now += 1;
+        shop.run(ClusterCommand::AdvanceTime(AdvanceTime));
+    }
+    (shop.now, shop.serial - 1)
+}
+
+#[test]
+fn slow_worker_keeps_its_connection_and_answers_late() {
+    assert_eq!(side_by_side(6, |_| 4 * TIMEOUT), (4 * TIMEOUT + 1, 1));
+}
+
+#[test]
+fn jobs_run_side_by_side_again_after_an_outage_of_the_worker() {
+    let (end, _) = side_by_side(20, |now| if now < 3 * TIMEOUT { 1000 } else { 3 });
+    assert!(end <= 8 * TIMEOUT, "{end}");
 }
