@@ -23,6 +23,9 @@ const MOST_AGAIN: usize = 64;
 /// The most suspects that a single success during an apparent outage can cost.
 const FEW: u64 = 3;
 
+/// If the target is probably at fault, a single success costs fewer suspects than this.
+const MANY: u64 = 32;
+
 /// How far a search has come. A link stores this, so that another node can go on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchMark {
@@ -107,10 +110,23 @@ impl Search {
         };
     }
 
-    /// Makes the suspect at `position` wait for a second success, unless it has seen two. `has_later` says whether a message after a
-    /// position can give one. If none can, one success is enough for a few suspects.
-    pub(crate) fn ask_second_success(&mut self, position: u64, has_later: impl FnOnce(u64) -> bool) {
-        if position >= self.proven_before && (self.proven - position > FEW || has_later(self.proven)) {
+    /// Makes the suspect at `position` wait for a second success, unless it has seen two. `open` has the positions of the open messages.
+    /// `has_later` says whether a message after a position can give that success.
+    pub(crate) fn ask_second_success(
+        &mut self,
+        position: u64,
+        hint: Hint,
+        open: impl Iterator<Item = u64>,
+        has_later: impl FnOnce(u64) -> bool,
+    ) {
+        let suspects = open.take_while(|open| *open < self.proven).take(MANY as usize).count() as u64;
+        let needs_second = match hint {
+            Hint::Message => false,
+            Hint::Silent | Hint::Busy(_) => suspects > FEW || has_later(self.proven),
+            Hint::Target if suspects == MANY => true,
+            Hint::Target | Hint::Open => suspects > FEW && has_later(self.proven),
+        };
+        if position >= self.proven_before && needs_second {
             self.proven_before = std::mem::take(&mut self.proven);
         }
     }

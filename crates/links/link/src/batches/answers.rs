@@ -15,7 +15,7 @@ use crate::{Hint, Refusal, Rejection};
 /// The pause before a record that has failed alone is sent again.
 const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 
-/// Only this many failing records in a row get pauses between their tries. The target has then had that time to recover.
+/// Only this many failing records in a row get all their tries, with pauses. The target has then had that time to recover.
 const PAUSED_RECORDS: usize = 8;
 
 /// The most ids in `taken_ahead`. It seldom has more than two. A forgotten message is sent again, with the same idempotency key.
@@ -184,6 +184,7 @@ impl Batches {
             true => hint.last_tries(),
             // With transactions the next record is rolled back, so it cannot overtake this one.
             false if self.is_ordered || hint.is_costly() => 1,
+            false if self.failed_alone >= PAUSED_RECORDS => 1,
             false => hint.tries(),
         };
         if history.failures < tries {
@@ -195,8 +196,15 @@ impl Batches {
         history.next_batch();
         self.failed_alone += 1;
         // An outage may have begun just after the later record succeeded.
-        if is_last && hint.is_outage() {
-            history.search.ask_second_success(position, |proven| self.is_ordered || proven != self.newest);
+        if is_last {
+            let open = self
+                .pending
+                .iter()
+                .filter(|pending| pending.state == State::Fresh)
+                .map(|pending| pending.record.position());
+            history
+                .search
+                .ask_second_success(position, hint, open, |proven| self.is_ordered || proven != self.newest);
         }
         match history.search.rejected(position, rejection) {
             Some(refusal) if !self.is_ahead => {

@@ -140,3 +140,15 @@ fn failing_message_is_retried_before_the_next_one_is_sent() {
     let outcome = run(Duration::ZERO, 3, 1, |positions, _| if positions == [3] { 200 } else { 500 });
     assert_eq!(outcome.requests[..7], [1, 1, 1, 2, 2, 2, 3]);
 }
+
+#[test]
+fn stray_success_during_an_outage_sets_nothing_aside() {
+    for (code, stray) in [(500, 200), (500, 700), (400, 200), (400, 700), (503, 400)] {
+        let mut requests = 0;
+        let outcome = run(Duration::ZERO, 1000, 20, |_, _| {
+            requests += 1;
+            if requests == stray || requests > 3000 { 200 } else { code }
+        });
+        assert_eq!(outcome.dead_letters, [0; 0], "{code}, {stray}");
+    }
+}
