@@ -203,6 +203,13 @@ impl Outgoing {
                 && let Some(id) = record.message.id
             {
                 publish.properties = with_key(&publish.properties, &format!("{id}-{}", record.position()));
+            } else if publish.retain
+                && self.shape.keys.derive != Derive::Never
+                && let Some(key) = publish.properties.last_user_property(IDEMPOTENCY_KEY)
+            {
+                // Each new session sends the retained messages again. The other broker must not drop them as duplicates.
+                let key = format!("{key}-{}-{}", record.position(), record.delivery.time.0);
+                publish.properties = with_key(&publish.properties, &key);
             }
         }
         let largest = self.connack.maximum_packet_size.map_or(usize::MAX, |size| size.get() as usize);
