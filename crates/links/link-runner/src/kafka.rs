@@ -18,6 +18,7 @@ use crate::batches::{BatchTarget, Shaped};
 use crate::error::Failure;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use client::{Blocking, settings};
+pub(crate) use producer::NotesAtOnce;
 use producer::{POSITION_TOPIC, Producer};
 pub(crate) use topics::try_out;
 
@@ -26,10 +27,15 @@ pub(crate) struct KafkaTarget<'a> {
     plan: &'a KafkaPlan,
     producer: Blocking<Producer>,
     position: u64,
+    notes: NotesAtOnce,
 }
 
 impl<'a> KafkaTarget<'a> {
-    pub(crate) async fn open(runner: &'a Runner, plan: &'a KafkaPlan) -> Result<Self, Failure> {
+    pub(crate) async fn open(
+        runner: &'a Runner,
+        plan: &'a KafkaPlan,
+        notes: NotesAtOnce,
+    ) -> Result<Self, Failure> {
         let (settings, stream, topic) =
             (settings(runner, plan.sasl)?, runner.stream.clone(), plan.topic.constant().map(str::to_owned));
         let compression = plan.compression;
@@ -39,7 +45,7 @@ impl<'a> KafkaTarget<'a> {
         )
         .await?;
         let position = producer.call(|producer| Ok(producer.position)).await?;
-        Ok(Self { runner, plan, producer, position })
+        Ok(Self { runner, plan, producer, position, notes })
     }
 }
 
@@ -68,7 +74,7 @@ impl BatchTarget for KafkaTarget<'_> {
     }
 
     async fn reopen(&mut self) -> Result<(), Failure> {
-        Self::open(self.runner, self.plan).await.map(|new| *self = new)
+        Self::open(self.runner, self.plan, self.notes.clone()).await.map(|new| *self = new)
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
@@ -76,10 +82,11 @@ impl BatchTarget for KafkaTarget<'_> {
     }
 
     async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<(), Failure> {
-        let notes =
+        let notes: Vec<_> =
             refused.iter().map(|(record, refusal)| note(&self.runner.stream, record, refusal)).collect();
+        let at_once = self.notes.clone();
         self.producer
-            .call(move |producer| producer.commit(until, notes))
+            .call(move |producer| producer.commit(until, &notes, &at_once))
             .await
             .inspect(|()| self.position = until)
     }

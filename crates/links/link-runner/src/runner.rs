@@ -10,7 +10,7 @@ use quartet_link::{BatchHistory, LinkPlan, TargetPlan, note, read_note};
 
 use crate::error::{Failure, SecretError};
 use crate::http::{HttpTarget, TakenRequests};
-use crate::kafka::KafkaTarget;
+use crate::kafka::{KafkaTarget, NotesAtOnce};
 use crate::postgres::PostgresTarget;
 use crate::{
     HostOrder, LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, losses, mqtt,
@@ -65,6 +65,7 @@ struct History {
     batches: BatchHistory,
     bridge: BridgeHistory,
     requests: TakenRequests,
+    notes: NotesAtOnce,
 }
 
 impl History {
@@ -135,7 +136,7 @@ impl Runner {
                 batches::carry(self, session, target, &mut history.batches).await
             }
             TargetPlan::Kafka(plan) => {
-                let target = KafkaTarget::open(self, plan).await?;
+                let target = KafkaTarget::open(self, plan, history.notes.clone()).await?;
                 batches::carry(self, session, target, &mut history.batches).await
             }
             TargetPlan::Http(plan) => {

@@ -1,5 +1,6 @@
 //! The Kafka producer of a link. It writes records and the link's position in one transaction. Every call blocks.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -71,6 +72,9 @@ struct Deliveries {
     /// The topic of the record that got `error`.
     topic: Mutex<Option<String>>,
 }
+
+/// How many notes on refused messages go in one request, if Kafka has found more of them too large.
+pub(crate) type NotesAtOnce = Arc<Mutex<Option<usize>>>;
 
 pub(super) struct Producer {
     settings: ClientConfig,
@@ -285,9 +289,23 @@ impl Producer {
         }
     }
 
-    pub(super) fn commit(&mut self, position: u64, notes: Vec<KafkaRecord>) -> Result<(), Failure> {
-        self.send(&Vec::from_iter(&notes))
-            .map_err(|error| self.failed(&format!("writing to the topic {POSITION_TOPIC}"), &error))?;
+    pub(super) fn commit(
+        &mut self,
+        position: u64,
+        notes: &[KafkaRecord],
+        at_once: &NotesAtOnce,
+    ) -> Result<(), Failure> {
+        let most = at_once.lock().unwrap_or(notes.len());
+        // If a single note is too large, the link goes on without them. Its dead letters have the messages.
+        for notes in notes.chunks(most.max(1)).filter(|_| most > 0) {
+            if let Err(error) = self.send(&Vec::from_iter(notes)) {
+                if content_code(&error) == Some(RDKafkaErrorCode::MessageSizeTooLarge) {
+                    *at_once.lock() = Some(notes.len().div_ceil(8).min(notes.len() - 1));
+                }
+                return Err(self.failed(&format!("writing to the topic {POSITION_TOPIC}"), &error));
+            }
+        }
+        at_once.lock().take_if(|most| *most == 0);
         let offsets = position_list(Offset::Offset(position.cast_signed()));
         let stored = offsets.and_then(|offsets| {
             self.producer.send_offsets_to_transaction(&offsets, &self.group, CALL_TIMEOUT)
