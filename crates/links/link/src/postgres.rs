@@ -4,7 +4,7 @@ mod column;
 mod connection;
 mod decimal;
 mod value;
-mod zone;
+pub(crate) mod zone;
 
 use crate::error::{DefinitionError, TableError};
 use crate::{Field, LinkDefinition, TargetUrl, sparkplug};

@@ -3,6 +3,7 @@
 use quartet_packet::TopicFilter;
 
 use crate::mqtt::MqttPlan;
+use crate::postgres::zone::is_read_as_west;
 use crate::{LinkPlan, TargetPlan};
 
 impl LinkPlan {
@@ -12,6 +13,10 @@ impl LinkPlan {
         let (definition, target) = (&self.definition, &self.target);
         let has_jq = definition.condition.is_some() || definition.body.is_some();
         let all = [
+            (
+                definition.time_zone.as_deref().is_some_and(is_read_as_west),
+                "PostgreSQL reads the number in this --time-zone as hours west of UTC; write it as +02:00 or Europe/Berlin",
+            ),
             (
                 matches!(target, TargetPlan::Http(plan) if plan.own_key().is_some())
                     && !definition.derive_keys,

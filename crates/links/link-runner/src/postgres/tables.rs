@@ -230,7 +230,11 @@ impl<'a> Tables<'a> {
     fn overwritten(&self, found: &[Found]) -> Option<String> {
         let has = |name: &str| found.iter().any(|column| column.name == name);
         let is_unasked = |name: &&str| has(name) && self.plan.columns.iter().all(|own| own.name != *name);
-        let names = Vec::from_iter(["position", "properties"].into_iter().filter(is_unasked)).join(",");
+        let is_other_time = found
+            .iter()
+            .any(|column| column.name == "time" && !column.column_type.name.starts_with("timestamp"));
+        let names = ["position", "properties"].into_iter().chain(is_other_time.then_some("time"));
+        let names = Vec::from_iter(names.filter(is_unasked)).join(",");
         let is_own = self.standard().all(|(name, _)| has(name));
         (!self.plan.upsert.is_empty() && !is_own && !names.is_empty()).then(|| {
 format!("--upsert overwrites {names} in the table {} with the link's own values; to keep yours, add --skip-column {names}", self.rows)
@@ -238,6 +242,14 @@ format!("--upsert overwrites {names} in the table {} with the link's own values;
     }
 
     fn assign(&self, mut found: Vec<Found>) -> Result<Layout, PostgresError> {
+        if let Some(column) =
+            found.iter().find(|column| column.is_required && self.plan.skipped.contains(&column.name))
+        {
+            return Err(PostgresError::RequiredColumn {
+                table: self.rows.clone(),
+                name: column.name.clone(),
+            });
+        }
         found.retain(|column| !self.plan.skipped.contains(&column.name));
         let (plan, table, mut layout) =
             (self.plan, &self.rows, Layout { warning: self.overwritten(&found), ..Layout::default() });

@@ -18,7 +18,7 @@ pub(super) fn with_plain_offset(text: String) -> String {
         let (before, zone) =
             text.split_at_checked(sign.checked_sub(3)?).filter(|(before, _)| !before.ends_with('/'))?;
         let zone = without_utc(zone)?;
-        let (zone, after) = zone.split_at(zone.find(' ').unwrap_or(zone.len()));
+        let (zone, after) = zone.split_at(zone.find([' ', ')']).unwrap_or(zone.len()));
         let (sign, hours, minutes) = offset(zone)?;
         Some(format!(
             "{before}{sign}{hours:02}:{minutes:02}{}",
@@ -33,13 +33,28 @@ fn without_utc(text: &str) -> Option<&str> {
     ["UTC", "GMT"].iter().any(|known| name.eq_ignore_ascii_case(known)).then_some(rest.trim_start())
 }
 
-/// Reads `+2`, `-05:30` or `+0100`.
+/// Reads `+2`, `+5.5`, `-05:30` or `+0100`.
 fn offset(text: &str) -> Option<(char, u8, u8)> {
     let (sign, digits) = (text.chars().next()?, text.strip_prefix(['+', '-'])?);
     let (hours, minutes) = match digits.split_once(':') {
         Some((hours, minutes)) => (hours, minutes.strip_suffix(":00").unwrap_or(minutes)),
+        None if digits.contains('.') => match digits.split_once('.')? {
+            (hours, "0" | "00") => (hours, "0"),
+            (hours, "5" | "50" | "30") => (hours, "30"),
+            (hours, "75" | "45") => (hours, "45"),
+            _ => return None,
+        },
         None if digits.len() > 2 => digits.split_at_checked(digits.len() - 2)?,
         None => (digits, "0"),
     };
     Some((sign, hours.parse().ok()?, minutes.parse().ok()?))
+}
+
+/// Whether PostgreSQL would read a zone's number as hours west of Greenwich, although people mostly mean east: `02:00` or `CET+1`.
+pub(crate) fn is_read_as_west(zone: &str) -> bool {
+    let number = zone.trim_start_matches(char::is_alphabetic).trim_start_matches(['+', '-']);
+    offset(without_utc(zone).unwrap_or(zone)).is_none()
+        && zone.parse::<f32>().is_err()
+        && !number.is_empty()
+        && number.chars().all(|c| c.is_ascii_digit() || ":.".contains(c))
 }

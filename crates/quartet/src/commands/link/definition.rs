@@ -84,7 +84,7 @@ pub(super) struct DefinitionFlags {
     skip_column: Vec<String>,
 
     /// Time zone for timestamps that have none, such as Europe/Berlin or +02:00; by default the database's
-    #[arg(long, value_name = "ZONE", help_heading = "PostgreSQL")]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, help_heading = "PostgreSQL")]
     time_zone: Option<String>,
 
     /// Kafka topic to write to; by default the link's name. With --from: the comma-separated topics to read
