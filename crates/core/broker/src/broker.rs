@@ -24,6 +24,7 @@ use crate::receivers::sessions::Sessions;
 use crate::receivers::sessions::ended::EndedSessions;
 use crate::receivers::subscriptions::Subscriptions;
 use crate::stores::acl::{AccessState, Acl, FILTER_STEPS};
+use crate::stores::at_quotas::AtQuotas;
 use crate::stores::budget::BudgetState;
 use crate::stores::cluster::ClusterState;
 use crate::stores::cluster::command_stream::ProposalCursors;
@@ -81,6 +82,7 @@ impl Broker {
     pub fn new(seed: u64, settings: Settings) -> Self {
         Self {
             counts: Counts {
+                at_quotas: AtQuotas::default(),
                 counters: EventCounters::default(),
                 faults: Faults::default(),
                 work_left: settings.work_per_entry,
@@ -345,6 +347,12 @@ impl Broker {
         routes
     }
 
+    /// Which tenants have reached a quota.
+    #[must_use]
+    pub fn at_quotas(&self) -> &AtQuotas {
+        &self.counts.at_quotas
+    }
+
     /// The events counted since the cluster was formed.
     #[must_use]
     pub fn counters(&self) -> &EventCounters {
@@ -390,7 +398,7 @@ impl PartialEq for Broker {
         } = receivers;
         let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
         let Acl { access, text_hash: _, access_changed: _, recheck_from } = acl;
-        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _ } = counts;
+        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _, at_quotas: _ } = counts;
         *cluster == other.cluster
             && *ends == other.receivers.ends
             && *broadcasts == other.receivers.broadcasts

@@ -1,6 +1,7 @@
 //! Read-only queries for operators: listings, details and statistics.
 
 pub(crate) mod dead_letters;
+pub(crate) mod filled_by_tenants;
 pub(crate) mod links;
 pub(crate) mod listing;
 pub(crate) mod look_ahead;

@@ -1,6 +1,7 @@
 //! The tables of the replicated state that belong to no session or other receiver, such as retained messages, users and the ACL.
 
 pub(crate) mod acl;
+pub(crate) mod at_quotas;
 pub(crate) mod budget;
 pub(crate) mod cluster;
 pub(crate) mod counts;

@@ -118,6 +118,12 @@ pub(crate) struct TenantFlags {
     /// Most messages that its clients publish through one node in a second; faster ones are slowed
     #[arg(long, value_name = "COUNT")]
     publishes_per_second: Option<String>,
+    /// Most subscriptions of all its sessions
+    #[arg(long, value_name = "COUNT")]
+    subscriptions: Option<String>,
+    /// Most bytes of QoS 0 messages that wait for its slow clients on one node
+    #[arg(long, value_name = "SIZE")]
+    qos0_bytes: Option<String>,
     /// Text for other operators
     #[arg(long, value_name = "TEXT")]
     note: Option<String>,
@@ -132,6 +138,8 @@ impl TenantFlags {
             retained_messages,
             retained_bytes,
             publishes_per_second,
+            subscriptions,
+            qos0_bytes,
             note,
         } = self;
         TenantFields {
@@ -142,6 +150,8 @@ impl TenantFlags {
             retained_messages,
             retained_bytes,
             publishes_per_second,
+            subscriptions,
+            qos0_bytes,
             note,
             disabled: None,
         }

@@ -26,7 +26,7 @@ use quartet_edge::limits::payloads::{Charge, LARGE};
 use quartet_packet::Utf8String;
 
 use crate::finish::FinishHandle;
-use crate::qos0_backlog::{Qos0Backlog, SHARE};
+use crate::qos0_backlog::{Qos0Backlog, SHARE, TenantBacklog, TenantPart};
 use crate::revoked::Proofs;
 use crate::signal::Signal;
 
@@ -69,6 +69,8 @@ pub(crate) enum MailboxItem {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PushOutcome {
+    /// A QoS 0 message was dropped at the quota of the client's tenant.
+    BeyondQuota,
     /// The item is in the mailbox.
     Kept,
     /// A QoS 0 message was dropped: the mailbox is full.
@@ -80,7 +82,19 @@ pub(crate) enum PushOutcome {
 
 /// Caches a QoS 0 message's memory reservation during fan-out, so that all mailboxes that get the message share one reservation.
 #[derive(Debug, Default)]
-pub(crate) struct MessageReservation(Option<(Arc<Message>, Arc<Charge>)>);
+pub(crate) struct MessageReservation {
+    paid: Option<(Arc<Message>, Arc<Charge>)>,
+    /// What the tenant of that message holds of it.
+    of_tenant: Option<Arc<TenantPart>>,
+}
+
+/// What one item holds of the node's QoS 0 budget.
+#[derive(Debug)]
+struct Parts {
+    _item: Charge,
+    _message: Option<Arc<Charge>>,
+    _of_tenant: Option<Arc<TenantPart>>,
+}
 
 /// The queue of outgoing packets and close requests for one connection, in Raft log order.
 #[derive(Debug)]
@@ -130,6 +144,7 @@ struct MailboxItems {
     qos0: usize,
     /// Bytes of memory used by the queued QoS 0 items.
     qos0_bytes: usize,
+    tenant: Option<Arc<TenantBacklog>>,
     /// Bytes of QoS 1 and 2 messages that the queued items keep in memory.
     kept_bytes: usize,
     /// Number of QoS 0 messages dropped because the mailbox was full.
@@ -150,7 +165,7 @@ struct Waiting {
     size: usize,
     /// Memory reserved from the node's QoS 0 budget once the connection exceeds its own allowance: for this item, and for its message,
     /// which other mailboxes may share.
-    parts: Option<(Charge, Option<Arc<Charge>>)>,
+    parts: Option<Parts>,
 }
 
 impl Mailbox {
@@ -203,6 +218,11 @@ impl Mailbox {
         LogIndex(self.entry.load(Ordering::Relaxed))
     }
 
+    /// Charges later QoS 0 messages to this tenant.
+    pub(crate) fn set_tenant(&self, tenant: Arc<TenantBacklog>) {
+        self.items.lock().tenant = Some(tenant);
+    }
+
     /// Adds an item without ever waiting. Pass the same `reservation` to every mailbox that gets the same message, so that its memory is
     /// counted once.
     pub(crate) fn push(
@@ -241,11 +261,13 @@ impl Mailbox {
         if item.is_qos0() {
             let cost = cost(size);
             if items.qos0_bytes + cost > SHARE {
-                if !backlog.admits(items.qos0_bytes, cost) {
-                    items.dropped += 1;
-                    return PushOutcome::Full;
+                match reservation.parts(&item, backlog, &items) {
+                    Ok(reserved) => parts = Some(reserved),
+                    Err(outcome) => {
+                        items.dropped += 1;
+                        return outcome;
+                    }
                 }
-                parts = Some((backlog.part(size_of::<Waiting>()), reservation.part(&item, backlog)));
             }
             items.qos0 += 1;
             items.qos0_bytes += cost;
@@ -388,14 +410,50 @@ impl MailboxItem {
 }
 
 impl MessageReservation {
+    /// Reserves memory for a QoS 0 item that would wait behind `items`.
+    fn parts(
+        &mut self,
+        item: &MailboxItem,
+        backlog: &Arc<Qos0Backlog>,
+        items: &MailboxItems,
+    ) -> Result<Parts, PushOutcome> {
+        let (cost, waiting) =
+            (cost(item.message().map_or(0, |message| message.size() as usize)), items.qos0_bytes);
+        let is_paid = self
+            .paid
+            .as_ref()
+            .zip(item.message())
+            .is_some_and(|((paid, _), message)| Arc::ptr_eq(paid, message));
+        if !is_paid {
+            self.of_tenant = None;
+        }
+        let more = if self.of_tenant.is_some() { size_of::<Waiting>() } else { cost };
+        if items.tenant.as_ref().is_some_and(|tenant| !tenant.admits(more)) {
+            return Err(PushOutcome::BeyondQuota);
+        }
+        if !backlog.admits(waiting, cost) && !backlog.reserve_admits(items.tenant.as_deref(), waiting, more) {
+            return Err(PushOutcome::Full);
+        }
+        let message = self.part(item, backlog);
+        let of_tenant = items
+            .tenant
+            .as_ref()
+            .map(|tenant| Arc::clone(self.of_tenant.get_or_insert_with(|| TenantPart::new(backlog, tenant))));
+        Ok(Parts {
+            _item: backlog.part(size_of::<Waiting>()),
+            _message: message,
+            _of_tenant: of_tenant.inspect(|part| part.grow(more)),
+        })
+    }
+
     /// Returns the memory reservation for the item's message, creating it for the first mailbox and reusing it for the others.
     fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<Charge>> {
         let message = item.message()?;
-        match &self.0 {
+        match &self.paid {
             Some((paid, part)) if Arc::ptr_eq(paid, message) => Some(Arc::clone(part)),
             _ => {
                 let part = Arc::new(backlog.part(message_cost(message.size() as usize)));
-                self.0 = Some((Arc::clone(message), Arc::clone(&part)));
+                *self = Self { paid: Some((Arc::clone(message), Arc::clone(&part))), of_tenant: None };
                 Some(part)
             }
         }
@@ -468,6 +526,37 @@ mod tests {
             taken += items.drain(..).count();
         }
         assert!(backlog.admits(1, 1 << 20) && mailbox.items.lock().qos0_bytes == 0, "all is given back");
+    }
+
+    #[test]
+    fn stalled_clients_of_some_tenants_leave_qos0_room_for_another() {
+        for (stalled, size, quota) in
+            [(1, 1 << 20, None), (5, 1000, None), (20, 100_000, None), (3, 100_000, Some(1 << 20))]
+        {
+            let backlog = Qos0Backlog::new(8 << 20);
+            let tenants = Vec::from_iter((0..=stalled).map(|_| Arc::<TenantBacklog>::default()));
+            let mailbox = |tenant: &Arc<TenantBacklog>| {
+                let mailbox = Mailbox::new(&Config::default());
+                tenant.set_quota(quota);
+                mailbox.set_tenant(Arc::clone(tenant));
+                mailbox
+            };
+            let takes = |mailbox: &Mailbox, size| {
+                mailbox.push(qos0(size), &backlog, &mut MessageReservation::default()) == PushOutcome::Kept
+            };
+            let full = Vec::from_iter(tenants[1..].iter().cycle().take(400).map(mailbox));
+            while full.iter().filter(|mailbox| takes(mailbox, size)).count() > 0 {}
+            assert!(
+                takes(&mailbox(&tenants[0]), 200_000) && takes(&Mailbox::new(&Config::default()), 200_000),
+                "{stalled}"
+            );
+            assert!(
+                tenants.iter().map(|tenant| tenant.bytes() as u64).sum::<u64>()
+                    <= quota.map_or(16 << 20, |quota| stalled * quota)
+            );
+            drop(full);
+            assert!(tenants.iter().all(|tenant| tenant.bytes() == 0));
+        }
     }
 
     #[test]

@@ -188,6 +188,7 @@ impl Mailboxes {
     fn count(&self, outcome: PushOutcome) {
         match outcome {
             PushOutcome::Kept => {}
+            PushOutcome::BeyondQuota => self.metrics.dropped(MessageDropped::TenantQuota),
             PushOutcome::Full => {
                 self.metrics.dropped(MessageDropped::MailboxFull);
             }

@@ -7,9 +7,14 @@
 //! With these limits, one slow client may fall far behind, or a thousand may each fall a little behind, and clients that keep up always
 //! have space. A message queued for many clients is stored and counted once.
 
+mod tenants;
+
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quartet_edge::limits::payloads::{Charge, PayloadAccount, Purpose};
+
+pub(crate) use tenants::{TenantBacklog, TenantPart};
 
 /// Bytes of QoS 0 messages that each connection may always have queued, about fifty small messages. They are not charged to the node's
 /// budget, so clients that keep up do not contend on a shared counter.
@@ -24,12 +29,14 @@ pub(crate) const MOST: usize = 36 << 20;
 pub(crate) struct Qos0Backlog {
     pub(crate) account: Arc<PayloadAccount>,
     limit: usize,
+    /// The bytes that all tenants hold.
+    of_tenants: AtomicUsize,
 }
 
 impl Qos0Backlog {
     /// Creates a budget of `limit` bytes that is charged to `account`. A single message may exceed the limit.
     pub(crate) fn within(account: Arc<PayloadAccount>, limit: usize) -> Arc<Self> {
-        Arc::new(Self { account, limit })
+        Arc::new(Self { account, limit, of_tenants: AtomicUsize::new(0) })
     }
 
     /// Creates a budget of `limit` bytes with its own, unlimited memory account.
@@ -42,6 +49,14 @@ impl Qos0Backlog {
     pub(crate) fn admits(&self, waiting: usize, more: usize) -> bool {
         let free = self.limit.saturating_sub(self.account.held(Purpose::Qos0));
         free > 0 && (waiting == 0 || waiting + more <= free.min(MOST))
+    }
+
+    /// Whether a message that [`admits`](Self::admits) has refused may use the reserve, which is as large as the budget. The reserve is for
+    /// those who hold little, so the drops hit the tenant that holds most. The clients without a tenant count as one more tenant.
+    pub(crate) fn reserve_admits(&self, tenant: Option<&TenantBacklog>, waiting: usize, more: usize) -> bool {
+        let (all, of_tenants) = (self.account.held(Purpose::Qos0), self.of_tenants.load(Ordering::Relaxed));
+        let own = tenant.map_or(all.saturating_sub(of_tenants), TenantBacklog::bytes);
+        2 * own < all && waiting + more <= MOST && own + more <= self.limit.saturating_sub(all / 2)
     }
 
     pub(crate) fn part(&self, bytes: usize) -> Charge {

@@ -10,7 +10,7 @@ use quartet_replica::Replica;
 
 use super::series::{IN_CLUSTER, Series};
 
-/// The maximum number of tenants that get metric series. Each tenant has up to 13 series.
+/// The maximum number of tenants that get metric series. Each tenant has up to 16 series.
 const SHOWN: usize = 200;
 
 /// How many tenants are read from the state at a time, so that applying the log is held up for only about a millisecond.
@@ -76,7 +76,7 @@ impl TenantReport {
         let (label, all) = ("tenant", self.shown.as_slice());
         for quota in Quota::ALL {
             let what = quota.name().replace('_', " ");
-            if quota != Quota::PublishesPerSecond {
+            if TenantUse::default().of(quota).is_some() {
                 Series { registry, label, all, scope: IN_CLUSTER }.gauge(
                     quota.name(),
                     &format!("A tenant's {what}"),

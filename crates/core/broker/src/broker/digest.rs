@@ -50,7 +50,7 @@ impl Broker {
         } = receivers;
         let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
         let Acl { access, text_hash, access_changed: _, recheck_from } = acl;
-        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _ } = counts;
+        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _, at_quotas: _ } = counts;
         let ClusterState {
             seed,
             cluster_version,

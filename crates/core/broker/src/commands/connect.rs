@@ -104,6 +104,7 @@ impl Connect {
                 broker.counts.counters.refused += 1;
                 if let CloseReason::QuotaExceeded(limit) = reason {
                     broker.counts.counters.reached.count(limit);
+                    broker.counts.at_quotas.note(limit, self.login.tenant, broker.cluster.time);
                 }
                 let connection = self.connection;
                 effects.push(Effect::Close { connection, reason });

@@ -23,6 +23,7 @@ use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
 use crate::values::limit::Limit;
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
+use crate::values::tenant::{Quota, TenantId};
 
 /// One filter of a SUBSCRIBE.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -100,6 +101,13 @@ fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Lim
     broker.cluster.proposal_cursors.short_of_disk().then_some(Limit::DiskReserve)
 }
 
+/// The session's tenant, if its quota has no room for this filter.
+fn full_tenant(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<TenantId> {
+    let tenant = broker.registry.tenants.get(session.login.tenant?)?;
+    let used = broker.receivers.sessions.indexes().tenants().counts(tenant.id).subscriptions;
+    (used >= tenant.quota(Quota::Subscriptions)? && !session.filters.contains(filter)).then_some(tenant.id)
+}
+
 /// Adds one filter, if the ACL and the limits allow it. Returns the filter's reason code for the SUBACK.
 fn subscribe(
     broker: &mut Broker,
@@ -138,6 +146,12 @@ fn subscribe(
     let session = broker.receivers.sessions.get(slot);
     if let Some(limit) = session.and_then(|session| limit(broker, session, &filter)) {
         broker.counts.counters.reached.count(limit);
+        return ReasonCode::QuotaExceeded;
+    }
+    if let Some(tenant) = session.and_then(|session| full_tenant(broker, session, &filter)) {
+        broker.counts.counters.reached.count(Limit::Subscriptions);
+        broker.counts.at_quotas.subscriptions += 1;
+        broker.counts.at_quotas.note(Limit::Subscriptions, Some(tenant), broker.cluster.time);
         return ReasonCode::QuotaExceeded;
     }
     if let Some(older_form) = older_form {

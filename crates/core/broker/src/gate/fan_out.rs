@@ -311,6 +311,7 @@ impl FanOut {
             unstored,
             in_backlogs: None,
             sharing: Sharing::default(),
+            is_charged: false,
             references: 0,
             holds_reference: !is_new,
             custody: Custody::Nobody,
@@ -330,9 +331,12 @@ impl FanOut {
             run.broker.queues().count_matched(1);
             run.drop_copy(receiver, Undelivered::ReceiverDenied);
         }
-        for (slot, signature) in self.matched.streams {
-            run.append(slot, signature);
-        }
+        let unfit = Vec::from_iter(
+            self.matched
+                .streams
+                .into_iter()
+                .filter_map(|(slot, signature)| (!run.append(slot, signature)).then_some(slot)),
+        );
         let mut receivers = self.matched.sessions.into_iter();
         while let Some((slot, merged, kind)) = receivers.next() {
             if let Some((near, ..)) = receivers.as_slice().get(PREFETCH_DISTANCE) {
@@ -344,6 +348,8 @@ impl FanOut {
             match kind {
                 CopyKind::Plain => run.give(slot, merged, Mark::None),
                 CopyKind::Job(key) => run.give(slot, merged, key.map_or(Mark::None, Mark::Key)),
+                // The message has no position, but those who read now need not miss it.
+                CopyKind::Read(stream) if unfit.contains(&stream) => run.give(slot, merged, Mark::None),
                 CopyKind::Read(stream) => run.deliver_to_reader(slot, merged, stream),
             }
         }
@@ -389,6 +395,8 @@ struct FanOutRun<'a> {
     /// needs it.
     in_backlogs: Option<MessageHandle>,
     sharing: Sharing,
+    /// Whether a queue has taken the message within its tenant's quota. A message has one tenant.
+    is_charged: bool,
     /// The number of new references to the message that the store has not counted yet.
     references: u32,
     /// Whether the fan-out itself holds a reference to the message, which `finish` releases.

@@ -195,7 +195,7 @@ impl Broker {
                     .limited_user(publisher, &message)
                     .and_then(|user| self.message_limit(&message, user, effects))
                 {
-                    self.counts.counters.reached.count(limit);
+                    self.count_limit(limit, &message.topic);
                     return Err(Refusal::Limit(limit));
                 }
                 if matches!(
@@ -226,6 +226,16 @@ impl Broker {
             AtFullQueue::UseReserve => {}
         }
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })
+    }
+
+    /// Counts that a message on this topic has reached a limit.
+    pub(crate) fn count_limit(&mut self, limit: Limit, topic: &Topic) {
+        self.counts.counters.reached.count(limit);
+        self.counts.at_quotas.note(
+            limit,
+            self.registry.tenants.of_topic(topic.as_str()).map(|tenant| tenant.id),
+            self.cluster.time,
+        );
     }
 
     /// Whether this log entry has delivered so many copies that a command must leave its remaining messages to a later entry. Commands
@@ -440,7 +450,10 @@ impl Broker {
             session.map(|session| session.login)
         };
         self.delay(delay, message, login.and_then(|login| login.address), effects)
-            .inspect_err(|limit| self.queues().count_refused(*limit))
+            .inspect_err(|limit| {
+                self.queues().count_refused(*limit);
+                self.counts.at_quotas.note(*limit, login.and_then(|login| login.tenant), self.cluster.time);
+            })
             .map_err(Refusal::CannotWait)?;
         Ok(Accepted { fan_out: None, is_throttled: false })
     }

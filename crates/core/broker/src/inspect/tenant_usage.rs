@@ -12,6 +12,8 @@ pub struct TenantUse {
     pub connections: u64,
     /// Sessions, connected or not.
     pub sessions: u64,
+    /// The subscriptions of all sessions.
+    pub subscriptions: u64,
     /// The messages in the tenant's queues and streams, plus its delayed messages.
     pub stored_messages: u64,
     /// The bytes of the tenant's queued, stream and delayed messages, including a fixed overhead for each. [`Quota::StoredBytes`] limits
@@ -32,7 +34,7 @@ pub struct TenantUse {
 }
 
 impl TenantUse {
-    /// The usage that counts towards a quota. `None` for the publish rate, which only the nodes know.
+    /// The usage that counts towards a quota. `None` for what only the nodes know.
     #[must_use]
     pub fn of(&self, quota: Quota) -> Option<u64> {
         match quota {
@@ -41,7 +43,8 @@ impl TenantUse {
             Quota::StoredBytes => Some(self.stored_bytes),
             Quota::RetainedMessages => Some(self.retained_messages),
             Quota::RetainedBytes => Some(self.retained_bytes),
-            Quota::PublishesPerSecond => None,
+            Quota::Subscriptions => Some(self.subscriptions),
+            Quota::PublishesPerSecond | Quota::Qos0Bytes => None,
         }
     }
 }
@@ -58,6 +61,7 @@ impl Broker {
         TenantUse {
             connections: sessions.counts(id).connections,
             sessions: sessions.counts(id).sessions,
+            subscriptions: sessions.counts(id).subscriptions,
             stored_messages: stored.messages,
             stored_bytes: stored.weight(),
             delayed_messages: self.store.delayed.tenants().of(id).messages,

@@ -30,6 +30,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         (
             receivers.sessions.indexes().tenants(),
             receivers.groups.tenants(),
+            &receivers.groups.copies,
             store.delayed.tenants(),
             &store.retained.tenants,
             &store.tenant_quotas,
@@ -48,6 +49,7 @@ fn sum(broker: &Broker, tenant: &Tenant) -> TenantUse {
     {
         all.sessions += u64::from(session.link.is_none());
         all.connections += u64::from(session.link.is_none() && session.connection.is_some());
+        all.subscriptions += if session.link.is_none() { length(session.filters.len()) } else { 0 };
         all.streams += u64::from(session.kind() == ReceiverKind::Stream);
         all.queues += u64::from(session.kind() == ReceiverKind::WorkQueue);
         stored = stored.plus(broker.ledger().size(QueueName::Session(slot)));
@@ -70,5 +72,10 @@ fn sum(broker: &Broker, tenant: &Tenant) -> TenantUse {
         }
     }
     let users = length(registry.users.after("").filter(|user| user.tenant == id).count());
-    TenantUse { stored_messages: stored.messages, stored_bytes: stored.weight(), users, ..all }
+    TenantUse {
+        stored_messages: stored.messages,
+        stored_bytes: stored.weight() - broker.ledger().surplus_of(tenant.id),
+        users,
+        ..all
+    }
 }

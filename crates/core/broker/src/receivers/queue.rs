@@ -3,6 +3,7 @@
 //! The oldest items are in memory, and are called the *head*. The rest is on disk, and is called the *backlog*. Each item has a *position*,
 //! a number that ascends along the queue.
 
+pub(crate) mod copies;
 pub(crate) mod full;
 pub(crate) mod on_disk;
 pub(crate) mod rows;

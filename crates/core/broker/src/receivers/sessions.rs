@@ -214,6 +214,7 @@ impl Sessions {
         let before = IndexedProperties::of(session);
         let result = change(session);
         let after = IndexedProperties::of(session);
+        self.indexes.follow_queue(slot, session, true);
         let expiries = session.outbound.take_expiries();
         if !expiries.is_empty() {
             let before = first(&entry.expiries);
@@ -398,6 +399,7 @@ impl Sessions {
         self.marks.freed(slot, &entry.session, &mut entry.mark);
         let left = reschedule(&mut self.expiries, slot, first(&entry.expiries), None);
         self.faults.require(left, FaultKind::Index);
+        self.indexes.follow_queue(slot, &entry.session, false);
         self.digest ^= entry.element;
         self.free.insert(slot);
         if !entry.session.ending {
@@ -510,6 +512,7 @@ impl Sessions {
         if !session.ending {
             self.by_client.insert(session.client_id.clone(), slot);
         }
+        self.indexes.follow_queue(slot, &session, true);
         let properties = IndexedProperties::of(&session);
         if let Some(consumer_state) = properties.consumer_state {
             for (filter, subscription) in session.filters.shared() {

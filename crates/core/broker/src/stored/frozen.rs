@@ -102,7 +102,7 @@ impl Broker {
         let Store { messages, retained, delayed: _, budget, samples: _, publish_keys, tenant_quotas: _ } =
             store;
         let Acl { access: _, text_hash: _, access_changed: _, recheck_from } = acl;
-        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _ } = counts;
+        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _, at_quotas: _ } = counts;
         let ClusterState {
             seed,
             cluster_version,

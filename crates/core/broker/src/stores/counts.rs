@@ -1,5 +1,6 @@
 //! [`Counts`]: the counters that `apply` updates.
 
+use crate::stores::at_quotas::AtQuotas;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::faults::Faults;
 use crate::values::limit::LimitCounts;
@@ -18,6 +19,7 @@ pub(crate) struct Counts {
     /// How many deliveries to subscribers the current log entry has made or scheduled. A command with many messages stops when this reaches
     /// a limit, so that one entry cannot take too long.
     pub(crate) copies: u64,
+    pub(crate) at_quotas: AtQuotas,
 }
 
 /// Events counted in the replicated state, the same on every node.

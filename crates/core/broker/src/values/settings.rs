@@ -152,6 +152,8 @@ settings! {
     47 hide_denied_payloads: bool = false, Flag, since 7;
     /// Whether clients are refused until the cluster has had an ACL. The nodes are ready meanwhile, so that `quartet apply` can load it.
     48 wait_for_first_acl: bool = false, Flag, since 7;
+    /// Whether messages that a tenant's own quota drops or refuses are only a notice. Otherwise the cluster is `degraded`.
+    49 tenant_quotas_are_notices: bool = false, Flag, since 7;
 }
 
 choice! {

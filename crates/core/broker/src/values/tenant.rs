@@ -62,7 +62,7 @@ pub enum Quota {
     Connections,
     /// Sessions, connected or not.
     Sessions,
-    /// Bytes in queues, streams and delayed messages. A message counts once for each receiver.
+    /// Bytes in queues, streams and delayed messages.
     StoredBytes,
     /// Retained messages.
     RetainedMessages,
@@ -70,6 +70,10 @@ pub enum Quota {
     RetainedBytes,
     /// Messages per second that the tenant's clients publish through one node. Each node enforces this quota locally.
     PublishesPerSecond,
+    /// Subscriptions of all sessions.
+    Subscriptions,
+    /// Bytes of QoS 0 messages that wait for the tenant's slow clients on one node. Each node enforces this quota locally.
+    Qos0Bytes,
 }
 
 impl TenantId {
@@ -119,19 +123,21 @@ impl TenantState {
 
 impl Quota {
     /// All quotas, in the order of their numbers on disk.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 8] = [
         Self::Connections,
         Self::Sessions,
         Self::StoredBytes,
         Self::RetainedMessages,
         Self::RetainedBytes,
         Self::PublishesPerSecond,
+        Self::Subscriptions,
+        Self::Qos0Bytes,
     ];
 
     /// Whether the quota counts bytes.
     #[must_use]
     pub fn is_in_bytes(self) -> bool {
-        matches!(self, Self::StoredBytes | Self::RetainedBytes)
+        matches!(self, Self::StoredBytes | Self::RetainedBytes | Self::Qos0Bytes)
     }
 
     /// The quota's name in JSON and in the metrics.
@@ -144,6 +150,8 @@ impl Quota {
             Self::RetainedMessages => "retained_messages",
             Self::RetainedBytes => "retained_bytes",
             Self::PublishesPerSecond => "publishes_per_second",
+            Self::Subscriptions => "subscriptions",
+            Self::Qos0Bytes => "qos0_bytes",
         }
     }
 }

@@ -37,12 +37,14 @@ pub(super) fn tenant(tenant: &Tenant) -> String {
             words::count(traffic.slowed, "time")
         )
     });
+    let qos0_quota = tenant.qos0_bytes.map(|most| format!("; at most {} on each node", words::size(most)));
     let has = [(tenant.users, "user"), (tenant.streams, "stream"), (tenant.queues, "work queue")];
     let mut lines = vec![
         ("tenant", tenant.name.clone()),
         ("state", tenant.state.clone()),
         ("connections", of_quota(tenant.connections, grouped)),
         ("sessions", of_quota(tenant.sessions, grouped)),
+        ("subscriptions", of_quota(tenant.subscriptions, grouped)),
         (
             "stored",
             format!(
@@ -59,6 +61,8 @@ pub(super) fn tenant(tenant: &Tenant) -> String {
                 of_quota(tenant.retained_messages, grouped)
             ),
         ),
+        ("in its links", if tenant.link_bytes > 0 { words::size(tenant.link_bytes) } else { String::new() }),
+        ("at QoS 0", format!("{} wait{}", words::size(traffic.qos0_bytes), qos0_quota.unwrap_or_default())),
         ("published", format!("{} since the nodes have started", words::count(traffic.publishes, "message"))),
         ("rate", rate.unwrap_or_default()),
         ("has", has.map(|(count, what)| words::count(count, what)).join(", ")),

@@ -60,6 +60,14 @@ pub struct Tenant {
     pub retained_bytes: QuotaUse,
     /// The quota on each node; null: none
     pub publishes_per_second: Option<u64>,
+    #[serde(default)]
+    pub subscriptions: QuotaUse,
+    /// The quota on each node; null: none
+    #[serde(default)]
+    pub qos0_bytes: Option<u64>,
+    /// In the queues of links that take only this tenant's topics. Those have limits of their own
+    #[serde(default)]
+    pub link_bytes: u64,
     /// In queues and streams, and delayed
     pub stored_messages: u64,
     pub users: u64,
@@ -71,7 +79,7 @@ pub struct Tenant {
     pub traffic: Option<TenantTraffic>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct QuotaUse {
     pub used: u64,
     /// null: no limit
@@ -85,6 +93,9 @@ pub struct TenantTraffic {
     pub publishes: u64,
     /// Times that one had to wait for the quota
     pub slowed: u64,
+    /// Of QoS 0 messages that wait for its slow clients now
+    #[serde(default)]
+    pub qos0_bytes: u64,
 }
 
 /// What is left out stays as it is. A quota is a number, a size such as `10 GiB` for bytes, or `unlimited`
@@ -117,6 +128,14 @@ pub struct TenantFields {
     #[serde(deserialize_with = "text")]
     #[schemars(pattern(grammar::COUNT))]
     pub publishes_per_second: Option<String>,
+    /// Most subscriptions of all its sessions
+    #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::COUNT))]
+    pub subscriptions: Option<String>,
+    /// Most bytes of QoS 0 messages that wait for its slow clients on one node
+    #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::SIZE))]
+    pub qos0_bytes: Option<String>,
     pub note: Option<String>,
     pub disabled: Option<bool>,
 }

@@ -5,16 +5,17 @@ import { field, state } from "../parts.js";
 import { bytes, number } from "../words.js";
 
 /**
- * @typedef {"connections" | "sessions" | "stored_bytes" | "retained_messages" | "retained_bytes"} Quota
+ * @typedef {"connections" | "sessions" | "subscriptions" | "stored_bytes" | "retained_messages" | "retained_bytes"} Quota
  * @typedef {Record<Quota, { used: number, quota: number | null }> & { name: string, state: string, note: string, added: string,
  *   publishes_per_second: number | null, stored_messages: number, users: number, streams: number, queues: number,
- *   traffic?: { publishes: number, slowed: number } }} Tenant
+ *   qos0_bytes: number | null, link_bytes: number, traffic?: { publishes: number, slowed: number, qos0_bytes: number } }} Tenant
  */
 
 /** @type {[Quota, string][]} */
 export const QUOTAS = [
   ["connections", "Connections"],
   ["sessions", "Sessions"],
+  ["subscriptions", "Subscriptions"],
   ["stored_bytes", "Stored bytes"],
   ["retained_messages", "Retained messages"],
   ["retained_bytes", "Retained bytes"],
@@ -51,6 +52,7 @@ export function editor(tenant) {
   const inputs = [
     ...QUOTAS.map(([key, label]) => [key, label, tenant?.[key].quota ? spelled(key, tenant[key].quota) : ""]),
     ["publishes_per_second", RATE, String(tenant?.publishes_per_second ?? "")],
+    ["qos0_bytes", "QoS 0 bytes, per node", tenant?.qos0_bytes ? spelled("stored_bytes", tenant.qos0_bytes) : ""],
     ["note", "Note", tenant?.note.replace(/[\r\n]/g, "") ?? ""],
   ];
   /** @param {Record<string, string>} values */

@@ -10,11 +10,13 @@ import { ABOUT_QUOTAS, QUOTAS, editor, standing, use } from "./tenant_parts.js";
 /** @typedef {import("./tenant_parts.js").Tenant} Tenant */
 /** @typedef {{ tenants: Tenant[], total: number }} Page */
 
+const LISTED = QUOTAS.filter(([key]) => key !== "subscriptions");
+
 /** @type {Record<string, (tenant: Tenant) => unknown>} */
 const COLUMNS = {
   Tenant: (tenant) => [link("tenant", { name: tenant.name }, name(tenant.name)), h("small", excerpt(tenant.note, 60))],
   State: standing,
-  ...Object.fromEntries(QUOTAS.map(([key, label]) => [`#${label}`, (/** @type {Tenant} */ tenant) => use(tenant, key)])),
+  ...Object.fromEntries(LISTED.map(([key, label]) => [`#${label}`, (/** @type {Tenant} */ tenant) => use(tenant, key)])),
 };
 
 /**

@@ -12,10 +12,11 @@ use quartet_admin::tenants::{
     AddTenant, ChangeTenant, ChangedTenant, DisableTenant, EnableTenant, RemoveTenant, RemovedTenant,
     TenantFields,
 };
-use quartet_broker::Intent;
 use quartet_broker::{
     Broker, Capability, Expects, MAX_TENANTS, RegistryChange, RejectReason, Tenant, TenantEdit, Unchanged,
 };
+use quartet_broker::{Intent, Quota};
+use quartet_replica::Replica;
 use quartet_units::words;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -119,6 +120,7 @@ impl Prepare<RemoveTenant> for Service {
 impl Service {
     fn edit_tenant(&self, action: &'static str, edit: TenantEdit) -> Prepared<'_, ChangedTenant> {
         check_cluster_version(self.replica(), Capability::Tenants.since(), "tenants")?;
+        check_quotas(self.replica(), &edit)?;
         let name = edit.name.clone();
         let (before, after) = match (self.replica().read(|broker| named(broker, &name)), edit.expects) {
             (Err(missing), Expects::Present) => return Err(missing),
@@ -175,6 +177,19 @@ impl Service {
             .await?;
         Ok(if changed.added > 0 { new_names::warnings(self.replica(), &new) } else { Vec::new() })
     }
+}
+
+/// Refuses the quotas that a node of an earlier release could not read.
+pub(super) fn check_quotas(replica: &Replica, edit: &TenantEdit) -> Result<(), Status> {
+    let mut new =
+        edit.quotas.iter().filter(|(quota, _)| matches!(quota, Quota::Subscriptions | Quota::Qos0Bytes));
+    new.try_for_each(|(quota, _)| {
+        check_cluster_version(
+            replica,
+            Capability::TenantIsolation.since(),
+            &format!("quotas of {}", quota.name()),
+        )
+    })
 }
 
 /// The tenant with this name.

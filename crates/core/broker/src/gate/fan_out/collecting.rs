@@ -106,7 +106,13 @@ impl FanOutRun<'_> {
         !self.system && (self.qos > QoS::AtMostOnce || !self.broker.cluster.proposal_cursors.short_of_disk())
     }
 
-    pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
+    /// Returns false if the message can never fit the quota of the stream's tenant.
+    pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) -> bool {
+        if self.broker.queues().is_too_large_for_stream(slot, self.size) {
+            self.broker.queues().count_matched(1);
+            self.overflow(QueueName::Session(slot), Limit::TenantStorage);
+            return false;
+        }
         if self.is_stored_by_streams() {
             let (handle, link_time) = (self.store_for_backlogs(), self.broker.cluster.time);
             let item = Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() };
@@ -118,6 +124,7 @@ impl FanOutRun<'_> {
             self.broker.queues().count_matched(1);
             self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk);
         }
+        true
     }
 
     /// Delivers a just appended message to a reader of the stream. The reader gets it at the QoS of its subscription, and in stream order

@@ -6,7 +6,7 @@ use quartet_packet::QoS;
 
 use crate::gate::fan_out::{Custody, FanOutRun, Retention};
 use crate::receivers::groups::consumers::ConsumerChoice;
-use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::ledger::limits::{LEFT_FOR_OTHERS, QueueLoad};
 use crate::receivers::queues::link_drops::DropNote;
 use crate::receivers::routes::MessageCopy;
 use crate::stores::retained::RetainedMessage;
@@ -68,7 +68,7 @@ impl FanOutRun<'_> {
         self.drop_copy(receiver, reason);
     }
 
-    fn overflow(&mut self, receiver: QueueName, limit: Limit) {
+    pub(super) fn overflow(&mut self, receiver: QueueName, limit: Limit) {
         self.broker.queues().count_overflow(receiver, limit, 1);
         self.drop_copy(receiver, Undelivered::QueueFull);
     }
@@ -190,6 +190,12 @@ impl FanOutRun<'_> {
             false => delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age),
         };
         let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
+        if !self.is_charged && self.broker.cluster.has(Capability::TenantIsolation) {
+            let ledger = self.broker.ledger();
+            self.is_charged = ledger.tenant_of(name).is_some_and(|tenant| {
+                ledger.over_quota(tenant, self.load(), ledger.size(name).weight() / LEFT_FOR_OTHERS).is_none()
+            });
+        }
         // Keep the copy in memory unless the queue has to continue on disk. A copy that a very large fan-out left to background work always
         // goes to disk, because its message is stored only there.
         if self.in_backlogs != Some(self.handle) && !self.broker.ledger().spills(name) {
@@ -235,6 +241,7 @@ impl FanOutRun<'_> {
             size: self.size,
             takes_reserve: self.takes_reserve,
             is_stored: self.sharing.has_holder(),
+            is_charged: self.is_charged,
         }
     }
 
@@ -331,7 +338,7 @@ impl FanOutRun<'_> {
         let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
             self.broker.counts.counters.retained_refused += 1;
-            self.broker.counts.counters.reached.count(limit);
+            self.broker.count_limit(limit, &topic);
             // The new value cannot be retained, but subscribers have received it. So remove the old value, which is now stale.
             let is_outdated = self.broker.cluster.has(Capability::NoStaleRetained);
             return is_outdated.then(|| self.broker.store.retained.remove(&topic)).flatten();

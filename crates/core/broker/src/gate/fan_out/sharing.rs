@@ -13,6 +13,11 @@ use crate::values::backlog::Sample;
 use crate::values::capability::Capability;
 use crate::values::receiver::QueueName;
 
+/// A message is large if it has this part of its tenant's quota.
+const LARGE_PART: u64 = 256;
+/// Each sample ends a range of its queues, and each checkpoint writes them. With this many, large messages get no extra sample.
+const MAX_RUNS_FOR_LARGE: usize = 1024;
+
 /// Tracks which queues keep one fan-out's message on disk. The message is stored only once, so its space is not free until all of them have
 /// dropped it.
 #[derive(Default)]
@@ -77,6 +82,23 @@ impl FanOutRun<'_> {
             u64::from(self.size),
             self.broker.ledger().sample_interval(self.sharing.largest.map_or(0, |(weight, _)| weight)),
         );
+        // A tenant's copies of a large message are known to be one only if it is a sample.
+        let ledger = self.broker.ledger();
+        let quota = self
+            .sharing
+            .holders
+            .iter()
+            .filter(|_| self.is_charged)
+            .filter_map(|(name, _)| ledger.stored_quota(ledger.tenant_of(*name)?))
+            .nth(1);
+        let runs = || {
+            self.sharing
+                .largest
+                .and_then(|(_, name)| self.broker.receivers.backlog(name))
+                .map_or(0, |backlog| backlog.runs().len())
+        };
+        let is_large = quota.is_some_and(|quota| size >= quota / LARGE_PART) && runs() < MAX_RUNS_FOR_LARGE;
+        let sample_bytes = if is_large { size } else { sample_bytes };
         let counted = self.sharing.largest.and_then(|(_, name)| {
             self.broker.receivers.change_backlog(name, |backlog| {
                 let bytes = backlog.unsampled + size;

@@ -111,6 +111,7 @@ impl Broker {
             unstored: None,
             in_backlogs: Some(handle),
             sharing: Default::default(),
+            is_charged: false,
             references: 0,
             holds_reference: false,
             custody: Custody::Nobody,

@@ -12,6 +12,7 @@ use core::ops::Range;
 use quartet_packet::TopicFilter;
 
 use crate::receivers::groups::group::{Group, GroupPosition};
+use crate::receivers::queue::copies::TenantCopies;
 use crate::receivers::queue::on_disk::IN_BACKLOG;
 use crate::receivers::queue::rows::{QueueChange, QueueRows};
 use crate::receivers::queue::{apply_expiry_changes, size_class};
@@ -115,6 +116,7 @@ pub(crate) struct Groups {
     /// The bytes that groups without consumers still hold in memory.
     abandoned_bytes: u64,
     tenants: TenantSums<GroupId>,
+    pub(crate) copies: TenantCopies<GroupId>,
     /// The earliest expiry time among the messages of each group.
     expiries: BTreeSet<(Timestamp, GroupId)>,
     /// Number and bytes of the messages that wait in all groups.
@@ -145,6 +147,7 @@ impl Groups {
             with_returned: BTreeSet::new(),
             abandoned_bytes: 0,
             tenants: TenantSums::default(),
+            copies: TenantCopies::default(),
             waiting: (0, 0),
             on_disk: Amount::default(),
             digest: 0,
@@ -203,6 +206,7 @@ impl Groups {
         self.faults.require(is_scheduled, FaultKind::Index);
         self.by_id.insert(id, IndexedGroup { group: Arc::new(group), element, rows, tenant, expiries });
         self.update_indexes(id, tenant, IndexedProperties::default(), properties);
+        self.follow_queue(id, tenant);
         true
     }
 
@@ -210,6 +214,7 @@ impl Groups {
     #[track_caller]
     pub(crate) fn change<R>(&mut self, id: GroupId, change: impl FnOnce(&mut Group) -> R) -> Option<R> {
         let indexed = self.faults.expect(self.by_id.get_mut(&id), FaultKind::Group)?;
+        let tenant = indexed.tenant;
         let group = Arc::make_mut(&mut indexed.group);
         let before = IndexedProperties::of(group);
         let result = change(group);
@@ -229,9 +234,10 @@ impl Groups {
             if after.abandoned && !before.abandoned {
                 self.faults.expect(self.by_filter.remove(&group.filter), FaultKind::Index);
             }
-            let tenant = indexed.tenant;
+
             self.update_indexes(id, tenant, before, after);
         }
+        self.follow_queue(id, tenant);
         Some(result)
     }
 
@@ -362,6 +368,7 @@ impl Groups {
             self.freed.extend(indexed.rows.free().map(|positions| (id, positions)));
             let left = reschedule(&mut self.expiries, id, first(&indexed.expiries), None);
             self.faults.require(left, FaultKind::Index);
+            self.follow_queue(id, indexed.tenant);
             if !indexed.group.abandoned {
                 self.faults.expect(self.by_filter.remove(&indexed.group.filter), FaultKind::Index);
             }
@@ -480,6 +487,7 @@ impl Groups {
             with_returned: _,
             abandoned_bytes: _,
             tenants: _,
+            copies: _,
             expiries: _,
             waiting: _,
             on_disk: _,
@@ -489,6 +497,13 @@ impl Groups {
             faults: _,
         } = self;
         DigestHasher::new(DigestKind::Group).word(next.0).word(length(by_id.len())).word(groups).finish()
+    }
+
+    fn follow_queue(&mut self, id: GroupId, tenant: Option<TenantId>) {
+        if let Some(tenant) = tenant {
+            let group = self.by_id.get(&id).map(|indexed| &indexed.group).filter(|group| !group.abandoned);
+            self.copies.follow(tenant, id, group.map(|group| group.queue()));
+        }
     }
 
     fn update_indexes(

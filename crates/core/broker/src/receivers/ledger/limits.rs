@@ -29,11 +29,13 @@ pub(crate) struct QueueLoad {
     pub(crate) takes_reserve: bool,
     /// Whether another queue already holds the message, so that its bytes are already charged to the disk budget.
     pub(crate) is_stored: bool,
+    /// Whether another queue of the tenant holds the message within the tenant's quota.
+    pub(crate) is_charged: bool,
 }
 
 impl QueueLoad {
     pub(crate) fn new(count: u64, size: u32) -> Self {
-        Self { count, size, takes_reserve: false, is_stored: false }
+        Self { count, size, takes_reserve: false, is_stored: false, is_charged: false }
     }
 
     fn bytes(self) -> u64 {

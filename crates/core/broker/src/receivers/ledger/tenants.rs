@@ -12,6 +12,7 @@ use crate::receivers::ledger::freeing::Claim;
 use crate::receivers::ledger::largest::{MAX_CANDIDATES, by_size};
 use crate::receivers::ledger::limits::{Excess, LEFT_FOR_OTHERS, QueueLoad};
 use crate::values::amount::{Amount, weight};
+use crate::values::capability::Capability;
 use crate::values::limit::Limit;
 use crate::values::receiver::{QueueName, Receiver, ReceiverKind};
 use crate::values::settings::WhenQueueFull;
@@ -48,16 +49,41 @@ impl Ledger<'_> {
         by_size(sessions, self.receivers.groups.tenants().largest_of(tenant))
     }
 
-    /// The total size of a tenant's queues, streams, work queues and delayed messages. A message is counted once for each receiver.
+    /// The total size of a tenant's queues, streams, work queues and delayed messages.
     pub(crate) fn tenant_size(&self, tenant: TenantId) -> Amount {
         let queues = self.receivers.sessions.indexes().tenants().queues.of(tenant);
         let others = [self.receivers.groups.tenants().of(tenant), self.store.delayed.tenants().of(tenant)];
-        self.collectors_of(tenant).map(|name| self.size(name)).chain(others).fold(queues, Amount::plus)
+        let all =
+            self.collectors_of(tenant).map(|name| self.size(name)).chain(others).fold(queues, Amount::plus);
+        Amount { bytes: all.bytes.saturating_sub(self.surplus_of(tenant)), ..all }
+    }
+
+    /// The bytes that the sizes of a tenant's queues count more than once.
+    pub(crate) fn surplus_of(&self, tenant: TenantId) -> u64 {
+        if !self.cluster.has(Capability::TenantIsolation) {
+            return 0;
+        }
+        self.receivers.sessions.indexes().tenants().copies.surplus(tenant)
+            + self.receivers.groups.copies.surplus(tenant)
+    }
+
+    /// Whether no eviction can make room for `size` bytes within the quota of this receiver's tenant.
+    pub(crate) fn is_beyond_quota(&self, name: QueueName, size: u32) -> bool {
+        let tenant = self.tenant_of(name).filter(|_| self.cluster.has(Capability::TenantIsolation));
+        let Some((tenant, quota)) = tenant.and_then(|tenant| Some((tenant, self.stored_quota(tenant)?)))
+        else {
+            return false;
+        };
+        // Queues may share their messages, so only the largest that keeps them counts.
+        let receivers = self.collectors_of(tenant).chain(self.longest_of(tenant).take(1));
+        let kept =
+            receivers.filter(|name| !self.is_evictable(*name)).map(|name| self.size(name).weight()).max();
+        kept.unwrap_or(0) + self.store.delayed.tenants().of(tenant).weight() + weight(1, size.into()) > quota
     }
 
     /// By how much `load` would exceed a tenant's quota, of which `headroom` bytes must stay free. `None` if it fits or there is no quota.
     pub(crate) fn over_quota(&self, tenant: TenantId, load: QueueLoad, headroom: u64) -> Option<Excess> {
-        let quota = self.stored_quota(tenant)?;
+        let quota = self.stored_quota(tenant).filter(|_| !load.is_charged)?;
         let bytes = self.tenant_size(tenant).weight() + headroom + weight(load.count, 0);
         load.over(Limit::TenantStorage, Amount { messages: 0, bytes }, (u64::MAX, quota))
     }

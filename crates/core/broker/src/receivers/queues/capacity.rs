@@ -21,9 +21,12 @@ impl Queues<'_> {
         others: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let (mut steps, mut evictions) = (load.count, 0);
+        let (mut steps, mut evictions, mut size_before) = (load.count, 0, None);
         loop {
             let excess = self.ledger().excess(name, load, others)?;
+            if excess.limit == Limit::TenantStorage {
+                self.counts.at_quotas.note(excess.limit, self.ledger().tenant_of(name), self.cluster.time);
+            }
             // If the limit covers several queues, removing an expired message from another queue can help too.
             let expires = |queues: &mut Self, effects: &mut Effects| match (name, excess.limit) {
                 (QueueName::Session(slot), Limit::SessionQueue) => queues.expire_of_session(slot, effects),
@@ -35,6 +38,22 @@ impl Queues<'_> {
             }
             if !self.cluster.has(Capability::Backlogs) || !self.ledger().could_take(name, load) {
                 return Some(excess.limit);
+            }
+            if excess.limit == Limit::TenantStorage && self.cluster.has(Capability::TenantIsolation) {
+                let (ledger, bytes) = (self.ledger(), self.ledger().size(name).bytes);
+                if ledger.is_beyond_quota(name, load.size) {
+                    return Some(excess.limit);
+                }
+                // What a queue has dropped becomes free only when the others have dropped it too. Meanwhile it uses its headroom.
+                let has_swapped = bytes + u64::from(load.size) <= *size_before.get_or_insert(bytes);
+                if has_swapped
+                    && ledger.tenant_of(name).is_some_and(|tenant| {
+                        ledger.surplus_of(tenant) > 0
+                            && ledger.over_quota(tenant, QueueLoad::new(0, 0), 0).is_none()
+                    })
+                {
+                    return None;
+                }
             }
             if !self.evict_for(name, excess, effects) {
                 let is_taken = self.cluster.has(Capability::SharedBytes)
@@ -64,6 +83,10 @@ impl Queues<'_> {
     pub(crate) fn count_overflow(&mut self, queue: QueueName, limit: Limit, count: u64) {
         self.counts.counters.overflowed += count;
         self.counts.counters.reached.count(limit);
+        if limit == Limit::TenantStorage {
+            self.counts.at_quotas.dropped += count;
+            self.counts.at_quotas.note(limit, self.ledger().tenant_of(queue), self.cluster.time);
+        }
         match queue {
             QueueName::Session(slot) => {
                 self.receivers.sessions.change(slot, |session| session.overflowed += count)

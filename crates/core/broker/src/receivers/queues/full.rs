@@ -112,6 +112,7 @@ impl Queues<'_> {
     /// Counts a message that was rejected because a queue was full.
     pub(crate) fn count_refused(&mut self, limit: Limit) {
         self.counts.counters.newer.refused_for_full_queue += 1;
+        self.counts.at_quotas.refused += u64::from(limit == Limit::TenantStorage);
         self.counts.counters.reached.count(limit);
     }
 }

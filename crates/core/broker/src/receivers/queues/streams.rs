@@ -21,6 +21,14 @@ const RESERVED_PART: u64 = 16;
 const MAX_EVICTIONS_PER_APPEND: usize = 8;
 
 impl Queues<'_> {
+    /// Whether appending a message would only empty the stream, at its tenant's quota.
+    pub(crate) fn is_too_large_for_stream(&self, slot: SessionSlot, size: u32) -> bool {
+        let (ledger, name) = (self.ledger(), QueueName::Session(slot));
+        let quota = ledger.tenant_of(name).and_then(|tenant| ledger.stored_quota(tenant));
+        quota.is_some_and(|quota| u64::from(size) > quota / RESERVED_PART)
+            && ledger.is_beyond_quota(name, size)
+    }
+
     /// Appends an item to a stream, and evicts messages if that exceeds the budget. The item's message must already be in the on-disk
     /// message store. `is_shared` says whether another on-disk queue holds the same message.
     pub(crate) fn append(

@@ -118,7 +118,12 @@ impl IndexedProperties {
         let usage = if self.is_link { UserUsage::default() } else { self.usage() };
         let UserUsage { sessions, connections, queued, .. } = usage;
         Contribution {
-            counts: SessionCounts { slots: self.tenant.is_some().into(), sessions, connections },
+            counts: SessionCounts {
+                slots: self.tenant.is_some().into(),
+                sessions,
+                connections,
+                subscriptions: sessions * self.totals.subscriptions,
+            },
             // Index even the short queues of connected clients, which the cluster-wide size index omits. Otherwise nothing would ever be
             // evicted from a tenant with many stalled readers.
             queue: (queued, weight_class(queued.weight())),
@@ -163,6 +168,18 @@ pub(crate) struct Indexes {
 }
 
 impl Indexes {
+    /// Call this after each change of a session. `exists` is false after its removal.
+    #[inline]
+    pub(super) fn follow_queue(&mut self, slot: SessionSlot, session: &Session, exists: bool) {
+        if let Some(tenant) = session.login.tenant {
+            self.tenants.copies.follow(
+                tenant,
+                slot,
+                (exists && !session.ending).then(|| session.outbound.queue()),
+            );
+        }
+    }
+
     /// The slot of the session that this connection uses, if any.
     pub(crate) fn owned_by(&self, connection: ConnectionId) -> Option<SessionSlot> {
         self.attached.get(&connection).copied()

@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::num::NonZeroU32;
 
+use crate::receivers::queue::copies::TenantCopies;
 use crate::stores::user_usage::in_tenant;
 use crate::values::amount::Amount;
 use crate::values::collections::index::replace;
@@ -18,6 +19,7 @@ pub(crate) struct SessionCounts {
     /// The sessions of clients, without those that have ended.
     pub(crate) sessions: u64,
     pub(crate) connections: u64,
+    pub(crate) subscriptions: u64,
 }
 
 /// What one session adds to the totals of its tenant.
@@ -34,6 +36,7 @@ pub(super) struct Contribution {
 pub(crate) struct TenantSessions {
     counts: BTreeMap<TenantId, SessionCounts>,
     pub(crate) queues: TenantSums<SessionSlot>,
+    pub(crate) copies: TenantCopies<SessionSlot>,
     /// The sessions of streams and work queues.
     pub(crate) collectors: BTreeSet<(TenantId, SessionSlot)>,
     /// Pairs of a user name's hash and a tenant in which that user has sessions.
@@ -68,6 +71,7 @@ impl TenantSessions {
             all.slots = all.slots + after.slots - before.slots;
             all.sessions = all.sessions + after.sessions - before.sessions;
             all.connections = all.connections + after.connections - before.connections;
+            all.subscriptions = all.subscriptions + after.subscriptions - before.subscriptions;
             if all.slots == 0 {
                 self.counts.remove(&tenant);
             }

@@ -74,6 +74,7 @@ impl Neighbours {
                     (Quota::Connections, CLIENTS + 2),
                     (Quota::StoredBytes, 12 * LARGE),
                     (Quota::RetainedMessages, 4),
+                    (Quota::Subscriptions, 3 * CLIENTS),
                     (Quota::RetainedBytes, 3 * LARGE),
                 ];
                 put_tenant(name, false, &maxima.map(|(quota, max)| (quota, 1 + self.dice.below(max) as u64)))

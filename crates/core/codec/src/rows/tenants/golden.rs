@@ -34,7 +34,7 @@ fn tenant_row_encodes_to_the_expected_bytes_and_invalid_rows_are_rejected() {
     }
     // Invalid rows: tenant id 0, an unknown state, an unknown quota, and a truncated row.
     for bytes in
-        [&b"\0\x01a\0\0\0\0"[..], b"\x07\x01a\x03\0\0\0", b"\x07\x01a\0\x01\x06\0\0\0", b"\x07\x01a\0\0\0"]
+        [&b"\0\x01a\0\0\0\0"[..], b"\x07\x01a\x03\0\0\0", b"\x07\x01a\0\x01\x08\0\0\0", b"\x07\x01a\0\0\0"]
     {
         assert!(registry::row(94, Bytes::from_static(bytes)).is_err(), "{bytes:?}");
     }

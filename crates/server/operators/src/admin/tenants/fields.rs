@@ -21,6 +21,8 @@ pub(in crate::admin) fn edit(fields: &TenantFields) -> Result<TenantEdit, Status
         Quota::RetainedMessages => &fields.retained_messages,
         Quota::RetainedBytes => &fields.retained_bytes,
         Quota::PublishesPerSecond => &fields.publishes_per_second,
+        Quota::Subscriptions => &fields.subscriptions,
+        Quota::Qos0Bytes => &fields.qos0_bytes,
     };
     let quotas = Quota::ALL
         .into_iter()

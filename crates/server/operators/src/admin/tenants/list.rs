@@ -17,13 +17,14 @@ impl Perform<ListTenants> for Service {
         let search = search.to_lowercase();
         let Page { items, next } =
             scan::fill(self.replica(), from, page_size(limit), move |broker, from, most| {
+                let links = broker.filled_by_tenants();
                 let mut later = broker.registry().tenants().after(from);
                 let step = Vec::from_iter(later.by_ref().take(most));
                 let found = step.iter().filter(|tenant| {
                     [&tenant.name, &tenant.note].iter().any(|text| text.to_lowercase().contains(&search))
                 });
                 Page {
-                    items: found.map(|tenant| shown(broker, tenant)).collect(),
+                    items: found.map(|tenant| shown(broker, tenant, &links)).collect(),
                     next: later.next().and(step.last()).map(|last| last.name.to_string()),
                 }
             })
@@ -44,6 +45,7 @@ impl Perform<GetTenant> for Service {
         {
             sum.publishes += node.publishes;
             sum.slowed += node.slowed;
+            sum.qos0_bytes += node.qos0_bytes;
         }
         Ok(Tenant { traffic: Some(sum), ..tenant })
     }
@@ -53,17 +55,23 @@ impl Perform<TenantTrafficHere> for Service {
     async fn perform(&self, TenantTrafficHere { name }: TenantTrafficHere) -> Result<TenantTraffic, Status> {
         let tenant = self.replica().read(|broker| named(broker, &name))?;
         let (publishes, slowed) = self.handle.context.tenant_rates.counts(tenant.id);
-        Ok(TenantTraffic { publishes, slowed })
+        Ok(TenantTraffic {
+            publishes,
+            slowed,
+            qos0_bytes: self.handle.context.tenant_rates.qos0_bytes(tenant.id),
+        })
     }
 }
 
 impl Service {
     pub(super) fn tenant(&self, name: &str) -> Result<Tenant, Status> {
-        self.replica().read(|broker| named(broker, name).map(|tenant| shown(broker, &tenant)))
+        self.replica().read(|broker| {
+            named(broker, name).map(|tenant| shown(broker, &tenant, &broker.filled_by_tenants()))
+        })
     }
 }
 
-fn shown(broker: &Broker, tenant: &state::Tenant) -> Tenant {
+fn shown(broker: &Broker, tenant: &state::Tenant, links: &[state::FilledByTenants]) -> Tenant {
     let used = broker.tenant_use(tenant);
     let of = |quota| QuotaUse { used: used.of(quota).unwrap_or_default(), quota: tenant.quota(quota) };
     Tenant {
@@ -82,5 +90,8 @@ fn shown(broker: &Broker, tenant: &state::Tenant) -> Tenant {
         streams: used.streams,
         queues: used.queues,
         traffic: None,
+        subscriptions: of(Quota::Subscriptions),
+        qos0_bytes: tenant.quota(Quota::Qos0Bytes),
+        link_bytes: links.iter().filter(|link| link.owner == Some(tenant.id)).map(|link| link.bytes).sum(),
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_acl::{AccessList, Rule, Scope};
-use quartet_broker::{NameUse, Namespace};
+use quartet_broker::{Broker, NameUse, Namespace};
+use quartet_link::LinkDefinition;
 use quartet_replica::Replica;
 
 /// How many delayed messages are read from the state at a time, so that log entries can be applied in between.
@@ -94,7 +95,28 @@ pub(in crate::admin) fn warnings(replica: &Replica, names: &[Box<str>]) -> Vec<S
             receiver.name
         )
     });
-    of_acl(&acl, names).into_iter().chain(links).collect()
+    of_acl(&acl, names)
+        .into_iter()
+        .chain(links)
+        .chain(replica.read(|broker| of_publishing_links(broker, names)))
+        .collect()
+}
+
+/// Warns of links that publish under the name of a new tenant, which then reads their messages.
+fn of_publishing_links(broker: &Broker, names: &[Box<str>]) -> Vec<String> {
+    let warnings = broker.inspect().links().filter_map(|view| {
+        let definition = LinkDefinition::from_json(&view.link.definition).ok()?;
+        let topic = definition.topic.filter(|_| definition.to.starts_with("local:"));
+        let prefix = definition.local_prefix.filter(|_| !definition.remote_filters.is_empty());
+        let start = topic.or(prefix)?;
+        let Namespace(name) =
+            Namespace::of_topic(&start).filter(|space| names.iter().any(|name| **name == *space.0))?;
+        Some(format!(
+            "the link {} publishes to {start:?}, so the clients of {name} get its messages",
+            view.name
+        ))
+    });
+    warnings.collect()
 }
 
 fn of_acl(acl: &AccessList, names: &[Box<str>]) -> Vec<String> {
