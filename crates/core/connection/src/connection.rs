@@ -269,6 +269,9 @@ impl Connection {
     /// Sets whether a newer connection of the same client is waiting until all input on this socket has been proposed.
     pub fn set_awaited(&mut self, is_awaited: bool) {
         self.is_awaited = is_awaited;
+        if is_awaited {
+            self.end_wait_for_turn();
+        }
     }
 
     /// Whether the connection is finished: it and its mailbox may be dropped. This is later than [`Output::Close`] if the socket closed
@@ -415,7 +418,7 @@ impl Connection {
             self.traffic.received(&packet);
             let size = before.saturating_sub(buffer.len());
             spent = spent.saturating_add(cost(size, &packet));
-            if self.skip_late(&packet, outputs) {
+            if self.skip_late(&packet, outputs) || self.drop_without_turn(&packet, outputs) {
                 continue;
             }
             match (&self.phase, packet) {

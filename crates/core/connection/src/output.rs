@@ -55,6 +55,8 @@ pub enum DropReason {
     PayloadFormat,
     /// A PUBLISH with more bytes of properties than [`Config`](crate::Config) allows. At QoS 1 and 2 it is refused.
     PropertiesTooLarge,
+    /// A QoS 0 PUBLISH that was unread at a takeover, while its tenant was far ahead of its rate.
+    TenantQuota,
     /// A message under `$SYS` to a client that may not receive it, but subscribed through another listener. At QoS 1 and 2 it counts as
     /// delivered.
     SystemTopic,

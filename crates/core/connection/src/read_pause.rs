@@ -23,7 +23,7 @@ use quartet_broker::{Delay, Message, PublishVerdict, ServerPacket};
 use quartet_packet::{Packet, PublishProperties, QoS, ReasonCode};
 
 use crate::tenant_rate::Turn;
-use crate::{Connection, Error, MonotonicTime, Output};
+use crate::{Connection, DropReason, Error, MonotonicTime, Output};
 
 /// What happens to a client that publishes too fast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -157,10 +157,34 @@ impl Connection {
         if self.waits_for_room(now, buffer) {
             return true;
         }
+        let is_awaited = self.is_awaited();
         let client = self.tenant.as_mut().filter(|_| buffer.first().is_some_and(|first| first >> 4 == 3));
-        let until = client.and_then(|client| client.turn.wait(&client.tenancy.rate, now));
+        let until = client.and_then(|client| {
+            if is_awaited {
+                client.turn.hurry(&client.tenancy.rate, !begins_handshake(buffer), now);
+            }
+            client.turn.wait(&client.tenancy.rate, now)
+        });
         self.pause.until = self.pause.until.max(until);
         until.is_some()
+    }
+
+    /// Ends a wait for the tenant's rate, so that the next PUBLISH is judged again.
+    pub(crate) fn end_wait_for_turn(&mut self) {
+        if self.tenant.as_ref().is_some_and(|client| !matches!(client.turn, Turn::Unasked)) {
+            self.pause.until = None;
+        }
+    }
+
+    /// Drops a PUBLISH that has got no turn. Returns whether it did.
+    pub(crate) fn drop_without_turn(&mut self, packet: &Packet, outputs: &mut Vec<Output>) -> bool {
+        let client = self.tenant.as_mut().filter(|client| matches!(client.turn, Turn::Dropped));
+        let (Some(client), Packet::Publish(publish)) = (client, packet) else { return false };
+        client.turn = Turn::Unasked;
+        // A later message may use the alias that this one sets.
+        drop(publish.topic_alias.map(|alias| self.inbound_aliases.resolve(publish.topic.clone(), alias)));
+        outputs.push(Output::Dropped(DropReason::TenantQuota));
+        true
     }
 
     /// Whether the next packet is a QoS 1 or 2 PUBLISH that must wait for disk or queue space. This applies only to MQTT 3.x, which has no

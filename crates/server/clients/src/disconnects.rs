@@ -154,7 +154,9 @@ impl RefusedRequest {
         Some(match dropped {
             DropReason::DollarTopic => Self::Message(ReasonCode::TopicNameInvalid),
             DropReason::PayloadFormat => Self::Message(ReasonCode::PayloadFormatInvalid),
-            DropReason::PropertiesTooLarge => Self::Message(ReasonCode::QuotaExceeded),
+            DropReason::PropertiesTooLarge | DropReason::TenantQuota => {
+                Self::Message(ReasonCode::QuotaExceeded)
+            }
             DropReason::TooLargeForClient => Self::TooLarge,
             _ => return None,
         })

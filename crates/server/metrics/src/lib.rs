@@ -202,6 +202,8 @@ pub enum MessageDropped {
     PayloadFormat,
     /// A QoS 0 message's properties exceed `maximum_properties_size`.
     PropertiesTooLarge,
+    /// A QoS 0 message was beyond a quota of its tenant.
+    TenantQuota,
     /// The topic or a property has a character that would make many subscribers close their connection.
     DisallowedCharacter,
     /// The stored message was damaged, and could not be read during a recovery.
@@ -245,6 +247,7 @@ impl From<DropReason> for MessageDropped {
             DropReason::SystemTopic => Self::SystemTopic,
             DropReason::NotAuthorized => Self::NotAuthorized,
             DropReason::PayloadFormat => Self::PayloadFormat,
+            DropReason::TenantQuota => Self::TenantQuota,
             DropReason::PropertiesTooLarge => Self::PropertiesTooLarge,
             DropReason::DisallowedCharacter => Self::DisallowedCharacter,
             DropReason::Damaged => Self::Damaged,

@@ -88,6 +88,7 @@ pub(crate) fn of_dropped(reason: DropReason) -> String {
     let why = match reason {
         DropReason::DollarTopic => "clients may not publish to its topic",
         DropReason::PayloadFormat => "its payload is not the UTF-8 that it announces",
+        DropReason::TenantQuota => "its tenant is far ahead of its rate",
         DropReason::PropertiesTooLarge => "its properties are too large",
         DropReason::SystemTopic => "this listener does not show $SYS and $events",
         DropReason::NotAuthorized => "the ACL or the client's token denies its topic",
