@@ -110,3 +110,23 @@ fn removed_tenant_user_cannot_log_in_by_jwt_as_a_client_without_a_tenant() -> Re
         Ok(())
     })
 }
+
+#[test]
+fn listener_that_requires_a_tenant_refuses_a_name_that_the_cluster_does_not_know() -> Result<()> {
+    story(LIMIT, async {
+        let mut hosting = Hosting::start(1).await?;
+        let plain = hosting.plant.cluster.address(0);
+        let strict = SocketAddr::new(plain.ip(), 1701);
+        check_tokens(&mut hosting, &format!("[[listener]]\naddress = \"{strict}\"\nrequire_tenant = true\n"))
+            .await?;
+        for (address, user, code) in
+            [(strict, "acme", 0), (strict, "late", NOT_AUTHORIZED), (plain, "late", 0)]
+        {
+            ensure!(
+                answer(address, &login("plc", user, &token(user, &Value::Null))).await? == code,
+                "{user} at {address}"
+            );
+        }
+        Ok(())
+    })
+}

@@ -108,6 +108,7 @@ pub(crate) fn spawn(
     let mut task = Task::new(Arc::clone(context), Entrance::Listener(listener), address);
     task.connection.set_arrived_after(arrived_after);
     task.listener_tenant.clone_from(&listener.tenant);
+    task.requires_tenant = listener.requires_tenant;
     task.half_open = Some(context.half_open.enter(address.ip()));
     let over = move |orphan: Option<UnansweredConnect>| {
         drop(permit);
@@ -154,6 +155,7 @@ struct Task {
     anonymous: bool,
     /// The tenant that the listener assigns to its clients, if any.
     listener_tenant: Option<Arc<str>>,
+    requires_tenant: bool,
     /// The operator's identity, if the connection comes through the HTTP API.
     operator: Option<Box<OperatorLogin>>,
     connection: Connection,
@@ -262,6 +264,7 @@ impl Task {
             peer: ClientPeer { address, certificate: None },
             anonymous,
             listener_tenant: None,
+            requires_tenant: false,
             operator,
             connection,
             mailbox,

@@ -26,6 +26,7 @@ pub struct Config {
     pub(crate) sys: Permission,
     pub(crate) use_username_as_client_id: bool,
     pub(crate) tenant: Option<String>,
+    pub(crate) require_tenant: Option<bool>,
     /// The listener's certificate, and its rules for client certificates. `None` without TLS.
     pub tls: Option<ListenerTls>,
     /// The networks of the load balancers whose PROXY headers are trusted. `None` if clients connect directly.
@@ -125,6 +126,10 @@ impl Config {
             system_topics: self.sys == Permission::Allow,
             user_as_client_id: self.use_username_as_client_id,
             tenant: self.tenant.as_deref().map(Into::into),
+            requires_tenant: self.require_tenant == Some(true),
+            overlooks_tenants: self.tenant.is_none()
+                && self.require_tenant.is_none()
+                && (self.tls.is_some() || !self.address.ip().is_loopback()),
             tls: self.tls.clone(),
             proxies: self.proxies.clone(),
         }
@@ -187,6 +192,9 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     let tenant = section.key("tenant", Restart,
         "The tenant of all clients of this listener. Users of another tenant are refused, and so are all while the tenant does not exist.")
         .optional_if(|name: &String| Namespace(name).is_valid().then_some(()).ok_or_else(|| format!("write {TENANT_NAMES}")));
+    let require_tenant = section.key("require_tenant", Restart,
+        "Whether a client without a tenant is refused, such as a certificate that is not enrolled. If this is not set, such a client is \
+         admitted, and a cluster with tenants has a notice.").optional();
     let behind_proxy = section.peek("proxy_protocol") == Some(ProxyProtocol::Required);
     // By default only local clients may read `$SYS`. A loopback listener behind a load balancer has remote clients too.
     let sys = match address.is_some_and(|address| address.ip().is_loopback()) && !behind_proxy {
@@ -213,7 +221,7 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
         );
         reader.problem(&format!("{path}.anonymous"), text);
     }
-    Some(Config { address: address?, websocket, anonymous, sys, use_username_as_client_id, tenant, tls, proxies })
+    Some(Config { address: address?, websocket, anonymous, sys, use_username_as_client_id, tenant, require_tenant, tls, proxies })
 }
 
 /// Reads a listener's TLS settings. Returns `None` if TLS is off, or if the certificate or its key is not configured.

@@ -29,6 +29,10 @@ pub struct Listener {
     pub user_as_client_id: bool,
     /// The tenant to which all clients of this listener belong, if any.
     pub tenant: Option<Arc<str>>,
+    /// Whether a client without a tenant is refused.
+    pub requires_tenant: bool,
+    /// Whether a name that the cluster does not know may connect without a tenant, although no operator has chosen that.
+    pub overlooks_tenants: bool,
     /// The certificate, if the listener speaks TLS.
     pub tls: Option<ListenerTls>,
     /// The balancers that send a PROXY header, if the listener requires one.

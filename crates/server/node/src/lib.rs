@@ -194,8 +194,13 @@ pub async fn run(
                 .listeners
                 .iter()
                 .filter(|listener| !has_remote || !listener.address.ip().is_loopback());
-            outer.all(|listener| listener.tenant.is_some())
+            outer.all(|listener| listener.tenant.is_some() || listener.requires_tenant)
         },
+        overlooking_tenants: config
+            .listeners
+            .iter()
+            .find(|listener| listener.overlooks_tenants)
+            .map(|listener| listener.address),
         needs_certificates: config.listeners.iter().all(|listener| {
             listener
                 .tls

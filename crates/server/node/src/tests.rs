@@ -47,6 +47,8 @@ fn config(directory: &std::path::Path) -> NodeConfig {
             anonymous: true,
             system_topics: true,
             user_as_client_id: false,
+            requires_tenant: false,
+            overlooks_tenants: false,
             tls: None,
             proxies: None,
         }],

@@ -48,6 +48,8 @@ pub struct Handle {
     pub needs_certificates: bool,
     /// Whether every listener for remote clients is bound to a tenant. If so, users without a tenant may not publish over HTTP either.
     pub needs_tenant: bool,
+    /// A listener that has neither `tenant` nor `require_tenant`.
+    pub overlooking_tenants: Option<SocketAddr>,
     /// Where the node answers HTTP.
     pub http: Option<SocketAddr>,
 }

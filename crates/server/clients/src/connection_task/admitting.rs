@@ -1,7 +1,7 @@
 //! Checks a CONNECT against this node's copy of the users, tenants and bans, to find the client's tenant and to reject it early. The state
 //! machine checks again when the CONNECT is applied.
 
-use quartet_broker::{CloseReason, Connect};
+use quartet_broker::{CloseReason, Connect, Revocation};
 use quartet_connection::{ConnectRefusal, Input};
 
 use super::Task;
@@ -9,14 +9,14 @@ use super::Task;
 impl Task {
     /// Assigns the client to its tenant, and checks that it may connect. The error is the connection input that rejects the client.
     pub(super) fn ask_registry(&mut self, connect: &mut Connect) -> Result<(), Input<'static>> {
-        let Self { context, connection, listener_tenant, .. } = self;
+        let Self { context, connection, listener_tenant, requires_tenant, mailbox, .. } = self;
         // A node that is not serving may have outdated users and bans, so it makes the client retry instead of rejecting it for good.
         let is_current = context.serves();
         let refuse = |why| match is_current {
             true => Input::Closed(CloseReason::Revoked(why)),
             false => Input::ConnectRefused(ConnectRefusal::NotServing),
         };
-        if !is_current && listener_tenant.is_none() && connect.principal.0.is_empty() {
+        if !is_current && listener_tenant.is_none() && !*requires_tenant && connect.principal.0.is_empty() {
             return Ok(());
         }
         context.replica.read(|broker| {
@@ -25,6 +25,9 @@ impl Task {
                 connection
                     .enter_tenant(connect, context.tenant_rates.tenancy(broker, tenant))
                     .map_err(Input::ConnectInvalid)?;
+                mailbox.set_tenant(context.tenant_rates.qos0(tenant.id));
+            } else if *requires_tenant {
+                return Err(refuse(Revocation::WrongTenant));
             }
             let refusal = broker.registry().refusal(
                 &connect.client_id,
