@@ -10,6 +10,7 @@
 mod conditions;
 pub(crate) mod files;
 mod notices;
+mod quotas;
 mod readings;
 mod recent;
 mod second_cluster;

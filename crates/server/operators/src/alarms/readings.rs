@@ -9,6 +9,7 @@ use quartet_broker::{
 };
 use quartet_replica::Replica;
 
+use super::quotas;
 use super::recent::{Reading, STUCK_AFTER};
 use crate::admin::why::restarts::REMEDY_WHEN_STUCK;
 use crate::handle::Handle;
@@ -24,12 +25,13 @@ const LONGEST_QUEUES: &str = "quartet backlog show has the longest queues, their
 /// The maximum number of stuck clients that the status lists. A whole fleet may run the same faulty program.
 const NAMED_STUCK: usize = 5;
 const SETTINGS: &str = "quartet settings shows the limit and changes it";
-const QUOTAS: &str = "quartet tenant list shows who is full, and quartet tenant change raises a quota";
+
 const CONFIGURATION: &str = "raise that limit, or add a node";
 
 /// Reads all counters and positions that can raise an alarm, both cluster-wide and of this node.
 pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
-    let statistics = handle.replica.read(Broker::statistics);
+    let (statistics, mut readings) =
+        handle.replica.read(|broker| (broker.statistics(), at_own_quotas(broker)));
     let alarm = |(kind, subject, cause, remedy): Words| Alarm::new(kind, subject, cause, remedy);
     let has_happened = |(_, total): &(Words, u64)| *total > 0;
     let of_cluster = undelivered(&statistics)
@@ -38,8 +40,9 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
         .filter(has_happened);
     let of_node =
         qos0_dropped(handle).chain(after_changes(handle)).chain(rejections(handle)).filter(has_happened);
-    let mut readings: Vec<Reading> =
-        of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)).collect();
+    readings.extend(of_cluster.map(|(words, total)| Reading::Count(alarm(words), total)));
+    readings.extend(handle.replica.read(quotas::of_cluster));
+    readings.extend(quotas::of_node(handle, node));
     readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
@@ -53,6 +56,17 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
             .flatten(),
     );
     readings
+}
+
+/// What full queues have dropped and refused at their tenant's quota, if that is only a notice.
+fn at_own_quotas(broker: &Broker) -> Vec<Reading> {
+    let all = [(MessagesDropped, broker.at_quotas().dropped), (MessagesRefused, broker.at_quotas().refused)];
+    let excused = all.into_iter().filter(|_| broker.settings().tenant_quotas_are_notices);
+    excused
+        .map(|(kind, total)| {
+            Reading::Excused((kind as i32, None, Undelivered::QueueFull.name().to_owned()), total)
+        })
+        .collect()
 }
 
 pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
@@ -167,7 +181,10 @@ fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
                 "messages that the stream {} deleted before their time, at its tenant's quota or at the budget",
                 stream.name
             );
-            return Reading::Count(Alarm::new(TenantQuota, &stream.name, cause, QUOTAS), stream.evicted);
+            return Reading::Count(
+                Alarm::new(TenantQuota, &stream.name, cause, quotas::REMEDY),
+                stream.evicted,
+            );
         }
         let cause = format!(
             "messages that the stream {} deleted before their time, since the budget was used up",
@@ -233,14 +250,10 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             }
             Limit::Retained => (MessagesRefused, "messages not retained at the limit"),
             Limit::UserRetained => (MessagesRefused, "messages not retained at their user's limit"),
-            Limit::TenantSessions => (TenantQuota, "clients refused at their tenant's quota of sessions"),
-            Limit::TenantConnections => {
-                (TenantQuota, "clients refused at their tenant's quota of connections")
-            }
-            Limit::TenantStorage => {
-                (TenantQuota, "times that a tenant has reached its quota of stored bytes")
-            }
-            Limit::TenantRetained => (TenantQuota, "messages not retained at their tenant's quota"),
+            Limit::TenantSessions
+            | Limit::TenantConnections
+            | Limit::TenantStorage
+            | Limit::TenantRetained => return None,
             // These limits affect only a single session, so they raise no alarm.
             Limit::Subscriptions | Limit::SharedSubscriptions => return None,
             // These limits are reported elsewhere: full queues by their dropped or refused messages, and a disk shortage while it lasts.
@@ -250,7 +263,7 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
                 return Some(((AlarmKind::BacklogRoom, limit.name(), cause, LONGEST_QUEUES), total));
             }
         };
-        Some(((kind, limit.name(), cause, if kind == TenantQuota { QUOTAS } else { SETTINGS }), total))
+        Some(((kind, limit.name(), cause, SETTINGS), total))
     });
     let full = (MessagesRefused, "queue_full", "messages refused for full queues", LONGEST_QUEUES);
     let skipped = (MessagesRefused, "poisoned", "commands of clients skipped", "report this, with the logs");

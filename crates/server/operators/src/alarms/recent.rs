@@ -3,19 +3,24 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use quartet_admin::alarms::Alarm;
+use quartet_admin::alarms::{Alarm, AlarmKind};
 
 /// An alarm is shown for this long after it last happened, so that a check each minute sees it.
-const SHOWN_FOR: Duration = Duration::from_secs(60);
+pub(super) const SHOWN_FOR: Duration = Duration::from_secs(60);
 
 /// A position, such as a link's, counts as stuck if it has not advanced for this long. It equals the time that a link waits for its
 /// target's answer.
 pub(super) const STUCK_AFTER: Duration = Duration::from_secs(30);
 
+/// The most notices of quotas that a node shows. Thousands of tenants may be at one.
+const MOST_OF_QUOTAS: usize = 200;
+
 /// A sampled counter or position, and the alarm that it may raise.
 pub(super) enum Reading {
     /// How often something has happened. The recent count is appended to the alarm's cause.
     Count(Alarm, u64),
+    /// How much of the later `Count` with this key is no reason for an alarm.
+    Excused(Key, u64),
     /// The progress of something that has work to do. The alarm is raised if the value stays unchanged for `STUCK_AFTER`.
     Position(Alarm, u64),
 }
@@ -26,6 +31,7 @@ type Key = (i32, Option<String>, String);
 #[derive(Default)]
 pub(super) struct Recent {
     totals: BTreeMap<Key, u64>,
+    excused: BTreeMap<Key, u64>,
     episodes: BTreeMap<Key, Episode>,
     positions: BTreeMap<Key, (u64, Instant)>,
     /// Whether the node has served clients yet. Until then it is replaying old log entries, so rising cluster counters raise no alarm.
@@ -46,12 +52,19 @@ impl Recent {
         self.episodes.retain(|_, episode| now < episode.ends);
         let (totals, positions) = (std::mem::take(&mut self.totals), std::mem::take(&mut self.positions));
         let mut alarms = Vec::new();
+        let excused = std::mem::take(&mut self.excused);
         for reading in readings {
             match reading {
+                Reading::Excused(key, total) => _ = self.excused.insert(key, total),
                 Reading::Count(alarm, total) => {
                     let key = alarm.key();
                     // A counter that has fallen was reset, as when a link's task restarts. Its whole value is then new.
                     let risen = total.checked_sub(totals.get(&key).copied().unwrap_or(0)).unwrap_or(total);
+                    let newly_excused = self
+                        .excused
+                        .get(&key)
+                        .map_or(0, |now| now.saturating_sub(excused.get(&key).copied().unwrap_or(0)));
+                    let risen = risen.saturating_sub(newly_excused);
                     if risen > 0 && (self.has_served || alarm.node.is_some()) {
                         let count = risen + self.episodes.get(&key).map_or(0, |episode| episode.count);
                         self.episodes.insert(key.clone(), Episode { alarm, count, ends: now + SHOWN_FOR });
@@ -70,7 +83,13 @@ impl Recent {
             }
         }
         self.has_served |= serves;
-        alarms.extend(self.episodes.values().map(|Episode { alarm, count, ends }| Alarm {
+        let mut of_quotas = 0;
+        let shown = self.episodes.iter().filter(|((kind, ..), _)| {
+            let is_quota = *kind == AlarmKind::TenantQuota as i32;
+            of_quotas += usize::from(is_quota);
+            !is_quota || of_quotas <= MOST_OF_QUOTAS
+        });
+        alarms.extend(shown.map(|(_, episode)| episode).map(|Episode { alarm, count, ends }| Alarm {
             cause: format!("{}: {count}", alarm.cause),
             ends_in_milliseconds: u64::try_from(ends.duration_since(now).as_millis()).ok(),
             ..alarm.clone()

@@ -12,8 +12,21 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
     let nodes = status.members.iter().filter(|member| !member.stands_by()).count().saturating_sub(1).max(1);
     let connections = (handle.context.places.all() as u64).saturating_mul(nodes as u64);
     handle.replica.read(|broker| {
+        let listener =
+            handle.overlooking_tenants.filter(|_| !broker.registry().tenants().is_empty()).map(|address| {
+                let cause = format!(
+                    "the listener on port {} admits clients without a tenant, which may reach all tenants",
+                    address.port()
+                );
+                Alarm::new(
+                    AlarmKind::TenantIsolation,
+                    "listener",
+                    cause,
+                    "give it require_tenant = true, or false if it is for your own services",
+                )
+            });
         if broker.registry().tenants().len() < 2 {
-            return Vec::new();
+            return Vec::from_iter(listener);
         }
         let full = broker.ledger().full_receiver_without_tenant().map(|receiver| {
             let cause = format!(
@@ -28,8 +41,29 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
                 "let it catch up, or raise its limits: see quartet backlog show",
             )
         });
-        unfit_quotas(broker, connections).into_iter().chain(full).collect()
+        unfit_quotas(broker, connections)
+            .into_iter()
+            .chain(uncovered(broker))
+            .chain(full)
+            .chain(listener)
+            .collect()
     })
+}
+
+/// Warns if the operator's links and work queues can take the part of the budget that the tenants' quotas promise.
+fn uncovered(broker: &Broker) -> Option<Alarm> {
+    let (budget, all) = (broker.ledger().usage().budget?, broker.filled_by_tenants());
+    let room = (budget - budget / (LEFT_FOR_OTHERS + 1))
+        .checked_sub(broker.registry().tenants().sum_of(Quota::StoredBytes)?)?;
+    let sum = all.iter().map(|one| one.limit).fold(0, u64::saturating_add);
+    let largest = &all.iter().max_by_key(|one| one.limit).filter(|_| sum > room)?.receiver;
+    let cause = format!(
+        "a tenant can take the room of others through the {} {}, which no quota covers",
+        largest.kind.name(),
+        largest.name
+    );
+    let remedy = format!("limit such queues to {} together, with quartet backlog limit", words::size(room));
+    Some(Alarm::new(AlarmKind::TenantIsolation, "uncovered", cause, remedy))
 }
 
 fn unfit_quotas(broker: &Broker, connections: u64) -> Option<Alarm> {
@@ -41,6 +75,7 @@ fn unfit_quotas(broker: &Broker, connections: u64) -> Option<Alarm> {
         (Quota::StoredBytes, budget - budget / (LEFT_FOR_OTHERS + 1)),
         (Quota::RetainedMessages, settings.maximum_retained_messages.into()),
         (Quota::RetainedBytes, settings.maximum_retained_bytes),
+        (Quota::Subscriptions, u64::MAX),
     ];
     let (mut missing, mut causes) = (Vec::new(), Vec::new());
     for (quota, limit) in limits {
