@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use quartet_tests::{LIMIT, http, story, until};
+use quartet_tests::{Connect, LIMIT, Will, http, story, until};
 use serde_json::json;
 
 use super::Hosting;
@@ -65,7 +65,7 @@ fn metrics_list_at_most_200_tenants_and_status_warns_of_overcommitted_quotas() -
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let (plant, file) = (&hosting.plant, hosting.plant.cluster.directory().join("tenants.toml"));
-        let quotas = "connections = 1\nsessions = 2\nstored_bytes = \"1KiB\"\nretained_messages = 1\nretained_bytes = 100\n";
+        let quotas = "connections = 1\nsessions = 2\nsubscriptions = 9\nstored_bytes = \"1KiB\"\nretained_messages = 1\nretained_bytes = 100\n";
         let names = (0..298).map(|number| format!("a{number}")).chain(super::TENANTS.map(String::from));
         std::fs::write(&file, String::from_iter(names.map(|name| format!("[tenants.{name}]\n{quotas}"))))?;
         plant.run(&format!("apply {}", file.display())).await?;
@@ -78,7 +78,87 @@ fn metrics_list_at_most_200_tenants_and_status_warns_of_overcommitted_quotas() -
         );
         let status = plant.tries("status").await?.stdout;
         ensure!(!status.contains("tenant"), "{status}");
+        plant.run("link add copy --filter acme/t --to local:// --topic alarms/t").await?;
+        hosting.shows("status", "through the link copy").await?;
+        plant.tries("tenant add alarms").await?.says(&["the clients of alarms get its messages"])?;
+        plant.run("tenant remove alarms").await?;
         plant.run("settings set maximum_sessions=599").await?;
         hosting.shows("status", "sessions add up to 600").await
+    })
+}
+
+#[test]
+fn own_quotas_are_notices_that_name_their_tenant() -> Result<()> {
+    story(LIMIT, async {
+        let hosting = Hosting::start(1).await?;
+        let plant = &hosting.plant;
+        plant.run("settings set tenant_quotas_are_notices=true").await?;
+        plant.run("tenant change acme --subscriptions 1 --stored-bytes 1KiB --qos0-bytes 20KiB").await?;
+        plant.run("queue add acme:jobs --filter acme/jobs").await?;
+        let mut client = hosting.connect(0, "plc").await?;
+        ensure!(client.subscribe(1, &[("picture", 0), ("more", 0)]).await? == [0, QUOTA_EXCEEDED]);
+        for (key, topic, size) in [("1", "picture", 30_000), ("2", "jobs", 600), ("3", "jobs", 600)] {
+            publish(plant, 0, &hosting.basic(0), key, json!({"topic": topic, "payload": "x".repeat(size)}))
+                .await?;
+        }
+        for cause in [
+            "subscriptions refused at their tenant's quota",
+            "dropped at their tenant's quota",
+            "stored bytes",
+        ] {
+            hosting.shows("status --json", &format!("{cause} (acme)")).await?;
+        }
+        plant.run("status").await?;
+        plant.run("settings set tenant_quotas_are_notices=false").await?;
+        publish(plant, 0, &hosting.basic(0), "4", json!({"topic": "jobs", "payload": "x".repeat(600)}))
+            .await?;
+        hosting.shows("status", "degraded").await
+    })
+}
+
+#[test]
+fn slowed_device_that_reconnects_has_all_messages_published_or_counted() -> Result<()> {
+    story(LIMIT, async {
+        let hosting = Hosting::start(1).await?;
+        hosting.plant.run("tenant change acme --publishes-per-second 1").await?;
+        let mut reader = hosting.connect(0, "reader").await?;
+        reader.subscribe(1, &[("#", 0)]).await?;
+        let login = Connect { will: Some(Will::new("state", "dead", 0)), ..hosting.login(0, "meter") };
+        let mut meter = hosting.plant.connect(0, &login).await?;
+        meter.send(&[[0x30, 4, 0, 1, b't', 0].repeat(200), vec![0xE0, 0]].concat()).await?;
+        hosting.shows("status --json", "rate (acme)").await?;
+        let _again = hosting.connect(0, "meter").await?;
+        let tenant = hosting.plant.ask(0, "GET tenants/acme", json!(null), 200).await?;
+        let published = tenant["traffic"]["publishes"].to_string().parse::<u32>()?;
+        ensure!((21..200).contains(&published), "{published}");
+        for _ in 0..published {
+            super::gets(&mut reader, "t", "").await?;
+        }
+        hosting
+            .plant
+            .cluster
+            .metric_becomes(0, r#"quartet_messages_dropped_total{reason="tenant_quota"}"#, 200 - published)
+            .await?;
+        reader.silence().await
+    })
+}
+
+#[test]
+fn removing_a_user_with_its_sessions_frees_the_quota() -> Result<()> {
+    story(LIMIT, async {
+        let hosting = Hosting::start(1).await?;
+        for tenant in 0..2 {
+            hosting.connect(tenant, "plc").await?;
+        }
+        hosting.plant.run("user remove acme --end-sessions").await?;
+        hosting.plant.run("user remove bolt").await?;
+        for (name, sessions) in [("acme", 0), ("bolt", 1)] {
+            ensure!(
+                hosting.plant.ask(0, &format!("GET tenants/{name}"), json!(null), 200).await?["sessions"]["used"]
+                    == sessions,
+                "{name}"
+            );
+        }
+        Ok(())
     })
 }

@@ -32,14 +32,20 @@ pub(crate) enum Command {
     Disable(change::One),
     /// Enable a disabled user again
     Enable(change::One),
-    /// Remove a user, and close its connections; its sessions stay
+    /// Remove a user, and close its connections
     ///
     /// A user that connects with a certificate or a JWT only loses its groups. Disable it to keep it out.
     ///
     /// Examples:
     ///   quartet user remove press-7
     #[command(verbatim_doc_comment)]
-    Remove(change::One),
+    Remove {
+        #[command(flatten)]
+        user: change::One,
+        /// Delete its sessions too, with their messages; otherwise they stay
+        #[arg(long)]
+        end_sessions: bool,
+    },
     Import(import::Arguments),
     Export(list::Export),
 }
@@ -53,7 +59,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Passwd(arguments) => arguments.run().await,
         Command::Disable(user) => user.disable().await,
         Command::Enable(user) => user.enable().await,
-        Command::Remove(user) => user.remove().await,
+        Command::Remove { user, end_sessions } => user.remove(end_sessions).await,
         Command::Import(arguments) => import::run(arguments).await,
         Command::Export(arguments) => arguments.run().await,
     }?;

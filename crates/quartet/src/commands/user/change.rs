@@ -175,8 +175,8 @@ impl One {
         self.ask(EnableUser { name: self.name.clone() }, "is enabled").await
     }
 
-    pub(super) async fn remove(self) -> anyhow::Result<()> {
-        self.ask(RemoveUser { name: self.name.clone() }, "is removed on all nodes").await
+    pub(super) async fn remove(self, end_sessions: bool) -> anyhow::Result<()> {
+        self.ask(RemoveUser { name: self.name.clone(), end_sessions }, "is removed on all nodes").await
     }
 
     async fn ask(&self, request: impl Operation<Answer = ChangedUser>, done: &str) -> anyhow::Result<()> {

@@ -131,6 +131,13 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
             "the column tenant is not read, since the cluster has no tenants; if it should be, add them and import again",
         )?;
     }
+    let unassigned =
+        file.users().filter(|user| user.tenant.as_ref().is_none_or(String::is_empty)).count() as u64;
+    if reads_tenants && unassigned > 0 {
+        warn(&format!(
+            "rows without a value in the column tenant: {unassigned}; a user without a tenant may reach all tenants"
+        ))?;
+    }
     let users = file.users().map(|user| UserFields { tenant: user.tenant.filter(|_| reads_tenants), ..user });
     let mut users = users.map(|user| with_flags(user, arguments)).peekable();
     while users.peek().is_some() {

@@ -193,10 +193,13 @@ pub struct ChangeUser {
     pub body: UserFields,
 }
 
-/// Remove a user, and close its connections. Its sessions stay
+/// Remove a user, and close its connections
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveUser {
     pub name: String,
+    /// Delete its sessions too, with their messages
+    #[serde(default)]
+    pub end_sessions: bool,
 }
 
 /// Refuse a user, and close its connections. Its sessions stay

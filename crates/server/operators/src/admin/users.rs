@@ -159,7 +159,7 @@ impl Prepare<EndSecret> for Service {
 }
 
 impl Prepare<RemoveUser> for Service {
-    async fn prepare(&self, RemoveUser { name }: RemoveUser) -> Prepared<'_, ChangedUser> {
+    async fn prepare(&self, RemoveUser { name, end_sessions }: RemoveUser) -> Prepared<'_, ChangedUser> {
         // Check a removal as if it enabled the user, because whoever removes a disabled user can add it again as enabled.
         let change = match self.check_scope(&[UserEdit { is_disabled: Some(false), ..of(&name) }])? {
             Some(scope) => RegistryChange::RemoveUserInScope(scope.tenant, name.as_str().into()),
@@ -173,7 +173,17 @@ impl Prepare<RemoveUser> for Service {
         };
         let draft =
             self.draft_registry(lines, ("user remove", name.clone()), change, Reach::Withdraws, explain);
-        Ok(draft.map(move |_| ChangedUser {
+        let ending = self.replica().read(|broker| {
+            membership::Moves::removal(
+                broker
+                    .registry()
+                    .users()
+                    .get(&name)
+                    .filter(|_| end_sessions)
+                    .map(|user| (name.clone(), user.tenant)),
+            )
+        });
+        Ok(self.with_moves(draft, ending).await.map(move |_| ChangedUser {
             user: None,
             secret: None,
             warnings: self.removal_warnings(&name, has_other_source),

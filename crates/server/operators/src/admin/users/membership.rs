@@ -12,10 +12,23 @@ use super::scope::Scope;
 use crate::admin::service::refused;
 use crate::admin::{Service, tenants};
 
-/// The new tenant of each moved user, by user name. The user's sessions outside that tenant are left behind.
-#[must_use]
+/// Where users go, by their names. That decides which sessions they leave behind.
 #[derive(Clone)]
-pub(super) struct Moves(BTreeMap<String, Option<TenantId>>);
+pub(super) struct Moves(BTreeMap<String, Move>);
+
+#[derive(Clone, Copy)]
+enum Move {
+    /// To this tenant. The sessions outside it are left.
+    To(Option<TenantId>),
+    /// The user of this tenant is removed. A session of that name in another tenant is somebody else's.
+    OutOf(Option<TenantId>),
+}
+
+impl Moves {
+    pub(super) fn removal(user: Option<(String, Option<TenantId>)>) -> Self {
+        Self(user.into_iter().map(|(name, tenant)| (name, Move::OutOf(tenant))).collect())
+    }
+}
 
 /// Looks up a tenant's id by name. An empty name gives `None`, for no tenant.
 pub(in crate::admin) fn tenant_id(broker: &Broker, name: &str) -> Result<Option<TenantId>, Status> {
@@ -50,8 +63,11 @@ impl Service {
                     // Omit the field if the user neither has nor gets a tenant, because older releases cannot decode it.
                     edit.tenant = wanted.or(present).map(|_| wanted);
                     match fields.end_sessions {
-                        true => allowed.extend(edit.tenant.map(|wanted| (fields.name.clone(), wanted))),
-                        false => unasked.extend((wanted != present).then(|| (fields.name.clone(), wanted))),
+                        true => {
+                            allowed.extend(edit.tenant.map(|wanted| (fields.name.clone(), Move::To(wanted))))
+                        }
+                        false => unasked
+                            .extend((wanted != present).then(|| (fields.name.clone(), Move::To(wanted)))),
                     }
                 }
             }
@@ -90,10 +106,12 @@ impl Service {
         }
         let find = move |broker: &Broker| {
             let names = Vec::from_iter(moves.keys().cloned());
-            let left = broker
-                .inspect()
-                .clients_of(&names)
-                .filter(|client| moves.get(client.user).is_some_and(|tenant| *tenant != client.login.tenant));
+            let left = broker.inspect().clients_of(&names).filter(|client| {
+                moves.get(client.user).is_some_and(|step| match *step {
+                    Move::To(tenant) => tenant != client.login.tenant,
+                    Move::OutOf(tenant) => tenant == client.login.tenant,
+                })
+            });
             left.map(|client| (client.user.to_owned(), client.client_id.to_owned())).collect()
         };
         self.replica().inspect(find).await
