@@ -233,6 +233,10 @@ impl LinkSession for TakenLink {
     fn take(&mut self, window: u16) -> BoxFuture<'_, Result<Vec<PacketId>, LinkLost>> {
         Box::pin(async move {
             let read_at = self.view()?.taken_at;
+            // `TakeLink` can overtake this connection's acknowledgements, whose messages would then come again. An empty relay follows them.
+            if self.window > 0 && Capability::Relay.is_in(self.context.replica.cluster_version()) {
+                self.relay_once(Vec::new()).await?;
+            }
             (self.connection, self.reading) = (InternalConnection::new(&self.context), None);
             self.attach(read_at, window).await
         })
