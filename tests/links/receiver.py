@@ -2,7 +2,7 @@
 """receiver.py DIRECTORY ADDRESS: a web service on port 8443 that stores each request in DIRECTORY/requests.
 
 It answers 422 if a message has the payload "bad" or a topic below plant/bad, or if the file
-DIRECTORY/broken exists, and 503 to the first request with the payload "busy"."""
+DIRECTORY/broken exists, and 503 to the first request with the payload "busy". The payload "mend", alone, removes that file."""
 
 import http.server
 import json
@@ -22,6 +22,8 @@ class Receiver(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         payloads = [message.get("payload") for message in body["messages"]]
+        if payloads == ["mend"] and os.path.exists("broken"):
+            os.remove("broken")
         is_bad = any(message["topic"].startswith("plant/bad/") for message in body["messages"])
         status = 422 if is_bad or "bad" in payloads or os.path.exists("broken") else 200
         if "busy" in payloads and not Receiver.was_busy:

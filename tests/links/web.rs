@@ -121,19 +121,9 @@ fn message_that_ends_a_long_search_is_not_sent_again() -> Result<()> {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage.add("hook", &flags(&stage, 8443)).await?;
         fs::write(stage.file("broken"), "")?;
-        let payloads = Vec::from_iter((0..600).map(|number| format!("m{number}")));
-        stage.send("plant/a", payloads.iter().map(String::as_str)).await?;
-        // The link has then widened its window, and narrows it right after the first success.
-        for position in [20, 100, 210] {
-            quartet_tests::until("the search goes on", || async {
-                Ok(requests(&stage)
-                    .unwrap_or_default()
-                    .iter()
-                    .any(|request| request["messages"][0]["position"].as_u64() > Some(position)))
-            })
-            .await?;
-        }
-        fs::remove_file(stage.file("broken"))?;
+        // To reach this message the link widens its window. It narrows it right after the success.
+        let payloads = Vec::from_iter((0..600).map(|number| if number == 210 { "mend" } else { "other" }));
+        stage.send("plant/a", payloads.iter().copied()).await?;
         stage.drained("hook").await?;
         let count = accepted(&requests(&stage)?).count();
         ensure!(count == payloads.len(), "{count}");
