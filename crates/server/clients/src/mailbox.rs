@@ -83,17 +83,23 @@ pub(crate) enum PushOutcome {
 /// Caches a QoS 0 message's memory reservation during fan-out, so that all mailboxes that get the message share one reservation.
 #[derive(Debug, Default)]
 pub(crate) struct MessageReservation {
-    paid: Option<(Arc<Message>, Arc<Charge>)>,
+    paid: Option<(Arc<Message>, Arc<MessagePart>)>,
     /// What the tenant of that message holds of it.
-    of_tenant: Option<Arc<TenantPart>>,
+    of_tenant: Option<Arc<MessagePart>>,
+}
+
+/// What a message holds of the budgets. It is one type, so that an item needs only one pointer.
+#[derive(Debug)]
+enum MessagePart {
+    OfNode { _charge: Charge },
+    OfTenant { part: TenantPart, _of_node: Option<Arc<Self>> },
 }
 
 /// What one item holds of the node's QoS 0 budget.
 #[derive(Debug)]
 struct Parts {
     _item: Charge,
-    _message: Option<Arc<Charge>>,
-    _of_tenant: Option<Arc<TenantPart>>,
+    _message: Option<Arc<MessagePart>>,
 }
 
 /// The queue of outgoing packets and close requests for one connection, in Raft log order.
@@ -434,25 +440,28 @@ impl MessageReservation {
         if !backlog.admits(waiting, cost) && !backlog.reserve_admits(items.tenant.as_deref(), waiting, more) {
             return Err(PushOutcome::Full);
         }
-        let message = self.part(item, backlog);
-        let of_tenant = items
-            .tenant
-            .as_ref()
-            .map(|tenant| Arc::clone(self.of_tenant.get_or_insert_with(|| TenantPart::new(backlog, tenant))));
-        Ok(Parts {
-            _item: backlog.part(size_of::<Waiting>()),
-            _message: message,
-            _of_tenant: of_tenant.inspect(|part| part.grow(more)),
-        })
+        let mut message = self.part(item, backlog);
+        if let Some(tenant) = &items.tenant {
+            let held = self.of_tenant.get_or_insert_with(|| {
+                Arc::new(MessagePart::OfTenant { part: TenantPart::new(backlog, tenant), _of_node: message })
+            });
+            if let MessagePart::OfTenant { part, .. } = &**held {
+                part.grow(more);
+            }
+            message = Some(Arc::clone(held));
+        }
+        Ok(Parts { _item: backlog.part(size_of::<Waiting>()), _message: message })
     }
 
     /// Returns the memory reservation for the item's message, creating it for the first mailbox and reusing it for the others.
-    fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<Charge>> {
+    fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<MessagePart>> {
         let message = item.message()?;
         match &self.paid {
             Some((paid, part)) if Arc::ptr_eq(paid, message) => Some(Arc::clone(part)),
             _ => {
-                let part = Arc::new(backlog.part(message_cost(message.size() as usize)));
+                let part = Arc::new(MessagePart::OfNode {
+                    _charge: backlog.part(message_cost(message.size() as usize)),
+                });
                 *self = Self { paid: Some((Arc::clone(message), Arc::clone(&part))), of_tenant: None };
                 Some(part)
             }

@@ -48,8 +48,8 @@ impl TenantBacklog {
 }
 
 impl TenantPart {
-    pub(crate) fn new(node: &Arc<Qos0Backlog>, tenant: &Arc<TenantBacklog>) -> Arc<Self> {
-        Arc::new(Self { node: Arc::clone(node), tenant: Arc::clone(tenant), bytes: AtomicUsize::new(0) })
+    pub(crate) fn new(node: &Arc<Qos0Backlog>, tenant: &Arc<TenantBacklog>) -> Self {
+        Self { node: Arc::clone(node), tenant: Arc::clone(tenant), bytes: AtomicUsize::new(0) }
     }
 
     pub(crate) fn grow(&self, bytes: usize) {

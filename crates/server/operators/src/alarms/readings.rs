@@ -5,7 +5,8 @@ use quartet_admin::alarms::AlarmKind::{
 };
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{
-    Broker, CollectorKind, ConnectionId, Limit, MessageStream, Quota, Stall, Statistics, Undelivered,
+    AtQuotas, Broker, CollectorKind, ConnectionId, Limit, MessageStream, Quota, Stall, Statistics,
+    Undelivered,
 };
 use quartet_replica::Replica;
 
@@ -60,7 +61,8 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
 
 /// What full queues have dropped and refused at their tenant's quota, if that is only a notice.
 fn at_own_quotas(broker: &Broker) -> Vec<Reading> {
-    let all = [(MessagesDropped, broker.at_quotas().dropped), (MessagesRefused, broker.at_quotas().refused)];
+    let &AtQuotas { dropped, refused, .. } = broker.at_quotas();
+    let all = [(MessagesDropped, dropped), (MessagesRefused, refused)];
     let excused = all.into_iter().filter(|_| broker.settings().tenant_quotas_are_notices);
     excused
         .map(|(kind, total)| {
