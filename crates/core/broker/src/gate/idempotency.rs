@@ -124,6 +124,12 @@ impl Broker {
         }
     }
 
+    /// Makes room for a new key of a link among that link's own keys.
+    pub(crate) fn trim_link_keys(&mut self, keyed: Keyed) {
+        let capacity = self.key_table_capacity();
+        self.store.publish_keys.table.trim_link(keyed.holder, capacity);
+    }
+
     /// Stores the key of a published message. The key must have passed [`try_key`](Self::try_key).
     pub(crate) fn use_key(&mut self, Keyed { key, content, user, holder }: Keyed) {
         let used = UsedKey { content, at: self.cluster.time, user };

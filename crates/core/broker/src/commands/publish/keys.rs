@@ -50,10 +50,13 @@ impl Publish {
         if self.refusal(broker).is_some() {
             return KeyVerdict::Pass(None);
         }
-        let Err(refusal) = broker.try_key(keyed) else { return KeyVerdict::Pass(Some(keyed)) };
-        // The publishers behind a link may use equal keys, and cannot be told of a refusal. So only the other broker's resend is dropped.
         let is_link =
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.link.is_some());
+        if is_link && broker.cluster.has(Capability::KeysAcrossLinks) {
+            broker.trim_link_keys(keyed);
+        }
+        let Err(refusal) = broker.try_key(keyed) else { return KeyVerdict::Pass(Some(keyed)) };
+        // The publishers behind a link may use equal keys, and cannot be told of a refusal. So only the other broker's resend is dropped.
         if is_link && !(self.dup && refusal == KeyRefusal::Repeated) {
             return KeyVerdict::Pass(None);
         }

@@ -51,6 +51,12 @@ pub const UNKEYED_FOR: u32 = 60;
 /// it the oldest are removed early. These keys do not count towards the table's capacity.
 const MAX_UNKEYED: u32 = 1_800_000;
 
+/// The most keys of one link. It needs only those of the messages that the other broker may resend, which are 1,024 at most.
+const MAX_LINK_KEYS: u64 = 16_384;
+
+/// A link's keys take at most the table's capacity divided by this number.
+const LINK_DIVISOR: u64 = 8;
+
 /// The idempotency keys that one client has used, and the user whose share of the table they count towards.
 #[derive(Clone, Copy, Debug)]
 struct Holder {
@@ -118,6 +124,14 @@ impl KeyTable {
             }
         }
         false
+    }
+
+    /// Forgets a link's oldest keys, however young, if it has too many. Its traffic must not lock out the publishers here.
+    pub(crate) fn trim_link(&mut self, link: NonZeroU64, capacity: u64) {
+        let most = MAX_LINK_KEYS.min(capacity / LINK_DIVISOR / KEY_BYTES);
+        if self.holders.get(&link).is_some_and(|holder| u64::from(holder.keys.len) >= most) {
+            self.forget_oldest(link);
+        }
     }
 
     /// Remembers a new key.
