@@ -104,6 +104,8 @@ pub enum ValueError {
     NotATime { text: String },
     #[error("{text} may be a date with its time, or milliseconds since 1970; convert it with jq")]
     AmbiguousTime { text: String },
+    #[error("{text} has both a zone's name and an offset; remove one with jq")]
+    AmbiguousZone { text: String },
     #[error(transparent)]
     Array(#[from] serde_json::Error),
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::value::RawValue;
 
 use super::decimal::Decimal;
-use super::zone::with_plain_offset;
+use super::zone::{has_named_offset, with_plain_offset};
 use crate::FieldValue;
 use crate::content::json::{AS_STRINGS, repaired};
 use crate::error::ValueError;
@@ -70,10 +70,13 @@ impl ColumnType {
             "timestamp without time zone" => format!(
                 "CASE WHEN {is_instant} THEN {time}::timestamptz::timestamp ELSE {time}::timestamp END"
             ),
-            // Fail on a local time that does not exist, because daylight saving time skips that hour.
+            // Fail on a local time that a clock change skips or repeats. Of a repeated one, PostgreSQL would take the second.
             "timestamp with time zone" => format!(
-                "(CASE WHEN {is_instant} OR {time}::timestamptz::timestamp = {time}::timestamp THEN {time}
-                  ELSE 'no such time in this zone: ' || {time} END)::timestamptz"
+                "(CASE WHEN {is_instant} THEN {time}
+                  WHEN {time}::timestamptz::timestamp <> {time}::timestamp THEN 'no such time in this zone: ' || {time}
+                  WHEN isfinite({time}::timestamp) AND ({time}::timestamptz - interval '1 hour')::timestamp = {time}::timestamp
+                  THEN 'this time occurs twice in this zone: ' || {time}
+                  ELSE {time} END)::timestamptz"
             ),
             name => format!("{text}::{name}"),
         }
@@ -124,6 +127,7 @@ impl ColumnType {
     }
 
     fn checked(&self, name: &str, text: String) -> Result<String, ValueError> {
+        let text = if name == "date" || name.starts_with("timestamp") { with_iso_date(text) } else { text };
         let changed = |how: &'static str| {
             Err(ValueError::WouldChange { text: text.clone(), how, name: name.to_owned() })
         };
@@ -183,6 +187,9 @@ impl ColumnType {
             _ if name.starts_with("timestamp") && is_compact_time(&text) => {
                 Err(ValueError::AmbiguousTime { text })
             }
+            _ if name.starts_with("time") && has_named_offset(&text) => {
+                Err(ValueError::AmbiguousZone { text })
+            }
             _ if name.starts_with("time") => {
                 let since_1970 =
                     number().filter(|_| name.starts_with("timestamp") && !is_compact_date(&text));
@@ -223,6 +230,22 @@ fn is_no_number(text: &str) -> bool {
     let word = text.trim().trim_start_matches(['+', '-']);
     !text.contains(|symbol: char| symbol.is_ascii_digit())
         && !["nan", "inf", "infinity"].iter().any(|special| word.eq_ignore_ascii_case(special))
+}
+
+/// Rewrites `01.02.2027` as `2027-02-01`. With dots the day comes first, but by default PostgreSQL reads the month there.
+fn with_iso_date(text: String) -> String {
+    let (date, rest) = text
+        .split_at(text.find(|symbol: char| !symbol.is_ascii_digit() && symbol != '.').unwrap_or(text.len()));
+    match Vec::from_iter(date.split('.'))[..] {
+        [day, month, year]
+            if year.len() == 4
+                && (1..=2).contains(&day.len())
+                && month.parse().is_ok_and(|month: u8| month <= 12) =>
+        {
+            format!("{year}-{month:0>2}-{day:0>2}{rest}")
+        }
+        _ => text,
+    }
 }
 
 fn is_compact_date(text: &str) -> bool {

@@ -28,6 +28,21 @@ pub(super) fn with_plain_offset(text: String) -> String {
     rewritten.unwrap_or(text)
 }
 
+/// Whether the time of day is followed by an offset after another name than UTC or GMT, as in `CET+0100`. The writer may mean the name,
+/// the offset or their sum, and PostgreSQL reads hours west of Greenwich.
+pub(super) fn has_named_offset(text: &str) -> bool {
+    let after_hour = text.split_once(':').map_or("", |(_, rest)| rest);
+    after_hour.match_indices(['+', '-']).any(|(at, _)| {
+        let (before, offset) = after_hour.split_at(at);
+        let start = before.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+        let name = &before[start.len()..];
+        (3..=4).contains(&name.len())
+            && !start.ends_with(['/', '-'])
+            && without_utc(name) != Some("")
+            && offset[1..].starts_with(|digit: char| digit.is_ascii_digit())
+    })
+}
+
 fn without_utc(text: &str) -> Option<&str> {
     let (name, rest) = text.split_at_checked(3)?;
     ["UTC", "GMT"].iter().any(|known| name.eq_ignore_ascii_case(known)).then_some(rest.trim_start())

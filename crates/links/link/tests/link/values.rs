@@ -31,6 +31,9 @@ fn value_that_fits_its_column_type_is_converted_to_postgres_text() {
         (TIMESTAMPTZ, -1, r#""2027-01-01 18:30 (UTC+02:00)""#, "I2027-01-01 18:30 (+02:00)"),
         (TIMESTAMPTZ, -1, r#""2027-01-01 18:30 GMT+5.5""#, "I2027-01-01 18:30 +05:30"),
         (TIMESTAMPTZ, -1, r#""2027-01-01 18:30 Etc/GMT+5""#, "I2027-01-01 18:30 Etc/GMT+5"),
+        (TIMESTAMPTZ, -1, r#""01.02.2027 10:00""#, "L2027-02-01 10:00"),
+        (TIMESTAMPTZ, -1, r#""10:00 05-Jan-2027""#, "I10:00 05-Jan-2027"),
+        ("date", -1, r#""1.2.2027""#, "2027-02-01"),
         ("real", -1, "21.700000762939453", "21.700000762939453"),
         ("double precision", -1, "0.10000000000000001", "0.10000000000000001"),
         ("numeric[]", -1, "[[1, null], [2.5, \"3\"]]", r#"{{"1",NULL},{"2.5","3"}}"#),
@@ -71,6 +74,7 @@ fn value_that_its_column_cannot_store_exactly_is_refused() {
         (TIMESTAMPTZ, -1, "-1"),
         (TIMESTAMPTZ, -1, "202701011830"),
         (TIMESTAMPTZ, -1, "270101183000"),
+        (TIMESTAMPTZ, -1, r#""2027-01-01 18:30:00 CET+0100""#),
         ("real", -1, "70.5200001"),
     ] {
         assert!(text(name, modifier, json).is_err(), "{json} as {name}");
