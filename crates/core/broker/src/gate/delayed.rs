@@ -79,7 +79,9 @@ impl Broker {
                 return Ok(());
             };
             limit = excess.limit;
+            let growth = size.saturating_sub(replaced.unwrap_or(0));
             if !limit.is_shared_budget()
+                || self.ledger().is_beyond_quota(owner.tenant, growth)
                 || !self.queues().evict_from_larger(owner.tenant, owner_weight, excess, effects)
             {
                 break;

@@ -67,9 +67,9 @@ impl Ledger<'_> {
             + self.receivers.groups.copies.surplus(tenant)
     }
 
-    /// Whether no eviction can make room for `size` bytes within the quota of this receiver's tenant.
-    pub(crate) fn is_beyond_quota(&self, name: QueueName, size: u32) -> bool {
-        let tenant = self.tenant_of(name).filter(|_| self.cluster.has(Capability::TenantIsolation));
+    /// Whether no eviction can make room for `size` bytes within the quota of this tenant.
+    pub(crate) fn is_beyond_quota(&self, tenant: Option<TenantId>, size: u32) -> bool {
+        let tenant = tenant.filter(|_| self.cluster.has(Capability::TenantIsolation));
         let Some((tenant, quota)) = tenant.and_then(|tenant| Some((tenant, self.stored_quota(tenant)?)))
         else {
             return false;

@@ -41,7 +41,7 @@ impl Queues<'_> {
             }
             if excess.limit == Limit::TenantStorage && self.cluster.has(Capability::TenantIsolation) {
                 let (ledger, bytes) = (self.ledger(), self.ledger().size(name).bytes);
-                if ledger.is_beyond_quota(name, load.size) {
+                if ledger.is_beyond_quota(ledger.tenant_of(name), load.size) {
                     return Some(excess.limit);
                 }
                 // What a queue has dropped becomes free only when the others have dropped it too. Meanwhile it uses its headroom.

@@ -26,7 +26,7 @@ impl Queues<'_> {
         let (ledger, name) = (self.ledger(), QueueName::Session(slot));
         let quota = ledger.tenant_of(name).and_then(|tenant| ledger.stored_quota(tenant));
         quota.is_some_and(|quota| u64::from(size) > quota / RESERVED_PART)
-            && ledger.is_beyond_quota(name, size)
+            && ledger.is_beyond_quota(ledger.tenant_of(name), size)
     }
 
     /// Appends an item to a stream, and evicts messages if that exceeds the budget. The item's message must already be in the on-disk
