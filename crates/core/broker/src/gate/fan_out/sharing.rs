@@ -11,12 +11,17 @@ use smallvec::SmallVec;
 use crate::gate::fan_out::FanOutRun;
 use crate::values::backlog::Sample;
 use crate::values::capability::Capability;
+use crate::values::digest::length;
 use crate::values::receiver::QueueName;
 
 /// A message is large if it has this part of its tenant's quota.
 const LARGE_PART: u64 = 256;
 /// Each sample ends a range of its queues, and each checkpoint writes them. With this many, large messages get no extra sample.
 const MAX_RUNS_FOR_LARGE: usize = 1024;
+/// From this size on, as for a piece of a file, a message is also large if its copies together are.
+const PIECE_BYTES: u64 = 2048;
+/// The most ranges for such pieces. It is lower, because they go to many queues.
+const MAX_RUNS_FOR_PIECES: usize = 512;
 
 /// Tracks which queues keep one fan-out's message on disk. The message is stored only once, so its space is not free until all of them have
 /// dropped it.
@@ -97,7 +102,11 @@ impl FanOutRun<'_> {
                 .and_then(|(_, name)| self.broker.receivers.backlog(name))
                 .map_or(0, |backlog| backlog.runs().len())
         };
-        let is_large = quota.is_some_and(|quota| size >= quota / LARGE_PART) && runs() < MAX_RUNS_FOR_LARGE;
+        let copies = if size < PIECE_BYTES { 0 } else { size * length(self.sharing.holders.len()) };
+        let is_large = quota.is_some_and(|quota| {
+            (size >= quota / LARGE_PART && runs() < MAX_RUNS_FOR_LARGE)
+                || (copies >= quota / LARGE_PART && runs() < MAX_RUNS_FOR_PIECES)
+        });
         let sample_bytes = if is_large { size } else { sample_bytes };
         let counted = self.sharing.largest.and_then(|(_, name)| {
             self.broker.receivers.change_backlog(name, |backlog| {
