@@ -157,10 +157,10 @@ impl Connection {
         if self.waits_for_room(now, buffer) {
             return true;
         }
-        let is_awaited = self.is_awaited();
+        let cannot_wait = self.is_awaited() || self.wind_down.is_some();
         let client = self.tenant.as_mut().filter(|_| buffer.first().is_some_and(|first| first >> 4 == 3));
         let until = client.and_then(|client| {
-            if is_awaited {
+            if cannot_wait {
                 client.turn.hurry(&client.tenancy.rate, !begins_handshake(buffer), now);
             }
             client.turn.wait(&client.tenancy.rate, now)

@@ -59,7 +59,7 @@ const OF_FILTER: [(ReasonCode, &str); 4] = [
     ),
     (
         ReasonCode::QuotaExceeded,
-        "the session has reached its limit of subscriptions, or the cluster is short of disk space",
+        "the session or its tenant has reached its limit of subscriptions, or the cluster is short of disk space",
     ),
     (ReasonCode::NotAuthorized, "not authorized for this filter"),
 ];

@@ -140,8 +140,8 @@ impl Turn {
         rate.add(1, now).map(|until| rate.contested(until))
     }
 
-    /// Settles the next PUBLISH of a connection that is being taken over, which cannot wait. The tenant pays for it afterwards. Beyond
-    /// `MOST_DEBT`, a message at QoS 1 or 2 stays unread, since its client sends it again.
+    /// Settles the next PUBLISH of a connection that is being taken over, or whose node stops. The tenant pays for it afterwards.
+    /// Beyond `MOST_DEBT`, a message at QoS 1 or 2 stays unread, since its client sends it again.
     pub(crate) fn hurry(&mut self, rate: &TenantRate, is_qos0: bool, now: MonotonicTime) {
         match *self {
             Self::Booked | Self::Dropped => {}

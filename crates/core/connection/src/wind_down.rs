@@ -56,6 +56,7 @@ impl Connection {
         self.acknowledgements.push(AckKind::CloseWindow, PacketId::MIN, ReasonCode::Success);
         self.wind_down =
             Some(Box::new(WindDown { stage: Stage::AwaitsDeliveries, closes_at: now.plus(timeout) }));
+        self.end_wait_for_turn();
     }
 
     pub(crate) fn window_is_empty(&mut self, now: MonotonicTime) {
