@@ -56,7 +56,10 @@ impl Qos0Backlog {
     pub(crate) fn reserve_admits(&self, tenant: Option<&TenantBacklog>, waiting: usize, more: usize) -> bool {
         let (all, of_tenants) = (self.account.held(Purpose::Qos0), self.of_tenants.load(Ordering::Relaxed));
         let own = tenant.map_or(all.saturating_sub(of_tenants), TenantBacklog::bytes);
-        2 * own < all && waiting + more <= MOST && own + more <= self.limit.saturating_sub(all / 2)
+        // Several stalled tenants use up the reserve together. One that holds nothing still gets a message, within as much again.
+        let fits =
+            own + more <= self.limit.saturating_sub(all / 2) || (own == 0 && all + more <= 3 * self.limit);
+        2 * own < all && waiting + more <= MOST && fits
     }
 
     pub(crate) fn part(&self, bytes: usize) -> Charge {
@@ -84,6 +87,25 @@ mod tests {
         assert!(backlog.admits(90_000, 1000), "and a tenth is left for whoever comes");
         drop(parts);
         assert_eq!(backlog.account.held(Purpose::Qos0), 0);
+    }
+
+    #[test]
+    fn tenant_that_holds_nothing_gets_a_message_although_others_have_used_up_the_reserve() {
+        let (backlog, quiet) = (Qos0Backlog::new(1000), TenantBacklog::default());
+        let _of_others = backlog.part(2000);
+        assert!(
+            backlog.reserve_admits(Some(&quiet), 0, 500) && !backlog.reserve_admits(Some(&quiet), 0, 1001)
+        );
+    }
+
+    #[test]
+    fn quota_lets_one_larger_message_pass_while_nothing_waits() {
+        let (backlog, tenant) = (Qos0Backlog::new(1000), Arc::new(TenantBacklog::default()));
+        tenant.set_quota(Some(100));
+        assert!(tenant.admits(500));
+        let part = TenantPart::new(&backlog, &tenant);
+        part.grow(500);
+        assert!(!tenant.admits(1));
     }
 
     #[test]

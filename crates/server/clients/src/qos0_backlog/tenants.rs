@@ -37,9 +37,10 @@ impl TenantBacklog {
         self.dropped.load(Relaxed)
     }
 
-    /// Whether the quota has room for `more` bytes. Counts a refusal.
+    /// Whether the quota has room for `more` bytes. While nothing waits, a message of any size fits. Counts a refusal.
     pub(crate) fn admits(&self, more: usize) -> bool {
-        let is_beyond = (1..(self.bytes() + more) as u64).contains(&self.quota.load(Relaxed));
+        let is_beyond =
+            self.bytes() > 0 && (1..(self.bytes() + more) as u64).contains(&self.quota.load(Relaxed));
         if is_beyond {
             self.dropped.fetch_add(1, Relaxed);
         }
