@@ -129,7 +129,7 @@ impl Config {
             requires_tenant: self.require_tenant == Some(true),
             overlooks_tenants: self.tenant.is_none()
                 && self.require_tenant.is_none()
-                && (self.tls.is_some() || !self.address.ip().is_loopback()),
+                && (self.tls.is_some() || self.proxies.is_some() || !self.address.ip().is_loopback()),
             tls: self.tls.clone(),
             proxies: self.proxies.clone(),
         }
