@@ -125,6 +125,7 @@ pub use receivers::groups::group::GroupSource;
 pub use receivers::jobs::operator::{JobAction, JobChange};
 pub use receivers::ledger::limits::LEFT_FOR_OTHERS;
 pub use receivers::ledger::listing::{Holding, Owner};
+pub use receivers::link::isolation::{Direction, ISOLATION_NOTE, Isolation};
 pub use receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, RESERVED_NOTE, VERSION_NOTE};
 pub use receivers::link::{
     LINK_WINDOW_BYTES, Link, LinkMarks, MAX_LINKS, MAX_PARTITIONS, Partition, SEARCH_WINDOW,
@@ -221,7 +222,7 @@ pub use values::publish::{
 };
 pub use values::receiver::{
     GroupId, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
-    dead_letter_queue_name, link_client_id, link_name,
+    dead_letter_queue_name, link_client_id, link_name, side_queue_name,
 };
 pub use values::settings::table::{Setting, SettingKind};
 pub use values::settings::{

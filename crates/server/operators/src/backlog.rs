@@ -160,7 +160,9 @@ fn outlook(queue: &Holding, (messages, bytes): (f64, f64), budget: Budget) -> (L
 }
 
 pub(crate) fn key(owner: &Owner) -> (ReceiverKind, String) {
-    use quartet_broker::ReceiverKind::{Client, DeadLetters, Link, SharedGroup, Stream, WorkQueue};
+    use quartet_broker::ReceiverKind::{
+        Client, DeadLetters, Link, SharedGroup, SideQueue, Stream, WorkQueue,
+    };
     let Receiver { kind, name } = match owner {
         Owner::Receiver(receiver) => receiver,
         Owner::Delayed(user) => return (ReceiverKind::Delayed, user.to_string()),
@@ -172,6 +174,7 @@ pub(crate) fn key(owner: &Owner) -> (ReceiverKind, String) {
         Stream => ReceiverKind::Stream,
         WorkQueue => ReceiverKind::WorkQueue,
         DeadLetters => return (ReceiverKind::Link, dead_letter_queue_name(name.as_str())),
+        SideQueue => return (ReceiverKind::Link, format!("{name}/waiting")),
     };
     (shown, name.as_str().to_owned())
 }

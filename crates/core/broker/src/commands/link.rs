@@ -8,6 +8,7 @@
 mod collectors;
 pub(crate) mod history;
 mod rename;
+mod side_queues;
 mod tenants;
 
 use alloc::boxed::Box;
@@ -32,7 +33,9 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
 use crate::values::principal::Principal;
-use crate::values::receiver::{RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id};
+use crate::values::receiver::{
+    RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id, side_queue_name,
+};
 use crate::values::stream_request::StreamRequest;
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::{LogIndex, NEVER};
@@ -114,6 +117,7 @@ impl ChangeLink {
         let Some(slot) = slot else { return };
         broker.receivers.collectors.rosters.clear();
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+        broker.stop_side_queues(&self.name, effects);
         let (index, before) = (broker.cluster.index, broker.receivers.current_epoch(slot));
         broker.receivers.sessions.change(slot, |session| {
             let Some(link) = &mut session.link else { return };
@@ -237,13 +241,16 @@ impl Broker {
         }
     }
 
-    /// Removes a link, its dead letters, and the metadata about it in the registry, such as which of its fields are secret.
+    /// Removes a link, its side queues, its dead letters, and the metadata about it in the registry, such as which of its fields are secret.
     pub(crate) fn remove_link_with_annotations(&mut self, name: &str, effects: &mut Effects) {
         for kind in [AnnotationKind::MadeLink, AnnotationKind::SecretFields] {
             self.registry.delete_annotation(kind.of(name));
         }
         if let Some(id) = link_client_id(name) {
             self.registry.delete_annotation(AnnotationKind::MadeSessionRule.of(id.as_str()));
+        }
+        for tenant in self.tenants_aside(name) {
+            self.remove_link(&side_queue_name(name, &tenant), effects);
         }
         self.remove_link(name, effects);
         self.remove_link(&dead_letter_queue_name(name), effects);
@@ -268,13 +275,13 @@ impl Broker {
         self.queues().release_session(slot, effects);
     }
 
-    /// Returns the session that holds a link's dead letters, and creates it on first use.
-    pub(crate) fn dead_letter_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
-        let name = Utf8String::try_from(dead_letter_queue_name(link)).ok()?;
+    /// Returns the session with this stored name, for a link's dead letters or a side queue. It is created on first use.
+    pub(crate) fn internal_queue(&mut self, name: &str, effects: &mut Effects) -> Option<SessionSlot> {
+        let name = Utf8String::try_from(name).ok()?;
         if let Some(slot) = self.receivers.links.get(&name) {
             return Some(*slot);
         }
-        // End any client session that has the same client id. Otherwise the link could store no dead letter, and would stall.
+        // End any client session that has the same client id. Otherwise the link would stall.
         if let Some(slot) = self.receivers.sessions.find(link_client_id(name.as_str())?.as_bytes()) {
             self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
             self.end_session(slot, SessionEnd::Operator, effects);

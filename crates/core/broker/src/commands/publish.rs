@@ -19,7 +19,7 @@ use crate::broker::Broker;
 use crate::commands::publish::keys::KeyVerdict;
 use crate::gate::fan_out::FanOut;
 use crate::gate::idempotency::{IDEMPOTENCY_KEY, Keyed};
-use crate::gate::inbound::{Content, Publisher, Refusal};
+use crate::gate::inbound::{Publisher, Refusal};
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
 use crate::receivers::session::inbound::compat::repetitions::ContentHash;
@@ -87,7 +87,7 @@ impl Publish {
             PublishVerdict::Refuse(reason) => Err(reason),
             PublishVerdict::StaleAlias => Err(PublishVerdict::STALE_ALIAS_CODE),
             PublishVerdict::Admit => broker
-                .admit_message(Publisher::Client(self.session), Content::New(self.message), effects)
+                .admit_from_session(self.session, self.message, effects)
                 .map_err(|refusal| reason_code(refusal, is_v5(broker), broker)),
         };
         let accepted = match accepted {

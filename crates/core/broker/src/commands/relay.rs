@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | dead-letter a message, before the target commits a later position | the message's position | the dead letters |
 //! | retry a dead letter | the dead letter | the link |
+//! | let a tenant's message wait | the message's position | that tenant's side queue |
 //! | republish | the message | subscribers |
 //! | read Kafka | the offset | subscribers |
 
@@ -28,7 +29,7 @@ use crate::values::effect::{ServerPacket, send};
 use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::publish::Relayed;
-use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot, link_name};
+use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot, dead_letter_queue_name, link_name};
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
 
@@ -65,8 +66,8 @@ pub struct RelayStep {
 pub enum RelaySource {
     /// The link's in-flight message with this packet identifier. The step acknowledges it.
     Message(PacketId),
-    /// The in-flight message at this position in the link's send order. The step records that it has become a dead letter, so that this
-    /// happens only once. It stays in flight until the link acknowledges it.
+    /// The in-flight message at this position in the link's send order. The step records that it has become a dead letter, or has
+    /// moved to a side queue, so that this happens only once. It stays in flight until the link acknowledges it.
     Position(u64),
     /// The records of a Kafka partition before this offset. The step stores the offset.
     Offset(Partition, u64),
@@ -85,6 +86,8 @@ pub enum RelaySink {
     DeadLetters,
     /// The queue of the original link, to which dead letters return for a retry. The value is their original publishing date.
     Link(Timestamp),
+    /// The link's side queue for the messages' tenant. The value is their publishing date. Needs cluster version 7.
+    SideQueue(Timestamp),
 }
 
 impl RelayStep {
@@ -111,8 +114,6 @@ impl Relay {
         }
         let Some(session) = broker.receivers.sessions.get(slot) else { return };
         let Some(mut marks) = session.link.as_ref().map(|link| LinkMarks::clone(&link.marks)) else { return };
-        let client_id = session.client_id.clone();
-        let name = link_name(client_id.as_str()).unwrap_or_default();
         if !marks.dead_letters.is_empty() {
             let open: BTreeSet<_> =
                 session.outbound.inflight().values().map(|message| message.sequence + 1).collect();
@@ -124,9 +125,11 @@ impl Relay {
                 let reason = match sink {
                     RelaySink::DeadLetters => Undelivered::Refused.code(),
                     RelaySink::Subscribers if messages.is_empty() => Ack::FILTERED,
-                    RelaySink::Subscribers | RelaySink::Link(_) => ReasonCode::Success,
+                    RelaySink::Subscribers | RelaySink::Link(_) | RelaySink::SideQueue(_) => {
+                        ReasonCode::Success
+                    }
                 };
-                answer.limit = sink.take(messages, name, slot, broker, effects).err();
+                answer.limit = sink.take(messages, slot, broker, effects).err();
                 if answer.limit.is_some() {
                     break;
                 }
@@ -198,47 +201,72 @@ impl RelaySource {
 }
 
 impl RelaySink {
-    /// Whether the messages may be queued although the disk budget is used up.
-    ///
-    /// A link whose queue fills the budget must be able to dead-letter its first message, or it would never free any space. A retry is
-    /// always allowed, because it only moves messages.
-    fn may_exceed_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
-        let weight =
-            broker.receivers.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
-        self != Self::DeadLetters
-            || weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
-    }
-
-    /// Queues all messages, or queues none and returns the limit that rejects one. `name` and `slot` identify the link.
+    /// Queues all messages, or queues none and returns the limit that rejects one. `slot` is the session whose runner moves them.
     fn take(
         self,
         messages: Vec<Message>,
-        name: &str,
         slot: SessionSlot,
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
-        let sole_receiver = match self {
-            Self::Subscribers => None,
-            Self::DeadLetters => {
-                broker.dead_letter_queue(name, effects).map(|queue| (queue, broker.cluster.time))
+        let outcome = match self {
+            Self::Subscribers => broker.publish_from_link(slot, messages, effects),
+            Self::DeadLetters => broker.keep_dead_letters(broker.receivers.link_of(slot), messages, effects),
+            Self::Link(date) => broker.retry_dead_letters(slot, messages, date, effects),
+            Self::SideQueue(date) => {
+                let time = broker.cluster.calendar.first_time_of(date);
+                return messages
+                    .into_iter()
+                    .try_for_each(|message| broker.move_aside(slot, message, time, effects));
             }
-            Self::Link(time) => broker
-                .receivers
-                .sessions
-                .get(slot)
-                .filter(|source| source.kind() == ReceiverKind::DeadLetters)
-                .and_then(|source| broker.receivers.links.get(source.name()))
-                .map(|link| (*link, broker.cluster.calendar.first_time_of(time))),
         };
-        if sole_receiver.is_none() && self != Self::Subscribers {
+        outcome.err().and_then(Refusal::limit).map_or(Ok(()), Err)
+    }
+}
+
+impl Broker {
+    fn keep_dead_letters(
+        &mut self,
+        link: SessionSlot,
+        messages: Vec<Message>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let name =
+            self.receivers.sessions.get(link).and_then(|session| link_name(session.client_id.as_str()));
+        let Some(to) = self.internal_queue(&dead_letter_queue_name(name.unwrap_or_default()), effects) else {
             return Ok(());
-        }
-        let publisher =
-            sole_receiver.map_or(Publisher::Link(slot), |(to, time)| Publisher::Moved { to, time });
-        let may_exceed_budget =
-            |broker: &Broker| sole_receiver.is_some_and(|(queue, _)| self.may_exceed_budget(queue, broker));
-        let refusal = broker.publish_all(publisher, messages, may_exceed_budget, effects).err();
-        refusal.and_then(Refusal::limit).map_or(Ok(()), Err)
+        };
+        // A link whose queue fills the budget must be able to dead-letter its first message, or it would never free any space.
+        let may_exceed_budget = |broker: &Self| {
+            let weight =
+                broker.receivers.queue(QueueName::Session(to)).map_or(0, |queue| queue.size().weight());
+            weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
+        };
+        let tally = messages.first().and_then(|message| self.dead_letter_tally(link, to, message));
+        self.publish_all(
+            Publisher::Moved { to, time: self.cluster.time },
+            messages,
+            may_exceed_budget,
+            effects,
+        )?;
+        tally.into_iter().flatten().for_each(|note| self.receivers.notes.set(to, note));
+        Ok(())
+    }
+
+    /// A retry may exceed the budget, because it only moves messages.
+    fn retry_dead_letters(
+        &mut self,
+        letters: SessionSlot,
+        messages: Vec<Message>,
+        date: Timestamp,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let letters =
+            self.receivers.sessions.get(letters).filter(|source| source.kind() == ReceiverKind::DeadLetters);
+        let Some(&to) = letters.and_then(|source| self.receivers.links.get(source.name())) else {
+            return Ok(());
+        };
+        let time = self.cluster.calendar.first_time_of(date);
+        self.publish_all(Publisher::Moved { to, time }, messages, |_| true, effects)
     }
 }

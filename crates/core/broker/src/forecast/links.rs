@@ -1,5 +1,7 @@
 //! What links, streams, work queues and tenants lose when they are changed or removed.
 
+use alloc::vec::Vec;
+
 use crate::broker::Broker;
 use crate::commands::link::LinkChange;
 use crate::forecast::intent::Intent;
@@ -8,6 +10,7 @@ use crate::forecast::source::ForecastSource;
 use crate::forecast::stock::Stock;
 use crate::receivers::collectors::CollectorRules;
 use crate::receivers::jobs::operator::{JobAction, JobChange};
+use crate::receivers::link::isolation::Direction;
 use crate::receivers::stream::{MessageStream, StreamRules};
 use crate::receivers::work_queue::{JobList, WorkQueue};
 use crate::values::backlog::Backlog;
@@ -24,11 +27,7 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
             .for_each(&mut *found);
         let LinkChange::Define { definition, .. } = change else { continue };
         let Some(judge) = source.link_filter(name, definition) else { continue };
-        let stock = source.read(|broker| {
-            let slot = broker.inspect().link(name)?.slot;
-            Some(Stock::of(broker, slot, broker.receivers.sessions.get(slot)?))
-        });
-        if let Some(stock) = stock {
+        for stock in source.read(|broker| unread(broker, name)).unwrap_or_default() {
             stock
                 .count(source, Cause::Filtered, |_, item, message| judge(item, message))
                 .for_each(&mut *found);
@@ -48,6 +47,16 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
     }
 }
 
+/// The messages to which a link has yet to apply its definition.
+fn unread(broker: &Broker, name: &str) -> Option<Vec<Stock>> {
+    let (slot, receivers) = (broker.inspect().link(name)?.slot, &broker.receivers);
+    let mut stocks = Vec::from([Stock::of(broker, slot, receivers.sessions.get(slot)?)]);
+    if receivers.isolation(slot).is_some_and(|isolation| isolation.direction == Direction::Out) {
+        stocks.extend(receivers.side_queues(name).map(|(_, slot, side)| Stock::of(broker, slot, side)));
+    }
+    Some(stocks)
+}
+
 fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLoss> {
     let (view, receiver) = (broker.inspect().link(name)?, Receiver::of_link(name));
     let (stream, queue) =
@@ -56,6 +65,7 @@ fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLo
     let all = view.queued
         + view.inflight
         + view.dead_letters
+        + broker.inspect().waiting_aside(name)
         + stream.map_or(0, |stream| stream.items.messages())
         + queue.map_or(0, |queue| queue.jobs() + queue.kept() + in_doubt(queue));
     let (cause, messages) = match change {

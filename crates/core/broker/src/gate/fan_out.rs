@@ -12,6 +12,7 @@
 mod collecting;
 mod delivering;
 mod filtered_share;
+mod full_links;
 mod matching;
 pub(crate) mod refusal;
 mod sharing;
@@ -26,10 +27,12 @@ use quartet_packet::{QoS, Topic, sparkplug};
 use crate::broker::Broker;
 use crate::gate::certificate::Certificate;
 use crate::gate::fan_out::collecting::CopyKind;
+use crate::gate::fan_out::full_links::FullLink;
 use crate::gate::fan_out::matching::{Matched, matching};
 use crate::gate::fan_out::refusal::Admitted;
 use crate::gate::fan_out::sharing::Sharing;
 use crate::gate::inbound::Permit;
+use crate::receivers::ledger::limits::QueueLoad;
 use crate::receivers::routes::MessageCopy;
 use crate::receivers::session::Session;
 use crate::stores::cluster::value_dates::ValueName;
@@ -202,6 +205,21 @@ impl FanOut {
         Self { qos, link_time: Some(time), ..Self::new(message, matched, Retention::Unchanged) }
     }
 
+    /// Creates a fan-out to a link's side queue. If that is full, a message at QoS 0 is dropped, and any other is still kept.
+    pub(crate) fn for_side_queue(
+        broker: &Broker,
+        message: Message,
+        side: SessionSlot,
+        time: Timestamp,
+    ) -> Self {
+        let (qos, limit) =
+            (message.qos, broker.ledger().side_queue_limit(side, QueueLoad::new(1, message.size())));
+        let mut fan_out = Self { qos, ..Self::for_link(broker, message, side, time) }.admitted();
+        let tenant = broker.receivers.tenant_of_side_queue(side);
+        fan_out.matched.full_links.extend(limit.map(|limit| FullLink { slot: side, tenant, limit }));
+        fan_out
+    }
+
     /// Creates a fan-out without receivers, which only changes the topic's retained message.
     pub(crate) fn only_retained(broker: &Broker, message: Message) -> Self {
         let retention = Retention::of(broker, true, !message.payload.is_empty(), &message.topic, None);
@@ -290,7 +308,7 @@ impl FanOut {
         if !self.matched.faults.is_empty() {
             broker.counts.faults.add(&self.matched.faults);
         }
-        if let Some(skipped) = self.matched.skipped.filter(|_| !self.system) {
+        if let Some(skipped) = self.matched.skipped.take().filter(|_| !self.system) {
             skipped.count(self.qos, broker);
         }
         let mut run = FanOutRun {
@@ -316,6 +334,9 @@ impl FanOut {
             holds_reference: !is_new,
             custody: Custody::Nobody,
         };
+        if !self.matched.full_links.is_empty() {
+            run.leave_out_full_links(&mut self.matched);
+        }
         // With very many receivers, leave the copies for offline sessions to background work. Then give the other receivers any earlier
         // messages left that way, to keep their order. Both come before any delivery, because queueing may evict messages, which is safe
         // only while the store's reference counts are up to date.

@@ -228,6 +228,27 @@ impl Broker {
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })
     }
 
+    /// Whether a link's message would be rejected at a limit of its own tenant. The message is not published.
+    pub(crate) fn is_refused_by_tenant(
+        &mut self,
+        link: SessionSlot,
+        message: &Message,
+        effects: &mut Effects,
+    ) -> bool {
+        match self.message_limit(message, ANONYMOUS, effects) {
+            Some(limit) => limit == Limit::TenantRetained,
+            None => self.route(Publisher::Link(link), message.clone()).is_refused_by_tenant(self, effects),
+        }
+    }
+
+    /// Accepts a message for a link's side queue. `time` is when it was published.
+    pub(crate) fn admit_aside(&self, side: SessionSlot, message: Message, time: Timestamp) -> Accepted {
+        Accepted {
+            fan_out: Some(Box::new(FanOut::for_side_queue(self, message, side, time))),
+            is_throttled: false,
+        }
+    }
+
     /// Counts that a message on this topic has reached a limit.
     pub(crate) fn count_limit(&mut self, limit: Limit, topic: &Topic) {
         self.counts.counters.reached.count(limit);

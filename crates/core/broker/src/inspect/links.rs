@@ -2,6 +2,9 @@
 //!
 //! A link's *runner* is the task on one node that sends its messages. A message gets a *position*, counted from 1, when it is first sent.
 
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
 use quartet_packet::{PacketId, Utf8String};
 
 use crate::receivers::inspector::Inspector;
@@ -118,6 +121,21 @@ impl Inspector<'_> {
                 .map_or(0, Session::waiting),
             free_packet_id: outbound.free_packet_id(),
         })
+    }
+
+    /// The tenants for which a link has a side queue, each with the number of messages in it.
+    #[must_use]
+    pub fn tenants_aside(self, link: &str) -> Vec<(String, u64)> {
+        self.receivers
+            .side_queues(link)
+            .map(|(tenant, _, side)| (tenant.to_string(), side.waiting()))
+            .collect()
+    }
+
+    /// The number of messages in all side queues of a link.
+    #[must_use]
+    pub fn waiting_aside(self, link: &str) -> u64 {
+        self.receivers.side_queues(link).map(|(.., side)| side.waiting()).sum()
     }
 
     /// The arrival time of a link's oldest queued or in-flight message, if any. This scans all in-flight messages.

@@ -10,6 +10,7 @@ pub(crate) mod budget;
 pub(crate) mod freeing;
 pub(crate) mod largest;
 pub(crate) mod limits;
+pub(crate) mod links;
 pub(crate) mod listing;
 mod slices;
 mod tenants;
@@ -78,7 +79,8 @@ impl<'a> Ledger<'a> {
             ReceiverKind::Client
             | ReceiverKind::SharedGroup
             | ReceiverKind::Link
-            | ReceiverKind::DeadLetters => None,
+            | ReceiverKind::DeadLetters
+            | ReceiverKind::SideQueue => None,
             ReceiverKind::Stream => self.receivers.collectors.stream(slot).map(MessageStream::size),
             ReceiverKind::WorkQueue => self
                 .receivers

@@ -10,6 +10,7 @@
 //!
 //! A link's definition (its target and options) is opaque text to this crate.
 
+pub(crate) mod isolation;
 pub(crate) mod notes;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -57,8 +58,8 @@ pub struct Link {
 pub struct LinkMarks {
     /// An operator has skipped the messages up to this position.
     pub skipped: u64,
-    /// The positions of the in-flight messages that the link has already stored as dead letters, so that a node that takes over knows of
-    /// them. The link's send window bounds their number.
+    /// The positions of the in-flight messages that the link has already stored as dead letters or moved to side queues, so that a node
+    /// that takes over knows of them. The link's send window bounds their number.
     pub dead_letters: BTreeSet<u64>,
     /// The next offset of each partition that the link reads.
     pub offsets: BTreeMap<Partition, u64>,

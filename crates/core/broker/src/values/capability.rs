@@ -192,7 +192,7 @@ capabilities! {
 /// A message remembers the hash of its idempotency key for links. A link checks the keys of the messages that another broker resends.
 7 KeysAcrossLinks,
 /// A payload counts once for a tenant's sessions, and nothing is evicted for a message that cannot fit. Tenants have further quotas and
-/// more streams and work queues. A link can set aside what a tenant cannot take in.
+/// more streams and work queues. A tenant's messages can wait in a side queue of a link.
 7 TenantIsolation,
 }
 

@@ -46,6 +46,8 @@ pub enum ReceiverKind {
     WorkQueue,
     /// A bridge's dead-letter queue, which keeps the messages that its target system has rejected.
     DeadLetters,
+    /// The messages of one tenant that wait beside a link's queue. Its name is `LINK/TENANT`.
+    SideQueue,
 }
 
 impl ReceiverKind {
@@ -59,6 +61,7 @@ impl ReceiverKind {
             Self::Stream => "stream",
             Self::WorkQueue => "work queue",
             Self::DeadLetters => "list of refused messages",
+            Self::SideQueue => "side queue",
         }
     }
 
@@ -67,7 +70,7 @@ impl ReceiverKind {
     pub fn belongs_to_clients(self) -> bool {
         match self {
             Self::Client | Self::SharedGroup => true,
-            Self::Link | Self::Stream | Self::WorkQueue | Self::DeadLetters => false,
+            Self::Link | Self::Stream | Self::WorkQueue | Self::DeadLetters | Self::SideQueue => false,
         }
     }
 
@@ -75,7 +78,12 @@ impl ReceiverKind {
     pub(crate) fn has_runner(self) -> bool {
         match self {
             Self::Link => true,
-            Self::Client | Self::SharedGroup | Self::Stream | Self::WorkQueue | Self::DeadLetters => false,
+            Self::Client
+            | Self::SharedGroup
+            | Self::Stream
+            | Self::WorkQueue
+            | Self::DeadLetters
+            | Self::SideQueue => false,
         }
     }
 
@@ -91,6 +99,7 @@ impl ReceiverKind {
             Self::Stream => "/stream",
             Self::WorkQueue => "/queue",
             Self::DeadLetters => "/refused",
+            Self::SideQueue => "/waiting",
         }
     }
 }
@@ -108,10 +117,15 @@ impl Receiver {
     /// Parses a stored name such as `plant/stream`, whose suffix gives the kind of receiver. A name without a known suffix is a bridge.
     #[must_use]
     pub fn of_link(link: &str) -> Self {
-        let (kind, name) = [ReceiverKind::Stream, ReceiverKind::WorkQueue, ReceiverKind::DeadLetters]
-            .into_iter()
-            .find_map(|kind| Some((kind, link.strip_suffix(kind.suffix())?)))
-            .unwrap_or((ReceiverKind::Link, link));
+        let (kind, name) = [
+            ReceiverKind::Stream,
+            ReceiverKind::WorkQueue,
+            ReceiverKind::DeadLetters,
+            ReceiverKind::SideQueue,
+        ]
+        .into_iter()
+        .find_map(|kind| Some((kind, link.strip_suffix(kind.suffix())?)))
+        .unwrap_or((ReceiverKind::Link, link));
         Self { kind, name: name.try_into().unwrap_or_default() }
     }
 
@@ -162,6 +176,12 @@ pub fn link_name(client_id: &str) -> Option<&str> {
 #[must_use]
 pub fn dead_letter_queue_name(name: &str) -> String {
     ReceiverKind::DeadLetters.link(name)
+}
+
+/// Returns the stored name of the queue in which a tenant's messages wait beside those of a link.
+#[must_use]
+pub fn side_queue_name(link: &str, tenant: &str) -> String {
+    ReceiverKind::SideQueue.link(&format!("{link}/{tenant}"))
 }
 
 /// Returns `$queue/NAME`, the subscription that makes a session a worker of that work queue. With `is_shared` it returns

@@ -581,6 +581,11 @@ fn relay_command_encodes_to_the_expected_bytes() {
         ConnectionCommand::Relay(Relay { connection: CONNECTION, session: SESSION, steps }),
         b"\x07\xac\x02\x05\x04\x01\x00\x09\x03\x07\x01\x61\x01t\x01p\x01c\x01u\x02\x06\x02\x00\x03\x01k\x02\x08\x01\x00\x04\x01\x00",
     );
+    let steps = vec![step(RelaySource::Position(6), RelaySink::SideQueue(Timestamp(7)), Vec::new())];
+    golden(
+        ConnectionCommand::Relay(Relay { connection: CONNECTION, session: SESSION, steps }),
+        b"\x07\xac\x02\x05\x01\x02\x06\x04\x07\x00",
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! ```text
 //!   Relay   serial slot count step*
 //!   step    source(1: 1 message, 2 position, 3 offset, 4 retained, 5 note) [packet-id(2) | position | topic partition offset | key value]
-//!           sink(1: 1 subscribers, 2 refused, 3 link) [time]  count message*
+//!           sink(1: 1 subscribers, 2 refused, 3 link, 4 side queue) [time]  count message*
 //! ```
 
 use quartet_broker::{Origin, Relay, RelaySink, RelaySource, RelayStep, Timestamp};
@@ -24,6 +24,7 @@ const NOTE: u8 = 5;
 const SUBSCRIBERS: u8 = 1;
 const DEAD_LETTERS: u8 = 2;
 const LINK: u8 = 3;
+const SIDE_QUEUE: u8 = 4;
 
 pub(super) fn put_relay(out: &mut Writer<'_>, Relay { connection, session, steps }: &Relay) {
     put_head(out, kind::RELAY, *connection, *session);
@@ -67,6 +68,10 @@ fn put_step(out: &mut Writer<'_>, RelayStep { source, sink, messages }: &RelaySt
             out.u8(LINK);
             out.u64(time.0);
         }
+        RelaySink::SideQueue(time) => {
+            out.u8(SIDE_QUEUE);
+            out.u64(time.0);
+        }
     }
     out.length(messages.len());
     messages.iter().for_each(|message| put_message(out, message));
@@ -85,6 +90,7 @@ fn step(reader: &mut Reader) -> Result<RelayStep, Malformed> {
         SUBSCRIBERS => RelaySink::Subscribers,
         DEAD_LETTERS => RelaySink::DeadLetters,
         LINK => RelaySink::Link(Timestamp(reader.u64()?)),
+        SIDE_QUEUE => RelaySink::SideQueue(Timestamp(reader.u64()?)),
         _ => return Err(reader.malformed("no such sink of a relay")),
     };
     Ok(RelayStep { source, sink, messages: reader.list(4, message)? })

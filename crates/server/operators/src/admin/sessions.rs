@@ -134,6 +134,10 @@ fn removal(Receiver { kind, name }: &Receiver) -> Option<String> {
         ReceiverKind::Stream => Some(format!("quartet stream remove {name}")),
         ReceiverKind::WorkQueue => Some(format!("quartet queue remove {name}")),
         ReceiverKind::DeadLetters => Some(format!("quartet link refused {name} --clear")),
+        ReceiverKind::SideQueue => name
+            .as_str()
+            .split_once('/')
+            .map(|(link, tenant)| format!("quartet link skip {link} --tenant {tenant}")),
     }
 }
 

@@ -97,7 +97,7 @@ fn write(Missed { receiver, reason, count }: &Missed) {
         let field = match kind {
             ReceiverKind::Client => &mut client_id,
             ReceiverKind::SharedGroup => &mut subscription,
-            ReceiverKind::Link | ReceiverKind::DeadLetters => &mut link,
+            ReceiverKind::Link | ReceiverKind::DeadLetters | ReceiverKind::SideQueue => &mut link,
             ReceiverKind::Stream => &mut stream,
             ReceiverKind::WorkQueue => &mut queue,
         };
@@ -106,7 +106,9 @@ fn write(Missed { receiver, reason, count }: &Missed) {
     let whose = if receiver.is_some() { "" } else { " for further receivers" };
     let text = match (link, reason) {
         (Some(name), Undelivered::Refused) => {
-            format!("messages were refused by a link's target; see quartet link refused {name}")
+            // A side queue has the dead letters of its link.
+            let link = name.split('/').next().unwrap_or(name);
+            format!("messages were refused by a link's target; see quartet link refused {link}")
         }
         _ => format!("messages{whose} were dropped: {}; to keep them, {}", reason.why(), reason.remedy()),
     };

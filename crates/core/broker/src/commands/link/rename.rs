@@ -10,7 +10,9 @@ use crate::stores::registry::annotation::AnnotationKind;
 use crate::values::capability::Capability;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
-use crate::values::receiver::{Receiver, ReceiverKind, RuleHolder, dead_letter_queue_name, link_client_id};
+use crate::values::receiver::{
+    Receiver, ReceiverKind, RuleHolder, dead_letter_queue_name, link_client_id, side_queue_name,
+};
 
 impl Broker {
     /// Returns `None`, and changes nothing, if the new name is in use.
@@ -21,7 +23,8 @@ impl Broker {
         let is_possible = self.cluster.has(Capability::Switches)
             && [old, new].iter().all(|name| Receiver::of_link(name).kind == ReceiverKind::Link)
             && is_free(new)
-            && is_free(&dead_letter_queue_name(new));
+            && is_free(&dead_letter_queue_name(new))
+            && self.receivers.side_queues(old).all(|(tenant, ..)| is_free(&side_queue_name(new, tenant)));
         let view = self.inspect().link(old).filter(|_| is_possible)?;
         let value = Bytes::copy_from_slice(view.first_name.as_bytes());
         self.receivers.notes.set(view.slot, LinkNote { key: FIRST_NAME_NOTE.into(), value });
@@ -29,6 +32,9 @@ impl Broker {
             self.registry.move_annotation(kind.of(old), kind.of(new));
         }
         self.rename_session(&dead_letter_queue_name(old), &dead_letter_queue_name(new), effects);
+        for tenant in self.tenants_aside(old) {
+            self.rename_session(&side_queue_name(old, &tenant), &side_queue_name(new, &tenant), effects);
+        }
         self.rename_session(old, new, effects)
     }
 

@@ -101,7 +101,8 @@ impl Switch {
             broker.inspect().link(&link.name).is_none_or(|view| {
                 let messages = broker.ledger().size(QueueName::Session(view.slot)).messages
                     + view.inflight
-                    + view.dead_letters;
+                    + view.dead_letters
+                    + broker.inspect().waiting_aside(&link.name);
                 view.link.changed_at <= link.read_at
                     && (self.deletes || link.change != LinkChange::Remove || messages == 0)
             })

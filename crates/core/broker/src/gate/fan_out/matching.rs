@@ -10,6 +10,7 @@ use crate::broker::Broker;
 use crate::gate::fan_out::collecting::CopyKind;
 use crate::gate::fan_out::filtered_share;
 use crate::gate::fan_out::filtered_share::ShareReceiver;
+use crate::gate::fan_out::full_links::FullLink;
 use crate::gate::fan_out::skipped::SkippedSubscribers;
 use crate::receivers::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::values::faults::{FaultKind, Faults};
@@ -33,6 +34,8 @@ pub(super) struct Matched {
     pub(super) skipped: Option<Box<SkippedSubscribers>>,
     /// Whether a link, a stream or a work queue is among the receivers.
     pub(super) has_link: bool,
+    /// The links among `sessions` that hold all that they may for the topic's tenant.
+    pub(super) full_links: Vec<FullLink>,
     pub(super) faults: Faults,
 }
 
@@ -93,6 +96,9 @@ pub(super) fn matching(
     }
     if matched.has_link && !broker.receivers.collectors.is_empty() {
         matched.collect(broker, topic, publisher, by);
+    }
+    if matched.has_link && !broker.registry.tenants.is_empty() {
+        matched.full_links = FullLink::among(&matched, topic, broker);
     }
     matched
 }

@@ -61,11 +61,11 @@ impl FanOut {
                 self.admitted = Some(Admitted { exempt });
                 QueueAdmission::Free
             }
-            Some(limit) if can_be_refused => {
+            Some((_, limit)) if can_be_refused => {
                 broker.queues().count_refused(limit);
                 QueueAdmission::Full(limit)
             }
-            Some(limit) => {
+            Some((_, limit)) => {
                 broker.counts.counters.reached.count(limit);
                 self.takes_reserve = true;
                 QueueAdmission::Reserve
@@ -86,6 +86,9 @@ impl FanOut {
             broker.ledger(),
             broker.ledger().may_keep().then(|| matching(broker, topic, QoS::AtLeastOnce, None, None))?,
         );
+        if let Some(full) = matched.full_links.first() {
+            return Some(full.limit);
+        }
         let sessions = matched.sessions.iter().map(|(slot, ..)| QueueName::Session(*slot));
         let all = sessions.chain(matched.groups.iter().copied().map(QueueName::Group));
         let nothing = QueueLoad::new(0, 0);
@@ -103,10 +106,19 @@ impl FanOut {
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        self.full_queue(Some(publisher), true, broker, effects)
+        self.full_queue(Some(publisher), true, broker, effects).map(|(_, limit)| limit)
     }
 
-    /// Finds a receiver whose full queue rejects or throttles publishers, and returns the exceeded limit. The queue of `exempt` is ignored.
+    /// Whether a full queue rejects the message, and only this tenant's messages.
+    pub(crate) fn is_refused_by_tenant(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
+        let full =
+            (self.qos > QoS::AtMostOnce).then(|| self.full_queue(None, false, broker, effects)).flatten();
+        full.is_some_and(|(name, _)| {
+            !self.matched.full_links.is_empty() || broker.ledger().tenant_of(name).is_some()
+        })
+    }
+
+    /// Finds a receiver whose full queue rejects or throttles publishers, and returns it with the exceeded limit. The queue of `exempt` is ignored.
     /// With `only_keeping`, only queues that never drop messages (policy `Keep`) are checked.
     fn full_queue(
         &self,
@@ -114,12 +126,16 @@ impl FanOut {
         only_keeping: bool,
         broker: &mut Broker,
         effects: &mut Effects,
-    ) -> Option<Limit> {
+    ) -> Option<(QueueName, Limit)> {
         if broker
             .cluster
             .expires_at_once(self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds)))
         {
             return None;
+        }
+        if let Some(full) = self.matched.full_links.first() {
+            full.note(broker);
+            return Some((QueueName::Session(full.slot), full.limit));
         }
         let may_push_back = |broker: &Broker, name| match broker.ledger().limits(name).when_full {
             WhenQueueFull::Keep => true,
@@ -146,7 +162,7 @@ impl FanOut {
                 && exempt != Some(*slot)
                 && self.pushes_back(QueueName::Session(*slot), limit, count, broker)
             {
-                return Some(limit);
+                return Some((QueueName::Session(*slot), limit));
             }
         }
         self.matched.groups.iter().find_map(|id| {
@@ -161,7 +177,7 @@ impl FanOut {
             };
             let limit =
                 has_to_wait.then(|| broker.queues().queue_limit(name, self.load(1), 0, effects))??;
-            self.pushes_back(name, limit, 1, broker).then_some(limit)
+            self.pushes_back(name, limit, 1, broker).then_some((name, limit))
         })
     }
 

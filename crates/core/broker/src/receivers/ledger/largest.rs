@@ -14,7 +14,7 @@ use crate::values::tenant::TenantId;
 
 /// The maximum number of queues that are examined for one eviction, longest first. Queues with the policy `keep` are skipped. Those usually
 /// belong to links, and a cluster has fewer links than this.
-pub(super) const MAX_CANDIDATES: usize = 256;
+pub(crate) const MAX_CANDIDATES: usize = 256;
 
 /// Normally a queue can evict only from larger receivers. A queue that must not drop messages (policy `keep`) may also evict from a smaller
 /// receiver that uses more than `1 / LARGE_PART` of the disk budget.
@@ -135,7 +135,8 @@ impl Ledger<'_> {
                 | ReceiverKind::SharedGroup
                 | ReceiverKind::Link
                 | ReceiverKind::Stream
-                | ReceiverKind::DeadLetters,
+                | ReceiverKind::DeadLetters
+                | ReceiverKind::SideQueue,
                 _,
             )
             | (_, QueueName::Group(_)) => true,

@@ -85,6 +85,7 @@ impl Ledger<'_> {
         let of_kind = match session.kind() {
             ReceiverKind::Client | ReceiverKind::SharedGroup => None,
             ReceiverKind::Link | ReceiverKind::DeadLetters => of_links,
+            ReceiverKind::SideQueue => return self.side_queue_limits(rules, slot).unwrap_or(cluster),
             // In a cluster created before 0.4.0, `when_link_queue_full` is `Same` (use the clients' policy) although no operator chose
             // that. Jobs may be dropped only by an operator's choice, so treat it as `Keep`.
             ReceiverKind::WorkQueue => {

@@ -66,7 +66,8 @@ impl Queues<'_> {
                 ReceiverKind::Client
                 | ReceiverKind::SharedGroup
                 | ReceiverKind::Link
-                | ReceiverKind::DeadLetters => None,
+                | ReceiverKind::DeadLetters
+                | ReceiverKind::SideQueue => None,
                 ReceiverKind::Stream => return self.trim_stream(slot, excess.by.bytes),
                 ReceiverKind::WorkQueue => self.evict_from_key_queue(slot, is_oldest, excess.by, effects),
             },

@@ -304,6 +304,15 @@ impl Stage {
                 key: line.word(3)?.to_owned(),
                 value: line.word(4)?.to_owned().into(),
             }),
+            "isolate" => {
+                let direction = match line.word(3)? {
+                    "out" => quartet_broker::Direction::Out,
+                    "within" => quartet_broker::Direction::Within,
+                    _ => quartet_broker::Direction::In,
+                };
+                LinkChange::Note(quartet_broker::Isolation { direction, is_on: !line.has("off") }.note())
+            }
+            "rename" => LinkChange::Rename(text(line.word(3)?)?),
             "pause" => LinkChange::Pause,
             "resume" => LinkChange::Resume,
             "remove" => LinkChange::Remove,
@@ -422,6 +431,7 @@ fn relay_step(line: &Line) -> Outcome<RelayStep> {
     };
     let sink = match line.text("to") {
         Some("refused") => RelaySink::DeadLetters,
+        Some("side") => RelaySink::SideQueue(Timestamp(1)),
         Some("link") => RelaySink::Link(Timestamp(line.option("time")?.unwrap_or(1))),
         _ => RelaySink::Subscribers,
     };

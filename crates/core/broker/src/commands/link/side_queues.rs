@@ -1,0 +1,194 @@
+//! Moves a tenant's messages into a side queue of a link (`receivers/link/isolation.rs`).
+//!
+//! For messages that go out, the link's runner decides that, since only it sees the target. For those that a link publishes here, the
+//! core decides, so that no message overtakes another between a refusal and the move.
+
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use quartet_packet::QoS;
+
+use crate::broker::Broker;
+use crate::gate::inbound::{Accepted, Content, Publisher, Refusal};
+use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::link::isolation::{MAX_SIDE_QUEUES, TENANT_NOTE};
+use crate::receivers::link::notes::{LinkNote, VERSION_NOTE};
+use crate::values::capability::Capability;
+use crate::values::effect::CloseReason;
+use crate::values::effect::effects::Effects;
+use crate::values::limit::Limit;
+use crate::values::message::Message;
+use crate::values::receiver::{SessionSlot, side_queue_name};
+use crate::values::tenant::namespace::Namespace;
+use crate::values::timestamp::Timestamp;
+
+impl Broker {
+    /// Checks a PUBLISH like [`admit_message`](Self::admit_message). If the session is a link's, the message may be accepted for a side
+    /// queue instead.
+    #[inline(always)]
+    pub(crate) fn admit_from_session(
+        &mut self,
+        slot: SessionSlot,
+        message: Message,
+        effects: &mut Effects,
+    ) -> Result<Accepted, Refusal> {
+        if !self.registry.tenants.is_empty()
+            && let Some(side) = self.side_queue_for(slot, &message, effects)
+        {
+            self.check_room_aside(side, &message)?;
+            return Ok(self.admit_aside(side, message, self.cluster.time));
+        }
+        self.admit_message(Publisher::Client(slot), Content::New(message), effects)
+    }
+
+    /// Publishes all of a link's messages, or none. Those that their tenant cannot take in go to its side queue.
+    pub(crate) fn publish_from_link(
+        &mut self,
+        link: SessionSlot,
+        messages: Vec<Message>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let mut sides = BTreeMap::new();
+        for message in &messages {
+            if let Some(side) = self.side_queue_for(link, message, effects) {
+                self.check_room_aside(side, message)?;
+                sides.insert(tenant_name(message).to_string(), side);
+            }
+        }
+        let (aside, direct) = match sides.is_empty() {
+            true => (Vec::new(), messages),
+            false => messages.into_iter().partition(|message| sides.contains_key(tenant_name(message))),
+        };
+        self.publish_all(Publisher::Link(self.receivers.link_of(link)), direct, |_| false, effects)?;
+        for message in aside {
+            if let Some(side) = sides.get(tenant_name(&message)) {
+                self.admit_aside(*side, message, self.cluster.time).publish(self, effects);
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves a message from a link's own queue to the side queue of its tenant. That frees as much as it takes, so no limit applies.
+    /// Only the past of a stream is copied, and stops at the budget.
+    pub(crate) fn move_aside(
+        &mut self,
+        link: SessionSlot,
+        message: Message,
+        time: Timestamp,
+        effects: &mut Effects,
+    ) -> Result<(), Limit> {
+        let is_possible = self.cluster.has(Capability::TenantIsolation)
+            && self.receivers.sessions.get(link).is_some_and(|link| link.kind().has_runner())
+            && Namespace(tenant_name(&message)).is_valid();
+        let side = is_possible
+            .then(|| self.open_side_queue(link, tenant_name(&message), effects))
+            .flatten()
+            .ok_or(Limit::SessionQueue)?;
+        let is_copy =
+            self.receivers.sessions.get(link).is_some_and(|link| !link.outbound.replays().is_empty());
+        let usage = self.ledger().usage();
+        if is_copy && usage.budget.is_some_and(|budget| usage.used >= budget) {
+            return Err(Limit::BacklogBudget);
+        }
+        self.admit_aside(side, message, time).publish(self, effects);
+        Ok(())
+    }
+
+    /// The side queue in which a message has to wait, if the session that publishes it is a link's.
+    fn side_queue_for(
+        &mut self,
+        link: SessionSlot,
+        message: &Message,
+        effects: &mut Effects,
+    ) -> Option<SessionSlot> {
+        self.receivers.sessions.get(link).filter(|session| session.kind().has_runner())?;
+        self.registry.tenants.of_topic(message.topic.as_str())?;
+        let (isolation, tenant) = (self.receivers.isolation(link)?, tenant_name(message));
+        let has_to_wait = self.receivers.used_side_queue(link, tenant).is_some()
+            || (isolation.is_on && self.is_refused_by_tenant(link, message, effects));
+        has_to_wait.then(|| self.open_side_queue(link, tenant, effects))?
+    }
+
+    /// A link that republishes has refused this tenant's publishers before the reserve of the side queue is used up.
+    fn check_room_aside(&mut self, side: SessionSlot, message: &Message) -> Result<(), Refusal> {
+        if message.qos == QoS::AtMostOnce {
+            return Ok(());
+        }
+        if self.cluster.proposal_cursors.short_of_disk() {
+            return Err(Refusal::Limit(Limit::DiskReserve));
+        }
+        let load = QueueLoad { takes_reserve: true, ..QueueLoad::new(1, message.size()) };
+        let Some(limit) = self.ledger().side_queue_limit(side, load) else { return Ok(()) };
+        self.queues().count_refused(limit);
+        Err(Refusal::QueueFull(limit))
+    }
+
+    /// Returns a tenant's side queue, and creates it on first use. `None` if the link has too many that are not empty.
+    fn open_side_queue(
+        &mut self,
+        link: SessionSlot,
+        tenant: &str,
+        effects: &mut Effects,
+    ) -> Option<SessionSlot> {
+        let link_name = self.receivers.sessions.get(link)?.name().clone();
+        let name = side_queue_name(&link_name, tenant);
+        if !self.receivers.links.contains_key(name.as_bytes())
+            && self.receivers.side_queues(&link_name).count() >= MAX_SIDE_QUEUES
+        {
+            let (empty, ..) =
+                self.receivers.side_queues(&link_name).find(|(.., side)| side.waiting() == 0)?;
+            self.remove_link(&side_queue_name(&link_name, empty), effects);
+        }
+        let side = self.internal_queue(&name, effects)?;
+        // The id changes if the tenant is removed and added again.
+        let id = self
+            .registry
+            .tenants
+            .named(tenant)
+            .map(|tenant| Bytes::copy_from_slice(&tenant.id.0.get().to_be_bytes()));
+        for (key, value) in
+            [(TENANT_NOTE, id), (VERSION_NOTE, self.receivers.notes.get(link, VERSION_NOTE).cloned())]
+        {
+            if self.receivers.notes.get(side, key) != value.as_ref() {
+                self.receivers
+                    .notes
+                    .set(side, LinkNote { key: key.into(), value: value.unwrap_or_default() });
+            }
+        }
+        Some(side)
+    }
+
+    /// Stops the runners of a link's side queues, as a change of the link stops its own.
+    pub(super) fn stop_side_queues(&mut self, link: &str, effects: &mut Effects) {
+        let index = self.cluster.index;
+        for slot in Vec::from_iter(self.receivers.side_queues(link).map(|(_, slot, _)| slot)) {
+            self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+            self.receivers
+                .sessions
+                .change(slot, |side| side.link.iter_mut().for_each(|link| link.changed_at = index));
+        }
+    }
+
+    /// The tenants for which a link has a side queue.
+    pub(super) fn tenants_aside(&self, link: &str) -> Vec<String> {
+        self.receivers.side_queues(link).map(|(tenant, ..)| tenant.to_string()).collect()
+    }
+
+    /// The notes that count a dead letter for its tenant. Call this before it is queued in `letters`.
+    pub(crate) fn dead_letter_tally(
+        &self,
+        link: SessionSlot,
+        letters: SessionSlot,
+        message: &Message,
+    ) -> Option<[LinkNote; 2]> {
+        let tenant = self.registry.tenants.of_topic(message.topic.as_str())?;
+        self.receivers.isolation(link)?;
+        Some(self.ledger().count_dead_letter(letters, tenant.id, message.size()))
+    }
+}
+
+fn tenant_name(message: &Message) -> &str {
+    Namespace::of_topic(message.topic.as_str()).map_or("", |Namespace(name)| name)
+}

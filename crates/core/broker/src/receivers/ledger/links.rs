@@ -1,0 +1,133 @@
+//! What a link may hold for one tenant: its stored-bytes quota in a side queue, and as much again in dead letters.
+//!
+//! Neither counts as the tenant's storage. Otherwise a failing target would evict the tenant's streams and queues.
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::receivers::ledger::Ledger;
+use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::link::isolation::Direction;
+use crate::receivers::link::notes::LinkNote;
+use crate::receivers::queue::rules::{QueueLimits, QueueRules};
+use crate::values::amount::weight;
+use crate::values::limit::Limit;
+use crate::values::receiver::{QueueName, SessionSlot, dead_letter_queue_name};
+use crate::values::settings::WhenQueueFull;
+use crate::values::tenant::{Tenant, TenantId};
+use crate::values::timestamp::NEVER;
+
+/// The limit of a side queue that another system fills, if its tenant has no quota. That system may have more than the whole budget.
+const INCOMING_BYTES: u64 = 64 << 20;
+
+/// The prefix of the notes in which a queue of dead letters stores a [`Tally`] for each tenant.
+const TALLY_PREFIX: &str = "tally/";
+
+/// The key of the note that stores the [`Tally`] of all tenants.
+const TOTAL_NOTE: &str = "total";
+
+/// Dead letters leave oldest first, and are not read when they expire. So a tally lasts until its last dead letter has left.
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    /// The number of that dead letter among all that were counted.
+    last: u64,
+    weight: u64,
+}
+
+impl Tally {
+    fn read(note: &[u8]) -> Option<Self> {
+        let (last, weight) = note.split_first_chunk()?;
+        Some(Self { last: u64::from_be_bytes(*last), weight: u64::from_be_bytes(weight.try_into().ok()?) })
+    }
+
+    fn note(self, key: String) -> LinkNote {
+        LinkNote { key, value: [self.last, self.weight].into_iter().flat_map(u64::to_be_bytes).collect() }
+    }
+}
+
+impl Ledger<'_> {
+    /// The limits of its link, within the quota of its tenant.
+    #[cold]
+    pub(super) fn side_queue_limits(&self, rules: &QueueRules, slot: SessionSlot) -> Option<QueueLimits> {
+        let link = Some(self.receivers.link_of(slot)).filter(|link| *link != slot)?;
+        let limits = self.limits_by(rules, QueueName::Session(link));
+        let is_incoming = self.receivers.isolation(link).is_some_and(|it| it.direction == Direction::In);
+        let most = self.quota_of_side_queue(slot).or(is_incoming.then_some(INCOMING_BYTES));
+        Some(QueueLimits { bytes: limits.bytes.min(most.unwrap_or(u64::MAX)), ..limits })
+    }
+
+    fn quota_of_side_queue(&self, slot: SessionSlot) -> Option<u64> {
+        self.stored_quota(self.receivers.tenant_of_side_queue(slot)?)
+    }
+
+    /// The limit at which a side queue with the policy `keep` refuses `load`. An empty one takes any message.
+    pub(crate) fn side_queue_limit(&self, slot: SessionSlot, load: QueueLoad) -> Option<Limit> {
+        let name = QueueName::Session(slot);
+        let limits = self.limits(name);
+        if limits.when_full != WhenQueueFull::Keep || self.size(name).messages == 0 {
+            return None;
+        }
+        Some(match self.excess(name, load, 0)?.limit {
+            Limit::SessionQueue if self.quota_of_side_queue(slot) == Some(limits.bytes) => {
+                Limit::TenantStorage
+            }
+            other => other,
+        })
+    }
+
+    /// The limit at which a link takes no further message of this tenant, while it takes those of the others.
+    pub(crate) fn link_limit(&self, link: SessionSlot, tenant: &Tenant) -> Option<Limit> {
+        let isolation = self.receivers.isolation(link)?;
+        let side = self
+            .receivers
+            .used_side_queue(link, &tenant.name)
+            .filter(|_| isolation.direction != Direction::In);
+        side.and_then(|side| self.side_queue_limit(side, QueueLoad::new(1, 1))).or_else(|| {
+            let quota = self.stored_quota(tenant.id).filter(|_| isolation.is_on)?;
+            let letters = self.dead_letters_of(link)?;
+            let limits = self.limits(QueueName::Session(letters));
+            // A queue that drops or expires its dead letters bounds itself.
+            let keeps_all = limits.when_full == WhenQueueFull::Keep && limits.age == NEVER;
+            (keeps_all && self.dead_letter_bytes(letters, tenant.id) >= quota).then_some(Limit::TenantStorage)
+        })
+    }
+
+    pub(crate) fn dead_letters_of(&self, link: SessionSlot) -> Option<SessionSlot> {
+        let name = dead_letter_queue_name(self.receivers.sessions.get(link)?.name());
+        self.receivers.links.get(name.as_bytes()).copied()
+    }
+
+    /// The bytes of a tenant in the queue of dead letters `letters`. After a retry of only some, it is an upper bound.
+    pub(crate) fn dead_letter_bytes(&self, letters: SessionSlot, tenant: TenantId) -> u64 {
+        let own = self.tally(letters, &tally_key(tenant));
+        let kept = self.receivers.sessions.get(letters).map_or(0, |session| session.waiting());
+        let gone = self.tally(letters, TOTAL_NOTE).last.saturating_sub(kept);
+        if own.last <= gone { 0 } else { own.weight.min(self.size(QueueName::Session(letters)).weight()) }
+    }
+
+    /// The tenants that have a tally in this queue of dead letters.
+    pub(crate) fn tenants_with_dead_letters(&self, letters: SessionSlot) -> impl Iterator<Item = TenantId> {
+        let notes = self.receivers.notes.with_prefix(letters, TALLY_PREFIX);
+        notes.filter_map(|note| note.key.strip_prefix(TALLY_PREFIX)?.parse().ok().map(TenantId))
+    }
+
+    /// The notes that count one more dead letter of `size` bytes. Call this before it is queued.
+    pub(crate) fn count_dead_letter(
+        &self,
+        letters: SessionSlot,
+        tenant: TenantId,
+        size: u32,
+    ) -> [LinkNote; 2] {
+        let last = self.tally(letters, TOTAL_NOTE).last + 1;
+        let weight = self.dead_letter_bytes(letters, tenant) + weight(1, size.into());
+        [Tally { last, weight }.note(tally_key(tenant)), Tally { last, weight: 0 }.note(TOTAL_NOTE.into())]
+    }
+
+    fn tally(&self, letters: SessionSlot, key: &str) -> Tally {
+        self.receivers.notes.get(letters, key).and_then(|note| Tally::read(note)).unwrap_or_default()
+    }
+}
+
+fn tally_key(tenant: TenantId) -> String {
+    format!("{TALLY_PREFIX}{}", tenant.0)
+}
