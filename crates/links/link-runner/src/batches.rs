@@ -9,7 +9,7 @@ use quartet_broker::{Capability, RESERVED_NOTE, RelaySource, SEARCH_WINDOW};
 use quartet_link::error::ContentError;
 use quartet_link::{
     Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Part, Record, Refusal, Rejection,
-    SessionEvent, Shape, note,
+    SessionEvent, Shape, note, side_queue,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -176,6 +176,12 @@ impl<T: BatchTarget> Carrier<'_, T> {
                     relay::dead_letter(self.session, progress, &records).await?;
                     self.batches.dead_letter();
                 }
+                BatchStep::MoveAside(records) => {
+                    let now = self.session.date();
+                    let steps = records.iter().map(|record| side_queue::move_aside(record, now)).collect();
+                    relay::relay_all(self.session, progress, steps).await?;
+                    self.batches.moved();
+                }
                 BatchStep::Commit { until, refused } => {
                     if self.commit(until, &refused).await? > 0 && is_wide && self.batches.is_calm() {
                         return Ok(());
@@ -215,7 +221,8 @@ impl<T: BatchTarget> Carrier<'_, T> {
     /// Reads the next messages that do not fit even the widest window. Sparkplug is left out: its messages can be decoded only in order.
     async fn behind_window(&mut self, is_wide: bool) -> Result<Vec<Record>, Failure> {
         let view = self.session.view()?;
-        if !is_wide || view.inflight > self.batches.len() as u64 || self.intake.needs_order() {
+        let is_widest = is_wide || self.runner.is_side_queue;
+        if !is_widest || view.inflight > self.batches.len() as u64 || self.intake.needs_order() {
             return Ok(Vec::new());
         }
         let after = self.batches.wanted_after().max(view.last_position);
@@ -237,9 +244,13 @@ impl<T: BatchTarget> Carrier<'_, T> {
 
     /// Adds the records in `events` to the pending batch, then waits up to the link's `--linger` time for more records to fill it.
     async fn take_in(&mut self, mut events: Vec<SessionEvent>) -> Result<(), Failure> {
-        let (linger, began) = (self.runner.plan.linger, Instant::now());
+        let (linger, began, mut knows_side_queues) = (self.runner.plan.linger, Instant::now(), false);
         loop {
             for record in self.intake.records(self.session, events).await? {
+                if record.tenant_since.is_some() && !std::mem::replace(&mut knows_side_queues, true) {
+                    self.batches
+                        .set_side_queues(self.session.side_queues(), self.runner.plan.most_side_queues());
+                }
                 self.may_expire |= record.delivery.dup;
                 self.batches.push(record);
             }

@@ -64,8 +64,7 @@ impl<'a> Intake<'a> {
         session: &mut dyn LinkSession,
         events: Vec<SessionEvent>,
     ) -> Result<Vec<Record>, LinkLost> {
-        let record = |event| if let SessionEvent::Record(record) = event { Some(record) } else { None };
-        let mut records = Vec::from_iter(events.into_iter().filter_map(record));
+        let mut records = Vec::from_iter(events.into_iter().filter_map(SessionEvent::into_record));
         if let Some(scope) = &self.former_scope {
             records
                 .iter_mut()

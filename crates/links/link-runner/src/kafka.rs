@@ -95,7 +95,7 @@ impl BatchTarget for KafkaTarget<'_> {
 /// Builds the Kafka record that reports a message which became a dead letter, so that Kafka's users can see what is missing.
 fn note(stream: &str, record: &Record, refusal: &Refusal) -> KafkaRecord {
     let topic = record.message.topic.as_str();
-    let note = json!({ "position": record.position(), "time": record.time_text(), "topic": topic, "reason": refusal.answer });
+    let note = json!({ "position": record.link_position(), "time": record.time_text(), "topic": topic, "reason": refusal.answer });
     let (topic, value) = (POSITION_TOPIC.to_owned(), Some(note.to_string().into()));
     KafkaRecord { topic, escaped_topic: None, key: stream.to_owned(), value, headers: Vec::new(), time: 0 }
 }

@@ -6,13 +6,16 @@ use std::convert::Infallible;
 use quartet_broker::{Limit, Message, RelaySource, RelayStep};
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::local::LocalPlan;
-use quartet_link::{Disposition, Record, Refusal};
+use quartet_link::{Disposition, Record, Refusal, SessionEvent, side_queue};
 
 use crate::batches::Shaped;
 use crate::error::Failure;
 use crate::intake::Intake;
 use crate::relay::{WAIT_FOR_ROOM, no_room, relay_some};
-use crate::{LinkLost, LinkSession, Runner};
+use crate::{LinkLost, LinkSession, Runner, RunnerState};
+
+/// The messages that a side queue has in flight. The window is small, because a link may have many side queues.
+const SIDE_WINDOW: u16 = 32;
 
 /// A record that waits to be published in this cluster.
 pub(crate) struct Item {
@@ -57,6 +60,37 @@ pub(crate) async fn carry(
             if limit.is_some() {
                 tokio::time::sleep(WAIT_FOR_ROOM).await;
             }
+        }
+    }
+}
+
+/// Publishes the messages of a side queue as their tenant gets room. The link has already applied its definition to them.
+pub(crate) async fn publish_side_queue(
+    runner: &Runner,
+    session: &mut dyn LinkSession,
+) -> Result<(), LinkLost> {
+    session.take(SIDE_WINDOW).await?;
+    let mut records = VecDeque::new();
+    loop {
+        if records.is_empty() {
+            records.extend(session.receive().await?.into_iter().filter_map(SessionEvent::into_record));
+        }
+        let now = session.date();
+        let expired = std::iter::from_fn(|| records.pop_front_if(|record| record.has_expired(now)));
+        session.acknowledge(expired.map(|record| record.ack_expired()).collect());
+        // While the tenant is full, each try would put all these payloads into the log again.
+        let most = if runner.progress.report().state == RunnerState::Failing { 1 } else { records.len() };
+        let live = records.iter().take(most).take_while(|record| !record.has_expired(now));
+        let mut steps = VecDeque::from_iter(live.map(|record| side_queue::publish(record, now)));
+        let before = steps.len();
+        if before == 0 {
+            continue;
+        }
+        let limit = relay_some(session, &mut steps).await?;
+        records.drain(..before - steps.len());
+        runner.progress.stalled(limit.map(no_room).as_deref());
+        if limit.is_some() {
+            tokio::time::sleep(WAIT_FOR_ROOM).await;
         }
     }
 }

@@ -86,6 +86,7 @@ pub(crate) async fn carry(
     let asked = connack.server_keep_alive.filter(|seconds| *seconds > 0);
     let ping_interval =
         asked.map_or(PING_INTERVAL, |seconds| PING_INTERVAL.min(Duration::from_secs(seconds.into())));
+    history.set_time(runner.progress.age());
     let bridge = Bridge::new(
         plan.clone(),
         runner.plan.shape.clone(),

@@ -1,9 +1,11 @@
 //! The state, counters and last error of a running link, for operators. They are not replicated.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
+use quartet_broker::side_queue_name;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::{Record, one_line};
 
@@ -62,6 +64,8 @@ pub struct LinkProgress {
     link: String,
     began: Instant,
     tally: Mutex<Tally>,
+    /// For a side queue: the progress of its link, which counts the side queue's messages too.
+    whole: Option<Arc<Self>>,
 }
 
 #[derive(Debug, Default)]
@@ -78,7 +82,19 @@ impl LinkProgress {
     /// Creates empty counters for a new runner of the link named `link`.
     #[must_use]
     pub fn new(link: &str) -> Self {
-        Self { link: link.to_owned(), began: Instant::now(), tally: Mutex::default() }
+        Self { link: link.to_owned(), began: Instant::now(), tally: Mutex::default(), whole: None }
+    }
+
+    /// Creates the counters for the runner of this link's side queue for `tenant`.
+    #[must_use]
+    pub fn of_side_queue(self: &Arc<Self>, tenant: &str) -> Self {
+        Self { whole: Some(Arc::clone(self)), ..Self::new(&side_queue_name(&self.link, tenant)) }
+    }
+
+    fn count(&self, change: impl Fn(&mut Tally)) {
+        std::iter::once(self)
+            .chain(self.whole.as_deref())
+            .for_each(|progress| change(&mut progress.tally.lock()));
     }
 
     /// The time since the runner began.
@@ -101,16 +117,19 @@ impl LinkProgress {
 
     /// Counts `count` delivered messages, and sets the state to `Running`.
     pub(crate) fn carried(&self, count: u64) {
-        let mut tally = self.tally.lock();
-        if std::mem::replace(&mut tally.report.state, RunnerState::Running) != RunnerState::Running {
+        if std::mem::replace(&mut self.tally.lock().report.state, RunnerState::Running)
+            != RunnerState::Running
+        {
             tracing::info!(link = self.link, "link runs");
         }
-        tally.report.carried += count;
-        tally.seconds.retain(|(at, _)| at.elapsed() < RATE_SPAN);
-        match tally.seconds.back_mut() {
-            Some((at, sum)) if at.elapsed().as_secs() == 0 => *sum += count,
-            _ => tally.seconds.push_back((Instant::now(), count)),
-        }
+        self.count(|tally| {
+            tally.report.carried += count;
+            tally.seconds.retain(|(at, _)| at.elapsed() < RATE_SPAN);
+            match tally.seconds.back_mut() {
+                Some((at, sum)) if at.elapsed().as_secs() == 0 => *sum += count,
+                _ => tally.seconds.push_back((Instant::now(), count)),
+            }
+        });
     }
 
     pub(crate) fn lags(&self, lag: SourceLag) {
@@ -118,7 +137,7 @@ impl LinkProgress {
     }
 
     pub(crate) fn filtered(&self, count: u64) {
-        self.tally.lock().report.filtered += count;
+        self.count(|tally| tally.report.filtered += count);
     }
 
     /// Reports why delivery is blocked although the current attempt continues. `None` clears that state.
@@ -132,8 +151,8 @@ impl LinkProgress {
 
     /// Counts a refused message, and stores `why` as the last error.
     pub(crate) fn refused(&self, why: &str) {
+        self.count(|tally| tally.report.refused += 1);
         let mut tally = self.tally.lock();
-        tally.report.refused += 1;
         let is_first = tally.report.refused == 1;
         if let Some(error) = tally.note(&format!("a message was refused: {why}"), is_first) {
             tracing::warn!(link = self.link, error, "link continues");

@@ -4,7 +4,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Capability, LINK_WINDOW_BYTES, RelaySource, SEARCH_WINDOW, VERSION_NOTE};
+use quartet_broker::{
+    Capability, Direction, ISOLATION_NOTE, LINK_WINDOW_BYTES, RelaySource, SEARCH_WINDOW, VERSION_NOTE,
+};
 use quartet_link::mqtt::BridgeHistory;
 use quartet_link::{BatchHistory, LinkPlan, TargetPlan, note, read_note};
 
@@ -57,6 +59,8 @@ pub struct Runner {
     pub progress: Arc<LinkProgress>,
     /// Which host the link tries first.
     pub hosts: HostOrder,
+    /// Whether the runner has a side queue of the link, and not the link's own queue.
+    pub is_side_queue: bool,
 }
 
 /// The retry state that is kept from one connection attempt to the next.
@@ -81,6 +85,26 @@ impl Runner {
     /// # Errors
     /// [`LinkLost`] if this runner no longer owns the link.
     pub async fn run(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
+        if self.plan.isolates_tenants || !session.note(ISOLATION_NOTE).is_empty() {
+            losses::commit(self, session, None, vec![RelaySource::Note(self.plan.isolation().note())])
+                .await?;
+        }
+        self.keep_trying(session).await
+    }
+
+    /// Runs a side queue of the link, like [`run`](Self::run).
+    ///
+    /// # Errors
+    /// [`LinkLost`] if this runner no longer owns the side queue.
+    pub async fn run_side_queue(mut self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
+        (self.is_side_queue, self.plan.isolates_tenants) = (true, false);
+        match self.plan.isolation().direction {
+            Direction::Out => self.keep_trying(session).await,
+            Direction::Within | Direction::In => local::publish_side_queue(&self, session).await,
+        }
+    }
+
+    async fn keep_trying(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
         let usual = if session.note(VERSION_NOTE).is_empty() { Duration::ZERO } else { USUAL_PATIENCE };
         let mark = read_note(&session.note(SEARCH_NOTE)).unwrap_or_default();
         let batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
@@ -155,17 +179,23 @@ impl Runner {
     }
 
     /// The number of unacknowledged messages that the next attempt allows. It is `SEARCH_WINDOW` if rejected messages have filled the
-    /// window, so that no later message could test the target.
+    /// window, so that no later message could test the target. Side queues keep their window, because many may fail at once.
     pub(crate) fn window(&self, session: &dyn LinkSession, wants_later: bool) -> Result<u16, LinkLost> {
         let view = session.view()?;
         let needs_room = view.queued + view.unread > 0
             || view.inflight > self.plan.window().into()
             || view.waiting_bytes > LINK_WINDOW_BYTES;
-        Ok(if wants_later && needs_room && Capability::LinkNotes.is_in(session.cluster_version()) {
-            SEARCH_WINDOW
-        } else {
-            self.plan.window()
-        })
+        Ok(
+            if wants_later
+                && needs_room
+                && !self.is_side_queue
+                && Capability::LinkNotes.is_in(session.cluster_version())
+            {
+                SEARCH_WINDOW
+            } else {
+                self.plan.window()
+            },
+        )
     }
 
     /// Reads an optional secret. Returns `None` if `name` is `None`.

@@ -51,6 +51,9 @@ pub trait LinkSession: Send {
         self.notes(key, 1).pop().filter(|note| note.key == key).map(|note| note.value).unwrap_or_default()
     }
 
+    /// The tenants for which the link has a side queue, each with the number of messages in it.
+    fn side_queues(&self) -> Vec<(String, u64)>;
+
     /// The cluster's replicated wall-clock time.
     fn date(&self) -> Timestamp;
 

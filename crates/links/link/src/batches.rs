@@ -14,6 +14,7 @@
 mod answers;
 mod history;
 mod size;
+mod tenants;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use quartet_broker::{Ack, LinkMarks, Mutants, Timestamp, mutant};
 use crate::error::{ContentError, Stall};
 use crate::{Hint, Record, Refusal, Rejection};
 pub use history::BatchHistory;
+use tenants::Tenants;
 
 /// What the runner has to do next.
 #[derive(Debug)]
@@ -34,6 +36,8 @@ pub enum BatchStep {
     Undo,
     /// Commit these records to the link's dead letters.
     DeadLetter(Vec<(Record, Refusal)>),
+    /// Commit these records to the side queues of their tenants.
+    MoveAside(Vec<Record>),
     /// Commit what is staged, with this position. The refused records are left out.
     Commit {
         /// The target's new position.
@@ -92,6 +96,9 @@ enum State {
     /// The record has to become a dead letter.
     AtFault(Refusal),
     DeadLetter(Refusal),
+    /// The record has to move to its tenant's side queue.
+    Moving,
+    Moved,
 }
 
 /// The records of one attempt, in the order of their positions.
@@ -122,6 +129,7 @@ pub struct Batches {
     /// A pending `Postpone` step. It is returned after `due`, so that the rollback comes before the wait.
     postponement: Option<BatchStep>,
     history: BatchHistory,
+    tenants: Tenants,
     acks: Vec<Ack>,
     mutants: Mutants,
 }
@@ -155,6 +163,7 @@ impl Batches {
             due: None,
             postponement: None,
             history,
+            tenants: Tenants::default(),
             acks: Vec::new(),
             mutants: Mutants::default(),
         }
@@ -173,10 +182,14 @@ impl Batches {
     /// Adds the next record from the link's session. A record that the target already has is only acknowledged.
     pub fn push(&mut self, record: Record) {
         let position = record.position();
-        let is_dead_lettered = self.marks.dead_letters.contains(&position);
+        let is_marked = self.marks.dead_letters.contains(&position);
+        let has_moved = is_marked && self.tenants.has_side_queue(&record);
+        let is_dead_lettered = is_marked && !has_moved;
         self.newest = position;
         let state = if position <= self.stored && !mutant!(self.mutants, PositionIgnored) {
             return self.acks.push(if is_dead_lettered { record.ack(false) } else { record.ack_filtered() });
+        } else if has_moved {
+            State::Moved
         } else if is_dead_lettered {
             State::DeadLetter(Refusal::earlier())
         } else if self.was_taken_ahead(&record) {
@@ -184,6 +197,8 @@ impl Batches {
             State::Staged
         } else if position <= self.marks.skipped && !record.is_only_context() {
             State::AtFault(Refusal::skipped())
+        } else if self.tenants.waits(&record) {
+            State::Moving
         } else {
             State::Fresh
         };
@@ -204,7 +219,7 @@ impl Batches {
     /// Answers a `Doubt` step with records that are still in the link's queue, under the positions that they will get.
     pub fn look_ahead(&mut self, mut records: Vec<Record>) {
         let last = records.last().map(Record::position);
-        records.retain(|record| !self.was_taken_ahead(record));
+        records.retain(|record| !self.was_taken_ahead(record) && !self.tenants.waits(record));
         if let Some(last) = last.filter(|_| records.is_empty()) {
             self.history.search.pass(last);
         }
@@ -225,10 +240,18 @@ impl Batches {
         }
     }
 
-    /// Returns the next step for the runner. Report the end of `DeadLetter` with `dead_letter`, and that of `Commit` with
-    /// [`committed`](Self::committed), before any other call.
+    /// Returns the next step for the runner. Report the end of `DeadLetter` with `dead_letter`, that of `MoveAside` with `moved`, and that
+    /// of `Commit` with [`committed`](Self::committed), before any other call.
     pub fn next_step(&mut self) -> BatchStep {
+        let step = self.next_in_order();
+        self.spare_other_tenants(&step).unwrap_or(step)
+    }
+
+    fn next_in_order(&mut self) -> BatchStep {
         if let Some(step) = self.due.take().or_else(|| self.postponement.take()) {
+            return step;
+        }
+        if let Some(step) = self.next_move() {
             return step;
         }
         let settled =
@@ -242,7 +265,12 @@ impl Batches {
                 State::AtFault(refusal) | State::DeadLetter(refusal) => {
                     refused.push((record.clone(), refusal.clone()))
                 }
-                State::Fresh | State::Staged | State::Filtered | State::Expired => {}
+                State::Fresh
+                | State::Staged
+                | State::Filtered
+                | State::Expired
+                | State::Moving
+                | State::Moved => {}
             }
         }
         if !at_fault.is_empty() {
@@ -292,6 +320,9 @@ impl Batches {
             let first = list.partition_point(|pending| pending.record.position() <= cursor);
             let fresh = (first..list.len()).filter(|place| list[*place].state == State::Fresh);
             self.sent.extend(fresh.take(limit).take_while(|place| list[*place].record.position() <= end));
+            let count =
+                self.history.trouble.of_one_tenant(self.sent.iter().map(|place| &list[*place].record));
+            self.sent.truncate(count);
             let batch = Vec::from_iter(self.sent.iter().map(|place| list[*place].record.clone()));
             if let Some(last) = batch.last() {
                 self.is_ahead = is_ahead;
@@ -363,7 +394,7 @@ impl Batches {
             written += u64::from(*state == State::Staged);
             filtered += u64::from(*state == State::Filtered);
             self.acks.push(match state {
-                State::Filtered => record.ack_filtered(),
+                State::Filtered | State::Moved => record.ack_filtered(),
                 State::Expired => record.ack_expired(),
                 other => record.ack(*other == State::Staged),
             });
@@ -374,6 +405,8 @@ impl Batches {
 
     /// Reports that no record has arrived during the `Doubt` step. Either the only rejected record is then blamed, or the attempt fails.
     pub fn no_later_message(&mut self) {
+        // Nobody waits behind the rejected records, so they stay, and another tenant's success can still show that they are at fault.
+        self.history.trouble.is_harmless = true;
         if self.history.search.guess().is_none() {
             self.due = self.history.search.explain().map(BatchStep::Fail);
         }

@@ -80,7 +80,8 @@ impl Refusal {
     /// The step that makes a record a dead letter.
     #[must_use]
     pub fn step(&self, record: &Record, source: RelaySource) -> RelayStep {
-        let note = Note { position: record.position(), time: record.delivery.time.0, refusal: self.clone() };
+        let note =
+            Note { position: record.link_position(), time: record.delivery.time.0, refusal: self.clone() };
         let payload =
             [&serde_json::to_vec(&note).unwrap_or_default()[..], b"\n", &record.message.payload].concat();
         let message = Message {
@@ -95,7 +96,12 @@ impl Refusal {
     /// Describes the refusal for operators, with the record's position and topic.
     #[must_use]
     pub fn text(&self, record: &Record) -> String {
-        format!("{} (position {}, topic {:?})", self.answer, record.position(), record.message.topic.as_str())
+        format!(
+            "{} (position {}, topic {:?})",
+            self.answer,
+            record.link_position(),
+            record.message.topic.as_str()
+        )
     }
 }
 

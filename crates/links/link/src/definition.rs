@@ -53,6 +53,8 @@ pub struct LinkDefinition {
     pub linger: Option<String>,
     /// How long messages wait for a target that reports temporary errors or fails intermittently, as in `15min`.
     pub patience: Option<String>,
+    /// Which messages keep their order: all of the `link`, or those of each `tenant`. With `tenant`, one tenant holds up no other.
+    pub order: Option<String>,
     /// Whether the target gets keys that stay the same over retries and restores, and message ids.
     pub derive_keys: bool,
     /// Whether a message that deletes a retained value or a Kafka key bypasses `where` and `body`.
@@ -190,6 +192,7 @@ impl LinkDefinition {
         let is_local = self.to.starts_with("local:");
         let since = |name: &str| match name {
             "derive_keys" | "skip_columns" | "pass_deletions" => Some(Capability::KeysAcrossLinks.since()),
+            "order" => Some(Capability::TenantIsolation.since()),
             "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.since()),
             "decode" | "linger" => Some(Capability::LinkNotes.since()),
             _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),

@@ -153,7 +153,7 @@ impl HttpPlan {
         let (record, body, key) = (part.record, part.body(), part.key());
         let first = format!(
             "{}{}",
-            record.position(),
+            record.link_position(),
             part.number.map(|number| format!(".{number}")).unwrap_or_default()
         );
         let content_type = self.content_type.clone().unwrap_or_else(|| self.usual_type(part, &body));
@@ -171,7 +171,7 @@ impl HttpPlan {
                 if let Some(id) = part.sent_id() {
                     message["message_id"] = id.into();
                 }
-                message["position"] = record.position().into();
+                message["position"] = record.link_position().into();
                 message["time"] = record.time_text().into();
                 message.to_string().into()
             }

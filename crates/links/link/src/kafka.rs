@@ -137,7 +137,7 @@ impl KafkaRecord {
 fn headers(part: &Part<'_>, message: &Message) -> Vec<(String, Bytes)> {
     let text = |name: &str, value: String| (name.to_owned(), value.into());
     let mut headers = vec![
-        text("quartet.position", part.record.position().to_string()),
+        text("quartet.position", part.record.link_position().to_string()),
         ("mqtt.topic".to_owned(), message.topic.as_utf8().bytes().clone()),
         text("mqtt.qos", message.qos.value().to_string()),
     ];

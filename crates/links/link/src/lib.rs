@@ -7,6 +7,7 @@
 //!   Batches                                     records in batches, for PostgreSQL, Kafka and HTTP
 //!   Bridge                                      handshakes with another broker
 //!   Patience                                    how long batches wait for a target that says "later", or is flaky
+//!   side_queue                                  where one tenant's messages wait while the link goes on
 //!   Search                                      whose fault a failure is; both of them ask it
 //! ```
 
@@ -27,6 +28,7 @@ mod plan;
 pub mod postgres;
 mod record;
 mod search;
+pub mod side_queue;
 pub mod sparkplug;
 mod url;
 mod warnings;

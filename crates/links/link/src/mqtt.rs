@@ -40,6 +40,8 @@ pub struct MqttPlan {
     pub asks_for_ids: bool,
     /// A topic at the other broker whose payload is `1` while the link is connected, and `0` otherwise.
     pub state_topic: Option<Topic>,
+    /// Whether the messages of a tenant for which the other broker stays full become dead letters.
+    pub(crate) isolates_tenants: bool,
 }
 
 impl MqttPlan {
@@ -78,6 +80,7 @@ impl MqttPlan {
             local_prefix: prefix(&definition.local_prefix)?,
             remote_prefix: prefix(&definition.remote_prefix)?,
             remote_filters,
+            isolates_tenants: false,
         })
     }
 

@@ -54,6 +54,20 @@ impl Losses {
         Self { all, dismissed }
     }
 
+    /// The losses of a link together with those of one of its side queues. The sum is only for showing.
+    #[must_use]
+    pub fn plus(self, other: &Self) -> Self {
+        let (count, dismissed) = (
+            self.all.count.saturating_add(other.all.count),
+            self.dismissed.count.saturating_add(other.dismissed.count),
+        );
+        let named = if other.open().is_some() { other } else { &self };
+        Self {
+            all: Sum { count, last: named.all.last.clone() },
+            dismissed: Sum { count: dismissed, last: named.dismissed.last.clone() },
+        }
+    }
+
     /// The number of messages lost since the link was added.
     #[must_use]
     pub fn total(&self) -> u64 {

@@ -217,6 +217,11 @@ impl Patience {
         }
     }
 
+    /// Ends the run of failures, because its messages have left the link's queue.
+    pub(crate) fn end_run(&mut self) {
+        self.failing = None;
+    }
+
     /// Forgets the failed batches up to position `until`, because all those messages are done.
     pub(crate) fn passed(&mut self, until: u64) {
         self.failed.retain(|first, _| *first > until);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quartet_broker::Capability;
+use quartet_broker::{Capability, Direction, Isolation, LogIndex};
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
 use crate::content::keys::{Derive, Keys};
@@ -32,6 +32,14 @@ const LONGEST_LINGER: Duration = Duration::from_secs(20);
 /// The maximum of `--patience`. A message that waited for longer would in effect stop its link for ever.
 const LONGEST_PATIENCE: Duration = Duration::from_hours(30 * 24);
 
+/// How long a server may work on a request of lines after it has timed out.
+const LATE_LINES: Duration = Duration::from_secs(60);
+
+/// The most tenants of a webhook that wait in side queues at once. Each has a connection of its own.
+const HTTP_SIDE_QUEUES: usize = 64;
+/// The same for PostgreSQL and Kafka, whose connections cost much more.
+const FEW_SIDE_QUEUES: usize = 8;
+
 /// A link's definition in validated and parsed form.
 #[derive(Clone, Debug)]
 pub struct LinkPlan {
@@ -49,6 +57,8 @@ pub struct LinkPlan {
     pub linger: Duration,
     /// How long messages wait for a failing target to recover; `None` for the default. See [`LinkDefinition::patience`].
     pub patience: Option<Duration>,
+    /// Whether one tenant's messages may wait while those of the others go on.
+    pub isolates_tenants: bool,
     /// The part that depends on the kind of target.
     pub target: TargetPlan,
 }
@@ -119,6 +129,11 @@ impl LinkPlan {
         Ok(Self {
             linger: linger(&definition, &target)?,
             patience: definition.patience.as_deref().map(patience).transpose()?,
+            isolates_tenants: match definition.order.as_deref() {
+                None | Some("link") => false,
+                Some("tenant") => true,
+                Some(_) => return Err(DefinitionError::InvalidOrder),
+            },
             shape,
             definition,
             url,
@@ -128,11 +143,53 @@ impl LinkPlan {
         })
     }
 
-    /// Applies what depends on how the link was added: under which name, and at which cluster version.
-    pub fn added_as(&mut self, first_name: &str, cluster_version: u16) {
-        first_name.clone_into(&mut self.shape.keys.link);
-        if matches!(self.target, TargetPlan::Mqtt(_)) && Capability::KeysAcrossLinks.is_in(cluster_version) {
-            self.shape.keys.derive = Derive::ForBroker;
+    /// Applies what depends on how the link was added: under which name, in which log entry, and at which cluster version.
+    pub fn added_as(&mut self, first_name: &str, entry: LogIndex, cluster_version: u16) {
+        // A link that is added again has new keys. Otherwise a receiver would drop what it sends once more, perhaps with a corrected body.
+        self.shape.keys.link = format!("{first_name}/{}", entry.0);
+        self.isolates_tenants |=
+            self.definition.order.is_none() && Capability::TenantIsolation.is_in(cluster_version);
+        if let TargetPlan::Mqtt(plan) = &mut self.target {
+            plan.isolates_tenants = self.isolates_tenants;
+            if Capability::KeysAcrossLinks.is_in(cluster_version) {
+                self.shape.keys.derive = Derive::ForBroker;
+                plan.asks_for_ids |= !plan.remote_filters.is_empty();
+            }
+        }
+    }
+
+    /// What the core must know to keep this link's tenants apart.
+    #[must_use]
+    pub fn isolation(&self) -> Isolation {
+        let direction = match self.target {
+            TargetPlan::Postgres(_) | TargetPlan::Kafka(_) | TargetPlan::Http(_) => Direction::Out,
+            TargetPlan::Local(_) => Direction::Within,
+            TargetPlan::Mqtt(_) | TargetPlan::FromKafka(_) => Direction::In,
+        };
+        Isolation { direction, is_on: self.isolates_tenants }
+    }
+
+    /// For how many tenants at once the messages to the target may move to side queues.
+    #[must_use]
+    pub fn most_side_queues(&self) -> usize {
+        match self.target {
+            // Sparkplug can be decoded only in the link's order.
+            _ if !self.isolates_tenants || self.shape.decodes || self.definition.has_one_namespace() => 0,
+            TargetPlan::Http(_) => HTTP_SIDE_QUEUES,
+            // A program that polls a table for higher positions would miss the rows that come late.
+            TargetPlan::Postgres(_) if self.definition.order.is_none() => 0,
+            TargetPlan::Postgres(_) | TargetPlan::Kafka(_) => FEW_SIDE_QUEUES,
+            TargetPlan::Mqtt(_) | TargetPlan::Local(_) | TargetPlan::FromKafka(_) => 0,
+        }
+    }
+
+    /// How long a batch that has timed out is repeated unchanged. Lines have no keys of their own, so a server that finishes the batch
+    /// late would store its parts a second time.
+    #[must_use]
+    pub fn time_to_finish(&self) -> Duration {
+        match &self.target {
+            TargetPlan::Http(plan) if plan.format == Format::Lines => LATE_LINES,
+            _ => Duration::ZERO,
         }
     }
 

@@ -21,6 +21,14 @@ pub enum SessionEvent {
     Answer(ServerPacket),
 }
 
+impl SessionEvent {
+    /// The record, if this event is one.
+    #[must_use]
+    pub fn into_record(self) -> Option<Record> {
+        if let Self::Record(record) = self { Some(record) } else { None }
+    }
+}
+
 /// A message with its position and time.
 #[derive(Clone, Debug)]
 pub struct Record {
@@ -37,6 +45,8 @@ pub struct Record {
     pub tenant_since: Option<Timestamp>,
     /// Set if the link writes ids as the tenant's clients see them.
     pub id_mask: Option<IdMask>,
+    /// In a side queue: the position that the record had in its link.
+    pub moved_from: Option<u64>,
 }
 
 impl Record {
@@ -51,6 +61,7 @@ impl Record {
             is_key_judged: false,
             tenant_since: None,
             id_mask: None,
+            moved_from: None,
         }
     }
 
@@ -84,7 +95,13 @@ impl Record {
         self.context.as_ref().is_some_and(|context| !context.is_written)
     }
 
-    /// The record's position in the link's stream.
+    /// The position that the target and operators see. A move to a side queue does not change it.
+    #[must_use]
+    pub fn link_position(&self) -> u64 {
+        self.moved_from.unwrap_or(self.position())
+    }
+
+    /// The record's position in the session that has delivered it.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.delivery.position
@@ -110,12 +127,22 @@ impl Record {
     }
 
     /// Whether the Message Expiry Interval is over at this date. A message that came from a stream's past has none.
-    pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
+    #[must_use]
+    pub fn has_expired(&self, now: Timestamp) -> bool {
         let interval = self.delivery.message_expiry.and(self.message.message_expiry);
         interval.is_some_and(|seconds| self.delivery.time.plus_seconds(seconds) < now)
     }
 
-    pub(crate) fn ack_expired(&self) -> Ack {
+    /// The seconds that are left of the Message Expiry Interval at this date.
+    pub(crate) fn seconds_left(&self, now: Timestamp) -> Option<u32> {
+        let end =
+            self.delivery.time.plus_seconds(self.delivery.message_expiry.and(self.message.message_expiry)?);
+        Some(u32::try_from(end.0.saturating_sub(now.0).div_ceil(1000)).unwrap_or(u32::MAX))
+    }
+
+    /// The acknowledgement of a record that has expired.
+    #[must_use]
+    pub fn ack_expired(&self) -> Ack {
         Ack {
             kind: AckKind::Discard,
             packet_id: self.delivery.packet_id,

@@ -114,6 +114,9 @@ pub(crate) enum Command {
         /// Number of positions to skip
         #[arg(long, default_value_t = 1)]
         count: u64,
+        /// Skip in the side queue of this tenant
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
         #[command(flatten)]
         plan: PlanFlags,
     },
@@ -183,9 +186,10 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Refused(arguments) => refused::run(arguments).await?,
         Command::Retry { link, count } => refused::retry(&link, count).await?,
-        Command::Skip { link, count, plan } => {
-            let changed =
-                link.planned(plan, SkipMessages { name: link.name.clone(), count: Some(count) }).await?;
+        Command::Skip { link, count, tenant, plan } => {
+            let changed = link
+                .planned(plan, SkipMessages { name: link.name.clone(), count: Some(count), tenant })
+                .await?;
             let messages = quartet_units::words::count(count, "message");
             link.text(
                 &changed.link,

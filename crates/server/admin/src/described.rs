@@ -54,6 +54,7 @@ pub(crate) struct LinkDefinition {
     batch: Option<u16>,
     linger: Option<String>,
     patience: Option<String>,
+    order: Option<String>,
     decode: Option<String>,
     rebirth: Option<bool>,
     derive_keys: Option<bool>,

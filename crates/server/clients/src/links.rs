@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quartet_broker::LinkView;
+use quartet_broker::{LinkView, side_queue_name};
 use quartet_link::{LinkDefinition, LinkPlan, Losses};
 use quartet_link_runner::{LinkProgress, Runner, Secrets as _};
 use quartet_replica::Replica;
@@ -59,6 +59,7 @@ impl RunningLinks {
             secrets: Arc::<NodeSecrets>::clone(&self.secrets),
             maximum_packet_size: self.maximum_packet_size,
             hosts: Default::default(),
+            is_side_queue: false,
             progress,
         }
     }
@@ -72,9 +73,9 @@ impl RunningLinks {
             .map(|why| why.to_string())
     }
 
-    /// Creates the progress tracker for a link that is starting. `reports` includes it until it is dropped.
-    fn begin(&self, name: &str) -> Arc<LinkProgress> {
-        let (progress, mut all) = (Arc::new(LinkProgress::new(name)), self.progress.lock());
+    /// Registers the progress of a link or side queue that is starting. `reports` includes it until it is dropped.
+    fn begin(&self, name: &str, progress: LinkProgress) -> Arc<LinkProgress> {
+        let (progress, mut all) = (Arc::new(progress), self.progress.lock());
         all.retain(|_, progress| progress.strong_count() > 0);
         all.insert(name.to_owned(), Arc::downgrade(&progress));
         progress
@@ -82,28 +83,48 @@ impl RunningLinks {
 
     /// All links of the cluster, with the progress of those that run here.
     pub fn reports(&self, replica: &Replica) -> Vec<LinkReport> {
-        let own = *replica.origin().borrow();
-        let now = replica.time();
-        let report = |view: LinkView| {
-            let age =
-                replica.read(|broker| Some(now.0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0)));
-            let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
-            let progress =
-                self.progress.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);
-            let progress = progress.map(|progress| progress.report());
-            let in_source = progress
-                .as_ref()
-                .and_then(|progress| progress.lag.oldest)
-                .map(|at| at.elapsed().unwrap_or_default());
-            LinkReport {
-                losses: losses(replica, &view),
-                view,
-                oldest: age.map(Duration::from_millis).max(in_source),
-                progress,
-            }
+        let links = replica.read(|broker| broker.inspect().links().collect::<Vec<_>>());
+        let with_side_queues = |view: LinkView| {
+            let sides = side_queues(replica, &view.name);
+            let mut report = self.report(replica, view);
+            sides
+                .into_iter()
+                .for_each(|(tenant, side)| report.add_side_queue(tenant, self.report(replica, side)));
+            report
         };
-        replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()).into_iter().map(report).collect()
+        links.into_iter().map(with_side_queues).collect()
     }
+
+    fn report(&self, replica: &Replica, view: LinkView) -> LinkReport {
+        let (own, now) = (*replica.origin().borrow(), replica.time());
+        let age =
+            replica.read(|broker| Some(now.0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0)));
+        let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
+        let progress =
+            self.progress.lock().get(view.name.as_str()).and_then(Weak::upgrade).filter(|_| runs_here);
+        let progress = progress.map(|progress| progress.report());
+        let in_source = progress
+            .as_ref()
+            .and_then(|progress| progress.lag.oldest)
+            .map(|at| at.elapsed().unwrap_or_default());
+        LinkReport {
+            losses: losses(replica, &view),
+            view,
+            oldest: age.map(Duration::from_millis).max(in_source),
+            progress,
+            side_queues: Vec::new(),
+        }
+    }
+}
+
+/// All side queues of a link, each with the name of its tenant.
+pub fn side_queues(replica: &Replica, link: &str) -> Vec<(String, LinkView)> {
+    replica.read(|broker| {
+        let with_view = |(tenant, _): (String, u64)| {
+            broker.inspect().link(&side_queue_name(link, &tenant)).map(|view| (tenant, view))
+        };
+        broker.inspect().tenants_aside(link).into_iter().filter_map(with_view).collect()
+    })
 }
 
 /// Returns the name under which the target system stores a link's position. It includes the cluster id and the log index at which the link

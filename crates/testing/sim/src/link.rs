@@ -278,6 +278,7 @@ impl SimulatedRunner {
                     }
                 }
                 BatchStep::Undo => self.staged.clear(),
+                BatchStep::MoveAside(_) => unreachable!("this link has no tenants"),
                 BatchStep::DeadLetter(records) => {
                     self.phase = RunnerPhase::DeadLettering(records.len());
                     let steps = records.iter().map(|(record, refusal)| {

@@ -97,7 +97,7 @@ impl Rows {
 
     fn push(&mut self, place: usize, record: &Record, time: SystemTime) {
         self.places.push(i32::try_from(place).unwrap_or(i32::MAX));
-        self.positions.push(record.position().cast_signed());
+        self.positions.push(record.link_position().cast_signed());
         self.times.push(time);
     }
 

@@ -105,6 +105,10 @@ impl LinkSession for Session {
         Vec::new()
     }
 
+    fn side_queues(&self) -> Vec<(String, u64)> {
+        Vec::new()
+    }
+
     fn date(&self) -> Timestamp {
         Timestamp(0)
     }

@@ -28,6 +28,7 @@ impl Batches {
     /// Handles the target's answer to a `Stage` step. `took` is how long the target needed.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
         self.pause = Duration::ZERO;
+        self.note_trouble(&answer, took);
         match answer {
             Answer::Each(dispositions) => self.each(dispositions, took),
             Answer::Whole(count, rejection) => self.whole(count, rejection, took),
@@ -98,7 +99,7 @@ impl Batches {
         if ends_search { self.ahead.clear() } else { history.size.passed(count, took) }
     }
 
-    fn list(&self) -> &VecDeque<Pending> {
+    pub(super) fn list(&self) -> &VecDeque<Pending> {
         if self.is_ahead { &self.ahead } else { &self.pending }
     }
 
@@ -115,6 +116,7 @@ impl Batches {
             (*positions.start(), *positions.end(), self.in_context(rejection, took));
         let (topics, has_suspects) =
             (Vec::from_iter(topics(self.list(), &self.sent[..count])), self.has_suspects());
+        self.history.trouble.is_harmless = rejection.is_timeout && count > 1;
         // The records after `last` were not tried, so they do not belong to the batch that is repeated.
         self.history.until = self.history.until.min(last);
         let (has_shrunk, history) = (rejection.is_timeout && self.timed_out(count), &mut self.history);

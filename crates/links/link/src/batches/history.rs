@@ -6,6 +6,7 @@ use std::time::Duration;
 use quartet_broker::MessageId;
 
 use super::size::BatchSize;
+use super::tenants::Trouble;
 use crate::Hint;
 use crate::patience::Patience;
 use crate::search::{Search, SearchMark};
@@ -33,6 +34,7 @@ pub struct BatchHistory {
     pub(super) size: BatchSize,
     pub(super) search: Search,
     pub(super) patience: Patience,
+    pub(super) trouble: Trouble,
 }
 
 impl BatchHistory {

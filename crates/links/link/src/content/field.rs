@@ -122,7 +122,7 @@ impl Field {
                 }
                 _ => None,
             }),
-            Self::Position => Some(record.position().to_string()),
+            Self::Position => Some(record.link_position().to_string()),
             Self::MessageId => record.id(),
             Self::Time => Some(humantime::format_rfc3339_millis(part.time()).to_string()),
             Self::Metric(read) => {

@@ -40,7 +40,7 @@ const VARIABLES: [(&str, Variable); 14] = [
     ("$client", |part| Ok(super::field::client(part).map_or(Val::Null, text))),
     ("$user", |part| Ok(super::field::user(part).map_or(Val::Null, text))),
     ("$message_id", |part| Ok(part.record.id().map_or(Val::Null, |id| text(&id)))),
-    ("$position", |part| Ok(Val::Num(Num::from_integral(part.record.position())))),
+    ("$position", |part| Ok(Val::Num(Num::from_integral(part.record.link_position())))),
     ("$time", |part| Ok(Val::Num(Num::from_integral(part.milliseconds())))),
     ("$qos", |part| Ok(usize::from(part.record.message.qos.value()).into())),
     ("$retain", |part| Ok(part.record.message.retain.into())),

@@ -27,7 +27,7 @@ pub(crate) enum Derive {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
     pub(crate) derive: Derive,
-    /// The name with which the link was added.
+    /// The name with which the link was added, and the log entry.
     pub(crate) link: String,
 }
 

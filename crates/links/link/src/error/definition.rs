@@ -38,6 +38,8 @@ pub enum DefinitionError {
     InvalidLinger { max_seconds: u64 },
     #[error("--patience is a time such as 15min, and 30d at most")]
     InvalidPatience,
+    #[error("--order is link or tenant")]
+    InvalidOrder,
     #[error("--since is a place in a stream; name that with --stream")]
     SinceWithoutStream,
     #[error("a link that reads a stream has one --filter; '#' takes all of it")]

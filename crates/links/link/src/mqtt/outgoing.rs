@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
 use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
@@ -21,6 +22,9 @@ const WINDOW_BEFORE_V5: usize = 20;
 /// How many connections in a row must end at one message before the message is suspected. A single end may be the network's fault.
 const ENDS: u32 = 2;
 
+/// How long all tenants wait while the other broker is full for one. After that its refusals count as those of bad messages.
+const FULL_TENANT_HOLD: Duration = Duration::from_secs(10);
+
 /// The retry state that is kept from one connection to the next.
 #[derive(Clone, Debug, Default)]
 pub struct BridgeHistory {
@@ -31,6 +35,10 @@ pub struct BridgeHistory {
     careful_until: u64,
     /// The position of a message whose last try has ended the connection. The next connection makes it a dead letter with this refusal.
     at_fault: Option<(u64, Refusal)>,
+    /// Since when the other broker has refused each tenant's messages as beyond a quota.
+    full_since: BTreeMap<String, Duration>,
+    /// When the present connection began, measured from the runner's start.
+    now: Duration,
 }
 
 impl BridgeHistory {
@@ -44,6 +52,26 @@ impl BridgeHistory {
     #[must_use]
     pub fn searched(&self) -> u64 {
         self.search.tried()
+    }
+
+    /// Sets the time at which a connection begins, measured from the runner's start.
+    pub fn set_time(&mut self, now: Duration) {
+        self.now = now;
+    }
+
+    /// Records that the other broker is full for this record, and returns whether it has long been so for the record's tenant.
+    fn is_full_for_long(&mut self, record: &Record) -> bool {
+        let Some(tenant) = record.tenant() else { return false };
+        self.now >= *self.full_since.entry(tenant.to_owned()).or_insert(self.now) + FULL_TENANT_HOLD
+    }
+
+    /// A success of a refused tenant shows that the other broker has room again, perhaps for all.
+    fn note_success(&mut self, record: &Record) {
+        if !self.full_since.is_empty()
+            && record.tenant().is_some_and(|tenant| self.full_since.contains_key(tenant))
+        {
+            self.full_since.clear();
+        }
     }
 
     /// A suspect is sent alone, because its answer decides which one is next.
@@ -247,15 +275,21 @@ impl Outgoing {
     ) -> Option<BridgeError> {
         self.open.get(&packet_id).filter(|handshake| handshake.awaits == kind)?;
         let record = self.open.remove(&packet_id)?.record;
+        let is_tenant_full = reason == ReasonCode::QuotaExceeded
+            && self.plan.isolates_tenants
+            && record.as_ref().is_some_and(|record| self.history.is_full_for_long(record));
         match (reason, record) {
-            (ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse, _) => {
+            (ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse, _) if !is_tenant_full => {
                 return Some(BridgeError::RemoteFull { reason });
             }
             (_, Some(record)) if reason.is_error() => {
                 self.rejected(record, reason, output);
                 return None;
             }
-            (_, Some(record)) => self.succeeded(record.position()),
+            (_, Some(record)) => {
+                self.history.note_success(&record);
+                self.succeeded(record.position());
+            }
             (_, None) => {}
         }
         if kind == AckKind::PubRec {

@@ -29,6 +29,9 @@ pub(super) struct DefinitionFlags {
     /// Payload decoder: sparkplug forwards each Sparkplug B metric separately, with the name and type from its birth message
     #[arg(long, value_name = "FORMAT")]
     decode: Option<String>,
+    /// Which messages keep their order: link for all, or tenant, so that one tenant's messages hold up no other's
+    #[arg(long, value_name = "SCOPE")]
+    order: Option<String>,
     /// Send an idempotency key that stays the same over retries and restores, and the message id
     #[arg(long)]
     derive_keys: bool,
@@ -203,6 +206,7 @@ impl DefinitionFlags {
             batch: self.batch,
             linger: self.linger.map(|linger| format!("{}ms", linger.as_millis())),
             patience: self.patience.map(|time| format!("{}s", time.as_millis().div_ceil(1000))),
+            order: self.order,
             decode: self.decode,
             rebirth: self.rebirth,
             derive_keys: self.derive_keys,

@@ -1,6 +1,6 @@
 //! Formats the human-readable output of `quartet link list` and `quartet link show`.
 
-use quartet_admin::links::Link;
+use quartet_admin::links::{Link, SideQueue};
 use quartet_admin::name_of;
 use quartet_units::words;
 use serde_json::{Map, Value};
@@ -48,7 +48,11 @@ pub(super) fn list(links: &[Link]) -> String {
     });
     let lost =
         links.iter().filter_map(|link| Some(format!("\n{}, lost: {}", link.name, escaped(&loss(link)?))));
-    format!("{table}{}", errors.chain(kept).chain(lost).collect::<String>())
+    let aside = links.iter().filter(|link| !link.side_queues.is_empty()).map(|link| {
+        let tenants = words::count(link.side_queues.len() as u64, "tenant");
+        format!("\n{0} has side queues for {tenants}; see quartet link show {0}", link.name)
+    });
+    format!("{table}{}", errors.chain(aside).chain(kept).chain(lost).collect::<String>())
 }
 
 /// Formats one link's definition and status, with one line for each field.
@@ -87,12 +91,18 @@ pub(super) fn details(link: &Link) -> String {
         ("last error", last_error(link).unwrap_or_else(|| "-".to_owned())),
     ];
     text.extend(facts.iter().map(|(name, fact)| line(name, fact)));
+    text.extend(link.side_queues.iter().map(|side| line("side queue", &side_queue(side))));
     text.extend(loss(link).map(|loss| line("lost", &loss)));
     text.extend(link.stands_at.as_ref().map(|at| {
         line("stands at", &format!("offset {} in partition {} of {}", at.offset, at.partition, at.topic))
     }));
     text.extend(link.limits.as_ref().map(|limits| line("limits", &describe::limits(limits))));
     text
+}
+
+fn side_queue(side: &SideQueue) -> String {
+    let why = side.last_error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+    format!("{} of the tenant {}{why}", words::count(side.waiting_messages, "message"), side.tenant)
 }
 
 fn plain(value: &Value) -> String {

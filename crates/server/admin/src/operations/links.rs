@@ -148,6 +148,24 @@ pub struct Link {
     #[prost(message, optional, tag = 22)]
     #[serde(default)]
     pub stands_at: Option<KafkaPlace>,
+    /// The tenants whose messages wait while the link goes on for the others. The link's totals include them
+    #[prost(message, repeated, tag = 23)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub side_queues: Vec<SideQueue>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct SideQueue {
+    #[prost(string, tag = 1)]
+    pub tenant: String,
+    #[prost(uint64, tag = 2)]
+    pub waiting_messages: u64,
+    #[prost(uint64, tag = 3)]
+    pub waiting_bytes: u64,
+    #[prost(uint64, optional, tag = 4)]
+    pub oldest_milliseconds: Option<u64>,
+    #[prost(string, optional, tag = 5)]
+    pub last_error: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
@@ -303,6 +321,9 @@ pub struct SkipMessages {
     /// The number of positions to skip. The default is one
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
+    /// Skip in the side queue of this tenant
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 /// Clear the alarm about messages that a link's target or source has lost

@@ -19,7 +19,7 @@ use quartet_host::thread::{BlockingWork, spawn_blocking};
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::sparkplug::Scope;
-use quartet_link::{Record, SessionEvent};
+use quartet_link::{LinkPlan, Record, SessionEvent, side_queue};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
 use quartet_replica::{Replica, Urgency};
@@ -48,9 +48,13 @@ pub struct TakenLink {
     /// The running disk read of the next stored messages, if any.
     reading: Option<Reading>,
     /// Whether to look up each message's tenant. Links that do not need it avoid locking the replicated state.
-    pub(super) finds_tenants: bool,
+    finds_tenants: bool,
     /// Whether a tenant's messages have the ids that its clients see.
-    pub(super) masks_ids: bool,
+    masks_ids: bool,
+    /// Whether to look up each message's tenant as soon as the cluster has tenants.
+    isolates_tenants: bool,
+    /// Set if this is a side queue whose messages have come from its link's queue: the session of that link.
+    pub(super) moved_from: Option<SessionSlot>,
     window: u16,
     /// The acknowledgements since the last urgent ones.
     unawaited: usize,
@@ -69,11 +73,20 @@ impl TakenLink {
             reading: None,
             finds_tenants: false,
             masks_ids: false,
+            isolates_tenants: false,
+            moved_from: None,
             window: 0,
             unawaited: 0,
             largest: 0,
         };
         taken.attach(read_at, 0).await.map(|_| taken)
+    }
+
+    /// Chooses what the records need for this plan.
+    pub(super) fn prepare_for(&mut self, plan: &LinkPlan) {
+        self.masks_ids = plan.definition.derive_keys;
+        self.finds_tenants = plan.shape.decodes || plan.reads_tenant() || self.masks_ids;
+        self.isolates_tenants = plan.isolates_tenants || !self.side_queues().is_empty();
     }
 
     async fn attach(&mut self, read_at: LogIndex, window: u16) -> Result<Vec<PacketId>, LinkLost> {
@@ -102,14 +115,26 @@ impl TakenLink {
         Ok(())
     }
 
-    fn find_tenants<'a>(&self, records: impl Iterator<Item = &'a mut Record>) {
-        if !self.finds_tenants {
+    /// Gives each record its tenant, and its first position if it has moved.
+    fn complete<'a>(&self, records: impl Iterator<Item = &'a mut Record>) {
+        if !self.finds_tenants && !self.isolates_tenants && self.moved_from.is_none() {
             return;
         }
         self.context.replica.read(|broker| {
+            let finds_tenants =
+                self.finds_tenants || (self.isolates_tenants && !broker.registry().tenants().is_empty());
             for record in records {
-                record.tenant_since =
-                    broker.tenant_since(Some(self.link.slot), &record.message.topic, record.delivery.time);
+                if self.moved_from.is_some() {
+                    side_queue::restore(record);
+                }
+                if !finds_tenants {
+                    continue;
+                }
+                record.tenant_since = broker.tenant_since(
+                    self.moved_from.or(Some(self.link.slot)),
+                    &record.message.topic,
+                    record.delivery.time,
+                );
                 let tenant = record
                     .tenant()
                     .filter(|_| self.masks_ids)
@@ -170,6 +195,7 @@ fn record(replica: &Replica, delivery: LinkDelivery, mut message: Arc<Message>) 
         is_key_judged: replica.uses_keys(),
         tenant_since: None,
         id_mask: None,
+        moved_from: None,
     }
 }
 
@@ -268,7 +294,7 @@ impl LinkSession for TakenLink {
                     }
                 })
                 .collect::<Result<_, _>>()?;
-            self.find_tenants(events.iter_mut().filter_map(|event| match event {
+            self.complete(events.iter_mut().filter_map(|event| match event {
                 SessionEvent::Record(record) => Some(record),
                 SessionEvent::Answer(_) => None,
             }));
@@ -295,7 +321,7 @@ impl LinkSession for TakenLink {
                 .ok()
                 .flatten()
                 .unwrap_or_default();
-            self.find_tenants(records.iter_mut());
+            self.complete(records.iter_mut());
             records
         })
     }
@@ -312,6 +338,10 @@ impl LinkSession for TakenLink {
         self.context.replica.read(|broker| {
             broker.receivers().notes().with_prefix(self.link.slot, prefix).take(most).collect()
         })
+    }
+
+    fn side_queues(&self) -> Vec<(String, u64)> {
+        self.context.replica.read(|broker| broker.inspect().tenants_aside(self.link.name.as_str()))
     }
 
     fn date(&self) -> Timestamp {

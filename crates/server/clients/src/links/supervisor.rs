@@ -1,14 +1,15 @@
 //! Starts and stops the tasks that run links (bridges to other systems) on this node. It sleeps while the cluster has no links.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use quartet_broker::{LinkView, LogIndex};
+use quartet_broker::{Direction, LinkView, LogIndex, side_queue_name};
 use quartet_host::{Runtime, machine};
-use quartet_link::{LinkDefinition, LinkPlan};
-use quartet_link_runner::LinkLost;
+use quartet_link::error::DefinitionError;
+use quartet_link::{LinkDefinition, LinkPlan, TargetPlan};
+use quartet_link_runner::{LinkLost, LinkProgress};
 use quartet_packet::Utf8String;
 use quartet_replica::{Status, tick};
 use tokio_util::task::AbortOnDropHandle;
@@ -36,10 +37,22 @@ pub struct Supervisor {
 #[derive(Default)]
 struct Supervised {
     /// The task that runs the link, and the link's `taken_at` log index from before that task started.
-    task: Option<(AbortOnDropHandle<Result<(), LinkLost>>, LogIndex)>,
+    task: Option<(Task, LogIndex)>,
+    /// The progress of that task.
+    progress: Weak<LinkProgress>,
+    /// The tasks of the link's side queues that have messages, by tenant. They run only beside the link's own task.
+    sides: BTreeMap<String, SideTask>,
     /// When this node began waiting for its turn to claim the link.
     waits_since: Option<Instant>,
     gave_up_at: Option<Instant>,
+}
+
+type Task = AbortOnDropHandle<Result<(), LinkLost>>;
+
+struct SideTask {
+    task: Task,
+    /// How many messages the whole link had carried when the task began.
+    carried: u64,
 }
 
 impl Supervisor {
@@ -83,44 +96,86 @@ impl Supervisor {
             let is_lost =
                 link.taken_at != *taken_before && link.runner.map(|runner| runner.origin()) != status.origin;
             match task.now_or_never() {
-                None if status.serving.is_yes() && !is_lost => return,
+                None if status.serving.is_yes() && !is_lost => {
+                    match self.check_side_queues(&link, part, status) {
+                        true => return,
+                        false => part.gave_up_at = Some(Instant::now()),
+                    }
+                }
                 Some(Ok(Ok(())) | Err(_)) => part.gave_up_at = Some(Instant::now()),
                 Some(Ok(Err(LinkLost))) | None => {}
             }
             part.task = None;
+            part.sides.clear();
         }
         let has_failed = part.gave_up_at.is_some_and(|at| at.elapsed() < FAILED_FOR);
         let since = part.waits_since.take().unwrap_or_else(Instant::now);
         match placement::wait(&link, status, self.silence, has_failed) {
             Some(wait) if since.elapsed() >= wait => {
                 let taken_before = link.taken_at;
-                part.task = self.start(link, status).map(|task| (task, taken_before));
+                let progress = self.running.begin(&link.name, LinkProgress::new(&link.name));
+                part.progress = Arc::downgrade(&progress);
+                part.task = self.start(link, progress, status).map(|task| (task, taken_before));
             }
             Some(_) => part.waits_since = Some(since),
             None => {}
         }
     }
 
-    fn start(&mut self, link: LinkView, status: &Status) -> Option<AbortOnDropHandle<Result<(), LinkLost>>> {
+    /// Keeps a task running for each side queue that has messages. Returns false if one has given up while the whole link carried
+    /// nothing: another node may then do better.
+    fn check_side_queues(&mut self, link: &LinkView, part: &mut Supervised, status: &Status) -> bool {
+        let used = self.context.replica.read(|broker| {
+            let inspector = broker.inspect();
+            let is_current = |now: LinkView| {
+                now.link.changed_at == link.link.changed_at
+                    && now.runner.map(|runner| runner.origin()) == status.origin
+            };
+            let mut all = inspector.tenants_aside(&link.name);
+            all.retain(|(_, messages)| *messages > 0);
+            let may_run = !all.is_empty() && inspector.link(&link.name).is_some_and(is_current);
+            let views = all.into_iter().filter_map(|(tenant, _)| {
+                Some((inspector.link(&side_queue_name(&link.name, &tenant))?, tenant))
+            });
+            if may_run { views.collect() } else { Vec::new() }
+        });
+        let (mut before, Some(whole)) = (std::mem::take(&mut part.sides), part.progress.upgrade()) else {
+            return true;
+        };
+        for (side, tenant) in used {
+            let carried = whole.report().carried;
+            let running = match before.remove(&tenant) {
+                Some(mut old) => match (&mut old.task).now_or_never() {
+                    None => Some(old),
+                    Some(Ok(Ok(()))) if old.carried == carried => return false,
+                    Some(_) => None,
+                },
+                None => {
+                    let progress = self.running.begin(&side.name, whole.of_side_queue(&tenant));
+                    self.start_side_queue(link.clone(), side, &tenant, progress, status)
+                        .map(|task| SideTask { task, carried })
+                }
+            };
+            part.sides.extend(running.map(|task| (tenant, task)));
+        }
+        true
+    }
+
+    fn start(&mut self, link: LinkView, progress: Arc<LinkProgress>, status: &Status) -> Option<Task> {
         let (name, stream) = (link.first_name.as_str().to_owned(), stream_name(status.cluster_id, &link));
-        let (context, running, progress) =
-            (Arc::clone(&self.context), Arc::clone(&self.running), self.running.begin(&link.name));
-        let task = async move {
-            let plan = LinkDefinition::from_json(&link.link.definition)
-                .and_then(|definition| LinkPlan::new(&link.name, definition));
+        let (context, running) = (Arc::clone(&self.context), Arc::clone(&self.running));
+        self.spawn(async move {
+            let plan = plan(&link);
             if let Some(command) =
                 context.replica.read(|broker| sparkplug::widening(broker, &link, plan.as_ref().ok()?))
             {
                 context.replica.propose_cluster(&command);
                 return Err(LinkLost);
             }
-            let added_in = link.added_in;
             let mut session = TakenLink::hold(context, link).await?;
             match plan {
-                Ok(mut plan) => {
-                    plan.added_as(&name, added_in);
-                    session.masks_ids = plan.definition.derive_keys;
-                    session.finds_tenants = plan.shape.decodes || plan.reads_tenant() || session.masks_ids;
+                Ok(plan) => {
+                    session.prepare_for(&plan);
                     running.runner(name, stream, plan, progress).run(&mut session).await
                 }
                 Err(why) => {
@@ -129,7 +184,35 @@ impl Supervisor {
                     Ok(())
                 }
             }
-        };
+        })
+    }
+
+    fn start_side_queue(
+        &mut self,
+        link: LinkView,
+        side: LinkView,
+        tenant: &str,
+        progress: Arc<LinkProgress>,
+        status: &Status,
+    ) -> Option<Task> {
+        let (plan, mut stream) = (plan(&link).ok()?, stream_name(status.cluster_id, &link));
+        // A webhook stores no position, and must see the same keys as before the move.
+        if !matches!(plan.target, TargetPlan::Http(_)) {
+            stream = format!("{stream}-{tenant}-{}", side.link.added_at.0);
+        }
+        let runner = self.running.runner(link.first_name.as_str().to_owned(), stream, plan, progress);
+        let context = Arc::clone(&self.context);
+        self.spawn(async move {
+            let mut session = TakenLink::hold(context, side).await?;
+            if runner.plan.isolation().direction == Direction::Out {
+                session.prepare_for(&runner.plan);
+                session.moved_from = Some(link.slot);
+            }
+            runner.run_side_queue(&mut session).await
+        })
+    }
+
+    fn spawn(&mut self, task: impl Future<Output = Result<(), LinkLost>> + Send + 'static) -> Option<Task> {
         if self.runtime.is_none() {
             let built = Runtime::start("links", machine::cores().div_ceil(4));
             self.runtime =
@@ -137,6 +220,12 @@ impl Supervisor {
         }
         Some(AbortOnDropHandle::new(self.runtime.as_ref()?.handle().spawn(task)))
     }
+}
+
+fn plan(link: &LinkView) -> Result<LinkPlan, DefinitionError> {
+    let mut plan = LinkPlan::new(&link.name, LinkDefinition::from_json(&link.link.definition)?)?;
+    plan.added_as(&link.first_name, link.link.added_at, link.added_in);
+    Ok(plan)
 }
 
 impl Drop for Supervisor {

@@ -42,6 +42,9 @@ function describe(link) {
       "Dead letters": link.set_aside && count(link.set_aside, "message"),
       Lost: link.lost && count(link.lost, "message"),
     }),
+    (link.side_queues ?? []).map((side) =>
+      h("p.bad", `${count(side.waiting_messages, "message")} of the tenant ${side.tenant} wait in a side queue. ${escaped(side.last_error ?? "")}`),
+    ),
     h("p.bad", link.last_loss && `Last loss: ${escaped(link.last_loss)}`),
     h(link.state === "failing" ? "p.bad" : "p.faint", link.last_error && `Last error, ${ago} ago: ${escaped(link.last_error)}`),
     operator.mayChange && actions(link),

@@ -9,7 +9,8 @@ use quartet_admin::links::{
 };
 use quartet_admin::plan::Prepare;
 use quartet_broker::{
-    Capability, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
+    Capability, Direction, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
+    side_queue_name,
 };
 use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
@@ -43,6 +44,26 @@ impl Service {
             self.replica().read(|broker| broker.inspect().link(&dead_letter_queue_name(name))),
         ))
     }
+
+    fn side_queue_to_skip(&self, link: &LinkView, tenant: &str) -> Result<LinkView, Status> {
+        // A retry would send an incoming message the wrong way.
+        if plan(link).is_none_or(|plan| plan.isolation().direction != Direction::Out) {
+            return Err(refused(
+                "this link's side queues wait for room in their tenants; see quartet tenant show",
+            ));
+        }
+        let side = self.replica().read(|broker| broker.inspect().link(&side_queue_name(&link.name, tenant)));
+        side.filter(|side| side.queued + side.inflight > 0).ok_or_else(|| {
+            refused(format!(
+                "no message of the tenant {tenant:?} waits in a side queue; see quartet link show {}",
+                link.name
+            ))
+        })
+    }
+}
+
+fn plan(link: &LinkView) -> Option<LinkPlan> {
+    LinkPlan::new(&link.name, LinkDefinition::from_json(&link.link.definition).ok()?).ok()
 }
 
 impl Perform<ListRefused> for Service {
@@ -117,9 +138,7 @@ impl Perform<RetryRefused> for Service {
         let taken = TakenLink::hold(Arc::clone(&self.handle.context), queue).await;
         let mut session =
             taken.map_err(|_| refused("another operator retries or clears them at the same time"))?;
-        let plan =
-            LinkDefinition::from_json(&link.link.definition).and_then(|read| LinkPlan::new(&name, read));
-        let retains = plan.is_ok_and(|plan| plan.retains());
+        let retains = plan(&link).is_some_and(|plan| plan.retains());
         let is_outdated = |message: &Message| retains && is_replaced(self.replica(), message);
         let (retried, stopped) = quartet_link_runner::retry(
             &mut session,
@@ -147,8 +166,11 @@ impl Prepare<ClearRefused> for Service {
 }
 
 impl Prepare<SkipMessages> for Service {
-    async fn prepare(&self, SkipMessages { name, count }: SkipMessages) -> Prepared<'_, ChangedLink> {
-        let (read_at, link, _) = self.with_refused(&name)?;
+    async fn prepare(&self, SkipMessages { name, count, tenant }: SkipMessages) -> Prepared<'_, ChangedLink> {
+        let (read_at, mut link, _) = self.with_refused(&name)?;
+        if let Some(tenant) = &tenant {
+            link = self.side_queue_to_skip(&link, tenant)?;
+        }
         check_cluster_version(self.replica(), Capability::Relay.since(), "skipped messages")?;
         let (count, mut here) = (count.unwrap_or(1), link.queued + link.inflight);
         let in_kafka =
@@ -183,7 +205,7 @@ impl Prepare<SkipMessages> for Service {
         let draft = draft(
             self.replica(),
             vec![format!("~ link {name}: it skips {count}")],
-            name.clone(),
+            link.name.as_str().to_owned(),
             (read_at, Some(link)),
             change,
         );

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quartet_admin::Perform;
 use quartet_admin::links::{LinkTest, LinkTested, TestLink};
-use quartet_broker::{Broker, Message, MessageId, PublishedBy};
+use quartet_broker::{Broker, LogIndex, Message, MessageId, PublishedBy};
 use quartet_host::thread::spawn_blocking;
 use quartet_link::message_json::MessageJson;
 use quartet_link::{LinkDefinition, LinkPlan, Record, TargetPlan};
@@ -33,6 +33,7 @@ impl Perform<TestLink> for Service {
             .map_err(|why| Status::invalid_argument(why.to_string()))?;
         plan.added_as(
             &first_name,
+            link.as_ref().map_or(LogIndex(0), |link| link.link.added_at),
             link.as_ref().map_or(self.replica().cluster_version(), |link| link.added_in),
         );
         let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;

@@ -5,7 +5,7 @@ mod edits;
 
 use quartet_admin::links::{
     ChangeLink, ChangedLink, DismissLosses, GetLink, KafkaPlace, Link, LinkAction, LinkState, Links,
-    LinksHere, ListLinks, PauseLink, PutLink, RemoveLink, ResumeLink,
+    LinksHere, ListLinks, PauseLink, PutLink, RemoveLink, ResumeLink, SideQueue,
 };
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::{Perform, everywhere};
@@ -31,7 +31,7 @@ use super::viewer::Viewer;
 use crate::backlog;
 use crate::handle::Handle;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
-use quartet_clients::links::stream_name;
+use quartet_clients::links::{side_queues, stream_name};
 use quartet_metrics::links::LinkReport;
 
 impl Perform<LinksHere> for Service {
@@ -87,10 +87,14 @@ impl Prepare<ResumeLink> for Service {
 impl Perform<DismissLosses> for Service {
     async fn perform(&self, DismissLosses { name }: DismissLosses) -> Result<ChangedLink, Status> {
         let (read_at, link) = look_up(&self.handle, &name)?;
-        let losses =
-            quartet_clients::links::losses(self.replica(), link.as_ref().ok_or_else(|| no_such_link(&name))?);
-        if losses.open().is_some() {
-            commit(self.replica(), &name, read_at, link.as_ref(), LinkChange::Note(losses.dismiss())).await?;
+        let link = link.ok_or_else(|| no_such_link(&name))?;
+        // The link comes last, because its change is also one of its side queues.
+        for view in side_queues(self.replica(), &name).into_iter().map(|(_, side)| side).chain([link]) {
+            let losses = quartet_clients::links::losses(self.replica(), &view);
+            if losses.open().is_some() {
+                commit(self.replica(), &view.name, read_at, Some(&view), LinkChange::Note(losses.dismiss()))
+                    .await?;
+            }
         }
         Ok(ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false })
     }
@@ -106,7 +110,8 @@ impl Prepare<ChangeLink> for Service {
 fn list(handle: &Handle) -> Vec<Link> {
     let status = handle.replica.status();
     let link = |report: LinkReport| {
-        let (waiting_messages, LinkReport { view, oldest, progress, losses }) = (report.waiting(), report);
+        let (waiting_messages, LinkReport { view, oldest, progress, losses, side_queues }) =
+            (report.waiting(), report);
         let state = match (progress.as_ref().map(|progress| progress.state), view.runner) {
             _ if view.link.paused => LinkState::Paused,
             (Some(RunnerState::Connecting), _) | (None, None) => LinkState::Starting,
@@ -142,9 +147,20 @@ fn list(handle: &Handle) -> Vec<Link> {
             filtered: progress.filtered,
             last_error,
             last_error_milliseconds_ago: at.map(|at| milliseconds(at.elapsed())),
+            side_queues: side_queues.into_iter().map(side_queue).collect(),
         }
     };
     handle.links.reports(&handle.replica).into_iter().map(link).collect()
+}
+
+fn side_queue((tenant, side): (String, LinkReport)) -> SideQueue {
+    SideQueue {
+        tenant,
+        waiting_messages: side.waiting(),
+        waiting_bytes: side.view.waiting_bytes,
+        oldest_milliseconds: side.oldest.map(milliseconds),
+        last_error: side.progress.and_then(|progress| progress.last_error).map(|(error, _)| error),
+    }
 }
 
 /// Drafts a change of a link. Repeating a request changes nothing.
@@ -185,9 +201,13 @@ fn change_from(
         (find(handle, name), before.is_none(), values(before.as_ref(), &change));
     let removed = before.as_ref().filter(|_| change == LinkChange::Remove);
     let has = removed.and_then(|view| {
+        let aside = replica.read(|broker| broker.inspect().waiting_aside(name));
         holdings(
             "link",
-            &[(view.queued + view.inflight, "waiting message"), (view.dead_letters, "refused message")],
+            &[
+                (view.queued + view.inflight + aside, "waiting message"),
+                (view.dead_letters, "refused message"),
+            ],
         )
     });
     let lines = differences(&format!("link {name}"), &old, &new);

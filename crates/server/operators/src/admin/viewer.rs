@@ -52,7 +52,12 @@ impl Viewer {
 
     /// Removes the errors of links if any payload is hidden from the operator. An error may quote a payload, and does not name its topic.
     pub(super) fn hide_errors(&self, links: &mut [Link]) {
-        let mut errors = links.iter_mut().filter_map(|link| link.last_error.as_mut()).peekable();
+        let mut errors = links
+            .iter_mut()
+            .flat_map(|Link { last_error, side_queues, .. }| {
+                side_queues.iter_mut().map(|side| &mut side.last_error).chain([last_error]).flatten()
+            })
+            .peekable();
         if errors.peek().is_none()
             || self.login.is_none()
             || !self.replica.read(|broker| broker.settings().hide_denied_payloads)

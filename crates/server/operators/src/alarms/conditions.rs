@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_admin::backlog::Backlog;
-use quartet_broker::{Capability, SETTINGS, Settings};
-use quartet_link_runner::RunnerState;
+use quartet_broker::{Capability, Direction, SETTINGS, Settings};
+use quartet_metrics::links::LinkReport;
 use quartet_replica::{ENTRIES_MISSING, MAX_CLOCK_SKEW, Status};
 
 use crate::backlog::receiver;
@@ -81,24 +81,35 @@ pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Ala
         let remedy = "see to that server, and to authentication.jwt.authority";
         alarms.push(Alarm::new(AlarmKind::LoginServerDown, "authentication.jwt.jwks_url", cause, remedy));
     }
-    for link in handle.links.reports(&handle.replica) {
-        if !link.view.link.paused
-            && link.progress.is_some_and(|progress| progress.state == RunnerState::Failing)
-        {
-            let name = link.view.name.as_str();
-            let cause = format!("the link {name} fails and tries again");
-            alarms.push(Alarm::new(
-                AlarmKind::LinkFails,
-                name,
-                cause,
-                format!("quartet link show {name} says why"),
-            ));
-        }
-    }
+    alarms.extend(
+        handle.links.reports(&handle.replica).iter().filter_map(|link| of_failing_link(handle, link)),
+    );
     if handle.life.is_leaving() {
         alarms.push(Alarm::new(AlarmKind::Stopping, "", "it was asked to stop", "start it again afterwards"));
     }
     alarms
+}
+
+/// A side queue that waits for room in its tenant does not count: the alarms and notices of that limit report it.
+fn of_failing_link(handle: &Handle, link: &LinkReport) -> Option<Alarm> {
+    let name = link.view.name.as_str();
+    let goes_out = || {
+        let isolation = handle.replica.read(|broker| broker.receivers().isolation(link.view.slot));
+        isolation.is_some_and(|isolation| isolation.direction == Direction::Out)
+    };
+    let failing =
+        Vec::from_iter(link.side_queues.iter().filter(|(_, side)| side.fails()).map(|(tenant, _)| tenant));
+    let whose = match failing[..] {
+        _ if link.view.link.paused => return None,
+        _ if link.fails() => String::new(),
+        [only] if goes_out() => format!(" for the tenant {only}"),
+        [first, ref others @ ..] if goes_out() => {
+            format!(" for the tenant {first} and {} more", others.len())
+        }
+        _ => return None,
+    };
+    let cause = format!("the link {name} fails{whose} and tries again");
+    Some(Alarm::new(AlarmKind::LinkFails, name, cause, format!("quartet link show {name} says why")))
 }
 
 /// The cluster-wide alarm that space for queued messages is running out.

@@ -50,11 +50,12 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
     })
 }
 
-/// Warns if the operator's links and work queues can take the part of the budget that the tenants' quotas promise.
+/// Warns if the operator's links, work queues and sessions can take the part of the budget that the tenants' quotas promise.
 fn uncovered(broker: &Broker) -> Option<Alarm> {
     let (budget, all) = (broker.ledger().usage().budget?, broker.filled_by_tenants());
     let room = (budget - budget / (LEFT_FOR_OTHERS + 1))
-        .checked_sub(broker.registry().tenants().sum_of(Quota::StoredBytes)?)?;
+        .checked_sub(broker.registry().tenants().sum_of(Quota::StoredBytes)?)?
+        .saturating_sub(broker.most_aside_for_a_tenant());
     let sum = all.iter().map(|one| one.limit).fold(0, u64::saturating_add);
     let largest = &all.iter().max_by_key(|one| one.limit).filter(|_| sum > room)?.receiver;
     let cause = format!(

@@ -1,5 +1,7 @@
 //! Lists and shows tenants.
 
+use std::collections::BTreeMap;
+
 use quartet_admin::Perform;
 use quartet_admin::sessions::page_size;
 use quartet_admin::tenants::{
@@ -17,7 +19,7 @@ impl Perform<ListTenants> for Service {
         let search = search.to_lowercase();
         let Page { items, next } =
             scan::fill(self.replica(), from, page_size(limit), move |broker, from, most| {
-                let links = broker.filled_by_tenants();
+                let links = broker.bytes_in_links();
                 let mut later = broker.registry().tenants().after(from);
                 let step = Vec::from_iter(later.by_ref().take(most));
                 let found = step.iter().filter(|tenant| {
@@ -65,13 +67,12 @@ impl Perform<TenantTrafficHere> for Service {
 
 impl Service {
     pub(super) fn tenant(&self, name: &str) -> Result<Tenant, Status> {
-        self.replica().read(|broker| {
-            named(broker, name).map(|tenant| shown(broker, &tenant, &broker.filled_by_tenants()))
-        })
+        self.replica()
+            .read(|broker| named(broker, name).map(|tenant| shown(broker, &tenant, &broker.bytes_in_links())))
     }
 }
 
-fn shown(broker: &Broker, tenant: &state::Tenant, links: &[state::FilledByTenants]) -> Tenant {
+fn shown(broker: &Broker, tenant: &state::Tenant, links: &BTreeMap<state::TenantId, u64>) -> Tenant {
     let used = broker.tenant_use(tenant);
     let of = |quota| QuotaUse { used: used.of(quota).unwrap_or_default(), quota: tenant.quota(quota) };
     Tenant {
@@ -92,6 +93,6 @@ fn shown(broker: &Broker, tenant: &state::Tenant, links: &[state::FilledByTenant
         traffic: None,
         subscriptions: of(Quota::Subscriptions),
         qos0_bytes: tenant.quota(Quota::Qos0Bytes),
-        link_bytes: links.iter().filter(|link| link.owner == Some(tenant.id)).map(|link| link.bytes).sum(),
+        link_bytes: links.get(&tenant.id).copied().unwrap_or(0),
     }
 }

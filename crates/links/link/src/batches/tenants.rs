@@ -1,0 +1,175 @@
+//! Decides when one tenant's records move to its side queue, so that they hold up no other tenant.
+//!
+//! That happens where the link would otherwise wait, or end a round of its search in vain. The link does not try to find out whether the
+//! tenant or the target is at fault: a needless move costs one more write, and the side queue has the same rules for retries.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::{Answer, BatchStep, Batches, Disposition, State};
+use crate::Record;
+
+/// How long a tenant's records may hold up the others. It doubles with each tenant that moves before any record is written, since the
+/// target is then probably down for all.
+const HOLD: Duration = Duration::from_secs(1);
+const DOUBLINGS: u32 = 3;
+
+/// The side queues of the link.
+#[derive(Debug, Default)]
+pub(super) struct Tenants {
+    /// The most side queues that may have messages at once.
+    most: usize,
+    with_side_queue: BTreeSet<String>,
+    /// The tenants whose side queue has messages. Their later records must follow those.
+    waiting: BTreeSet<String>,
+}
+
+/// The failures since a record was last written or moved.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Trouble {
+    since: Option<Duration>,
+    /// The number of tenants that have moved since a record was last written.
+    moves: u32,
+    suspect: Option<Suspect>,
+    /// Up to this position, a batch has the records of only one tenant.
+    divided: u64,
+    /// Whether the last failure is no reason to move: nobody waits behind it, or a smaller batch may pass.
+    pub(super) is_harmless: bool,
+}
+
+/// Whose records the target has last rejected as a whole.
+#[derive(Clone, Debug)]
+enum Suspect {
+    Tenant(String),
+    Nobody,
+    /// Those of several tenants, up to this position.
+    Several(u64),
+}
+
+impl Suspect {
+    fn of(record: &Record) -> Self {
+        record.tenant().map_or(Self::Nobody, |name| Self::Tenant(name.to_owned()))
+    }
+}
+
+impl Tenants {
+    pub(super) fn has_side_queue(&self, record: &Record) -> bool {
+        record.tenant().is_some_and(|name| self.with_side_queue.contains(name))
+    }
+
+    pub(super) fn waits(&self, record: &Record) -> bool {
+        !self.waiting.is_empty() && record.tenant().is_some_and(|name| self.waiting.contains(name))
+    }
+}
+
+impl Trouble {
+    /// How many of these records may form a batch.
+    pub(super) fn of_one_tenant<'a>(&self, mut records: impl ExactSizeIterator<Item = &'a Record>) -> usize {
+        let count = records.len();
+        match records.next().filter(|first| first.position() <= self.divided) {
+            Some(first) => 1 + records.take_while(|record| record.tenant() == first.tenant()).count(),
+            None => count,
+        }
+    }
+}
+
+impl Batches {
+    /// Says which tenants have a side queue, with how many messages, and how many side queues may have messages at once. Call this only
+    /// while no `MoveAside` step is due, or a record could overtake the ones of that step.
+    pub fn set_side_queues(&mut self, sides: Vec<(String, u64)>, most: usize) {
+        let waiting =
+            sides.iter().filter(|(_, messages)| *messages > 0).map(|(name, _)| name.clone()).collect();
+        let with_side_queue = sides.into_iter().map(|(name, _)| name).collect();
+        self.tenants = Tenants { most, with_side_queue, waiting };
+    }
+
+    /// Reports that the records of the `MoveAside` step are committed to the log.
+    pub fn moved(&mut self) {
+        for pending in self.pending.iter_mut().filter(|pending| pending.state == State::Moving) {
+            pending.state = State::Moved;
+        }
+    }
+
+    pub(super) fn next_move(&self) -> Option<BatchStep> {
+        if self.tenants.waiting.is_empty() {
+            return None;
+        }
+        let moving = self.pending.iter().filter(|pending| pending.state == State::Moving);
+        let records = Vec::from_iter(moving.map(|pending| pending.record.clone()));
+        (!records.is_empty()).then_some(BatchStep::MoveAside(records))
+    }
+
+    pub(super) fn note_trouble(&mut self, answer: &Answer, took: Duration) {
+        if self.tenants.most == 0 {
+            return;
+        }
+        let suspect = match answer {
+            Answer::Whole(count, _) => {
+                let batch =
+                    Vec::from_iter(self.sent.iter().take(*count).map(|place| &self.list()[*place].record));
+                match batch[..] {
+                    [first, .., last] if batch.iter().any(|record| record.tenant() != first.tenant()) => {
+                        Some(Suspect::Several(last.position()))
+                    }
+                    _ => batch.first().copied().map(Suspect::of),
+                }
+            }
+            Answer::Each(all)
+                if !all.contains(&Disposition::Written)
+                    && all.iter().any(|one| matches!(one, Disposition::Rejected(_))) =>
+            {
+                None
+            }
+            Answer::Each(all) if !all.contains(&Disposition::Written) => return,
+            Answer::Each(_) | Answer::Partly => {
+                self.history.trouble =
+                    Trouble { divided: self.history.trouble.divided, ..Trouble::default() };
+                return;
+            }
+        };
+        let (now, trouble) = (self.history.patience.now, &mut self.history.trouble);
+        trouble.since.get_or_insert(now.saturating_sub(took));
+        (trouble.suspect, trouble.is_harmless) = (suspect, false);
+    }
+
+    /// If `step` would hold up the other tenants for too long, returns a shorter wait in its place. After that wait the failing tenant's
+    /// records move, or the batch is divided by tenant.
+    pub(super) fn spare_other_tenants(&mut self, step: &BatchStep) -> Option<BatchStep> {
+        let (pause, why) = match step {
+            BatchStep::Postpone(pause, why) => (*pause, why.clone()),
+            BatchStep::Fail(stall) => (self.wait(), stall.to_string()),
+            _ => return None,
+        };
+        let Trouble { since, moves, ref suspect, is_harmless, .. } = self.history.trouble;
+        let left = (since? + HOLD * (1 << moves.min(DOUBLINGS))).saturating_sub(self.history.patience.now);
+        if is_harmless || pause < left || self.tenants.waiting.len() >= self.tenants.most {
+            return None;
+        }
+        let first = || {
+            self.pending
+                .iter()
+                .find(|pending| pending.state == State::Fresh)
+                .map(|pending| Suspect::of(&pending.record))
+        };
+        // A search fails for its first record. The last one may have been a probe.
+        let is_search = matches!(step, BatchStep::Fail(_)) && self.history.search.is_round_over();
+        match suspect.clone().filter(|_| !is_search).or_else(first)? {
+            Suspect::Nobody => return None,
+            Suspect::Several(last) => self.history.trouble.divided = last,
+            Suspect::Tenant(name) => self.move_tenant(name),
+        }
+        self.history.search.end_round();
+        self.history.next_batch();
+        Some(BatchStep::Postpone(left, why))
+    }
+
+    fn move_tenant(&mut self, name: String) {
+        let own = self.pending.iter_mut().filter(|pending| pending.record.tenant() == Some(&name));
+        own.filter(|pending| pending.state == State::Fresh).for_each(|pending| pending.state = State::Moving);
+        self.ahead.clear();
+        self.tenants.waiting.insert(name);
+        self.history.patience.end_run();
+        let Trouble { moves, divided, .. } = self.history.trouble;
+        self.history.trouble = Trouble { moves: moves + 1, divided, ..Trouble::default() };
+    }
+}

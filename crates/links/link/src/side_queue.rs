@@ -1,0 +1,53 @@
+//! The messages in a link's side queues, where those of one tenant wait while the link goes on (`broker/receivers/link/isolation.rs`).
+
+use quartet_broker::{Message, RelaySink, RelaySource, RelayStep, Timestamp};
+use quartet_packet::PublishProperty;
+
+use crate::Record;
+
+/// The last user property of a message that has left its link's queue: its position there, and its whole Message Expiry Interval. The
+/// target then sees the same position and idempotency key as at the first try.
+const ORIGIN: &str = "quartet.origin";
+
+/// The step that moves a record from its link's queue to the side queue of its tenant.
+#[must_use]
+pub fn move_aside(record: &Record, now: Timestamp) -> RelayStep {
+    let interval = record.message.message_expiry.map(|seconds| seconds.to_string()).unwrap_or_default();
+    let origin = format!("{} {interval}", record.position());
+    let message = Message {
+        properties: record.message.properties.with_user_properties(&[(ORIGIN, &origin)]),
+        message_expiry: record.seconds_left(now),
+        ..Message::clone(&record.message)
+    };
+    RelayStep {
+        source: RelaySource::Position(record.position()),
+        sink: RelaySink::SideQueue(record.delivery.time),
+        messages: vec![message],
+    }
+}
+
+/// Turns a record that [`move_aside`] has moved back into what it was in its link.
+pub fn restore(record: &mut Record) {
+    let properties = &record.message.properties;
+    let Some(origin) = properties.last_user_property(ORIGIN) else { return };
+    let Some((position, interval)) = origin.as_str().split_once(' ') else { return };
+    // A publisher may have used the same name.
+    let is_origin =
+        |property: &_| matches!(property, PublishProperty::UserProperty(name, _) if name.as_str() == ORIGIN);
+    let mut later = properties.iter().filter(is_origin).count();
+    let properties = properties.without_user_properties(|name| {
+        later -= usize::from(name == ORIGIN);
+        name == ORIGIN && later == 0
+    });
+    record.moved_from = position.parse().ok();
+    record.message =
+        Message { properties, message_expiry: interval.parse().ok(), ..Message::clone(&record.message) }
+            .into();
+}
+
+/// The step that publishes a record which its tenant could not take in.
+#[must_use]
+pub fn publish(record: &Record, now: Timestamp) -> RelayStep {
+    let message = Message { message_expiry: record.seconds_left(now), ..Message::clone(&record.message) };
+    RelayStep { messages: vec![message], ..RelaySource::Message(record.delivery.packet_id).into() }
+}
