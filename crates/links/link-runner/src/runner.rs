@@ -107,7 +107,8 @@ impl Runner {
     async fn keep_trying(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
         let usual = if session.note(VERSION_NOTE).is_empty() { Duration::ZERO } else { USUAL_PATIENCE };
         let mark = read_note(&session.note(SEARCH_NOTE)).unwrap_or_default();
-        let batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
+        let mut batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
+        batches.time_to_finish = self.plan.time_to_finish();
         let (mut wait, mut worked_at, mut history) =
             (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
         while worked_at.elapsed() < HAND_OVER_AFTER {

@@ -15,6 +15,9 @@ use crate::{Hint, Refusal, Rejection};
 /// The pause before a record that has failed alone is sent again.
 const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 
+/// The pause before a batch that has timed out is sent once more.
+const LATE_BATCH_PAUSE: Duration = Duration::from_secs(1);
+
 /// Only this many failing records in a row get all their tries, with pauses. The target has then had that time to recover.
 const PAUSED_RECORDS: usize = 8;
 
@@ -119,6 +122,10 @@ impl Batches {
         self.history.trouble.is_harmless = rejection.is_timeout && count > 1;
         // The records after `last` were not tried, so they do not belong to the batch that is repeated.
         self.history.until = self.history.until.min(last);
+        if !rejection.is_timeout && self.history.size.falls_back(count) {
+            self.pause = rejection.hint.wait();
+            return self.history.next_batch();
+        }
         let (has_shrunk, history) = (rejection.is_timeout && self.timed_out(count), &mut self.history);
         match history.patience.rejected(positions, &topics, &rejection) {
             Verdict::Wait(pause, why) => {
@@ -141,10 +148,12 @@ impl Batches {
             self.due = Some(BatchStep::Fail(Stall::BatchRejected { answer: rejection.answer }));
         } else if count == 1 {
             self.rejected_alone(first, rejection);
-        } else if !rejection.is_timeout {
+        } else if rejection.is_timeout {
+            self.pause = LATE_BATCH_PAUSE;
+        } else {
             history.next_batch();
             history.divided = history.divided.max(last);
-            history.size.limit = if hint.is_outage() { 1 } else { count / 2 };
+            history.size.rejected(count, hint.is_outage());
         }
     }
 
@@ -167,8 +176,13 @@ impl Batches {
     /// Returns whether the next batch is smaller. A server without transactions may have completed the batch after all, so it first sees
     /// the same idempotency key once more.
     fn timed_out(&mut self, count: usize) -> bool {
-        self.history.timeouts += 1;
-        if !self.is_ordered && self.history.timeouts < 2 {
+        let history = &mut self.history;
+        if history.timeouts == 0 {
+            history.timed_out_at = history.patience.now;
+        }
+        history.timeouts += 1;
+        let may_finish = count > 1 && history.patience.now < history.timed_out_at + history.time_to_finish;
+        if !self.is_ordered && (history.timeouts < 2 || may_finish) {
             return false;
         }
         self.history.size.timed_out(count);
@@ -181,7 +195,7 @@ impl Batches {
     fn rejected_alone(&mut self, position: u64, rejection: Rejection) {
         let (history, hint) = (&mut self.history, rejection.hint);
         let is_last = history.search.has_last_try(position);
-        history.size.limit = 1;
+        history.size.rejected_alone();
         let tries = match is_last {
             true => hint.last_tries(),
             // With transactions the next record is rolled back, so it cannot overtake this one.

@@ -21,6 +21,10 @@ pub struct BatchHistory {
     /// How often in a row the current batch has failed, and how many of these failures were time-outs.
     pub(super) failures: u32,
     pub(super) timeouts: u32,
+    /// When the current batch first timed out.
+    pub(super) timed_out_at: Duration,
+    /// How long a batch is repeated unchanged after that.
+    pub time_to_finish: Duration,
     /// The last position of the batch that is being divided. Its parts are not repeated.
     pub(super) divided: u64,
     /// The likely cause of the last failure. `None` if nothing has failed since the last commit.

@@ -12,22 +12,32 @@ const PASSES_TO_GROW: u32 = 32;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BatchSize {
     pub(super) limit: usize,
-    /// Half of the batch that has last timed out. `limit` doubles with each success until it gets here.
+    /// Half of the batch that has last failed. `limit` doubles with each success until it gets here.
     ceiling: usize,
+    /// The ceiling that holds again if a single record is rejected, since the size was then not the cause.
+    proven_ceiling: usize,
+    /// The largest batch that has passed under the ceiling.
+    largest: usize,
     passes: u32,
 }
 
 impl Default for BatchSize {
     fn default() -> Self {
-        Self { limit: usize::MAX, ceiling: usize::MAX, passes: 0 }
+        Self::below(usize::MAX, usize::MAX)
     }
 }
 
 impl BatchSize {
+    fn below(limit: usize, ceiling: usize) -> Self {
+        Self { limit, ceiling, proven_ceiling: ceiling, largest: 0, passes: 0 }
+    }
+
     pub(super) fn passed(&mut self, count: usize, took: Duration) {
+        self.largest = self.largest.max(count);
         self.passes += u32::from(count >= self.ceiling);
         if self.passes == PASSES_TO_GROW {
             (self.ceiling, self.passes) = (self.ceiling + self.ceiling.div_ceil(4), 0);
+            self.proven_ceiling = self.proven_ceiling.max(self.ceiling);
         }
         self.limit =
             if took > SLOW { count / 2 } else { self.limit.saturating_mul(2) }.clamp(1, self.ceiling);
@@ -35,6 +45,25 @@ impl BatchSize {
 
     /// If a single record has timed out, the size was not the cause, and none is remembered.
     pub(super) fn timed_out(&mut self, count: usize) {
-        *self = Self { limit: 1, ceiling: if count > 1 { count / 2 } else { usize::MAX }, passes: 0 };
+        *self = Self::below(1, if count > 1 { count / 2 } else { usize::MAX });
+    }
+
+    /// A batch of several records has used up its tries. Gateways refuse large requests with any status, so its size is a suspect.
+    pub(super) fn rejected(&mut self, count: usize, is_outage: bool) {
+        let limit = if is_outage { 1 } else { count / 2 };
+        *self = Self { proven_ceiling: self.proven_ceiling, ..Self::below(limit, count / 2) };
+    }
+
+    pub(super) fn rejected_alone(&mut self) {
+        (self.limit, self.ceiling) = (1, self.proven_ceiling);
+    }
+
+    /// If a rejected batch was only a try at a larger size, returns to the size that has passed. Such a try is worth no wait.
+    pub(super) fn falls_back(&mut self, count: usize) -> bool {
+        let has_grown = self.ceiling < usize::MAX && (1..count).contains(&self.largest);
+        if has_grown {
+            (self.limit, self.ceiling, self.passes) = (self.largest, self.largest, 0);
+        }
+        has_grown
     }
 }
