@@ -13,6 +13,7 @@ mod postgresql;
 mod postgresql_tables;
 mod server;
 mod services;
+mod side_queues;
 mod sparkplug;
 mod stage;
 mod tenants;

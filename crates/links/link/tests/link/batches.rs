@@ -79,6 +79,7 @@ impl Trial {
                     self.requests.push(positions);
                 }
                 BatchStep::Undo => staged.clear(),
+                BatchStep::MoveAside(_) => unreachable!("this link has no tenants"),
                 BatchStep::DeadLetter(records) => {
                     self.dead_letters.extend(records.iter().map(|(record, _)| record.position()));
                     batches.dead_letter();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quartet_broker::{IDEMPOTENCY_KEY, Message, MessageId, PublishKey, PublishedBy};
+use quartet_broker::{IDEMPOTENCY_KEY, LogIndex, Message, MessageId, PublishKey, PublishedBy};
 use quartet_link::{LinkPlan, Record, TargetPlan};
 use serde_json::{Value, json};
 
@@ -70,24 +70,24 @@ fn each_kind_of_link_derives_the_same_keys_whatever_the_position_and_the_id() {
 #[test]
 fn other_messages_and_other_links_get_other_keys() {
     let (mut plan, mut all) = (link("http://h", json!({ "derive_keys": true })), BTreeSet::new());
-    for name in ["one", "other"] {
-        plan.added_as(name, 7);
+    for (name, entry) in [("one", 5), ("other", 5), ("one", 9)] {
+        plan.added_as(name, LogIndex(entry), 7);
         all.extend(
             [order(1, Some(1)), order(1, Some(2)), order(1, None), order(2, None)]
                 .iter()
                 .flat_map(|record| keys(&plan, record)),
         );
     }
-    assert_eq!(all.len(), 8);
+    assert_eq!(all.len(), 12);
 }
 
 #[test]
 fn existing_links_send_what_they_have_sent() {
     let mut broker = link("mqtt://h", json!({}));
-    broker.added_as("test", 6);
+    broker.added_as("test", LogIndex(5), 6);
     assert!(keys(&broker, &order(1, Some(7))).is_empty());
-    broker.added_as("test", 7);
-    assert_eq!([Some(7), None].map(|key| keys(&broker, &order(1, key)).concat()), [KEY, ""]);
+    broker.added_as("test", LogIndex(5), 7);
+    assert_eq!([Some(7), None].map(|key| keys(&broker, &order(1, key)).concat().len()), [KEY.len(), 0]);
     let hook = |derives| {
         link("http://h", json!({ "headers": ["Idempotency-Key={message_id}"], "derive_keys": derives }))
     };

@@ -11,6 +11,7 @@ mod outputs;
 mod patience;
 mod plant;
 mod progress;
+mod side_queues;
 mod tenants;
 mod values;
 

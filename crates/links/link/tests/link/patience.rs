@@ -56,6 +56,7 @@ fn run(
                 BatchStep::Commit { .. } => _ = batches.committed(),
                 BatchStep::Postpone(pause, _) => outcome.took += pause,
                 BatchStep::Doubt => batches.no_later_message(),
+                BatchStep::MoveAside(_) => unreachable!("this link has no tenants"),
                 BatchStep::Undo | BatchStep::Wait | BatchStep::Fail(_) => break,
             }
         }

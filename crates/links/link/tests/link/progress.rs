@@ -22,9 +22,9 @@ const BASE_TRIES: usize = 40;
 const WINDOW: usize = 40;
 
 const STATUSES: [u16; 7] = [400, 413, 500, 503, 504, 429, NO_ANSWER];
-const NO_ANSWER: u16 = 1;
+pub(crate) const NO_ANSWER: u16 = 1;
 
-fn rejection(status: u16) -> Rejection {
+pub(crate) fn rejection(status: u16) -> Rejection {
     let plain = match status {
         NO_ANSWER => return Rejection::new(Hint::Busy(Duration::ZERO), "no answer"),
         413 => Rejection::new(Hint::Message, "too large"),
@@ -42,7 +42,7 @@ struct Target {
     /// Whether it names the bad rows of a batch, as PostgreSQL does.
     tells_each: bool,
     status_of_bad: u16,
-    /// Larger batches time out, with this status.
+    /// Larger batches fail with this status.
     capacity: (usize, u16),
     /// The requests that fail, and their status.
     outage: (std::ops::Range<usize>, u16),
@@ -131,7 +131,9 @@ impl Link {
             match batches.next_step() {
                 BatchStep::Stage(records) => {
                     self.allowed = self.allowed.checked_sub(1).ok_or("a good message waits too long")?;
-                    is_waiting = records.len() <= target.capacity.0;
+                    // Only a time-out shows that a smaller batch may pass. After any other answer the target gets its patience first.
+                    is_waiting =
+                        records.len() <= target.capacity.0 || ![504, NO_ANSWER].contains(&target.capacity.1);
                     let (answer, took) = self.stage(target, &records);
                     if matches!(answer, Answer::Each(_)) {
                         staged.extend(records.iter().filter(|record| !is_bad(record)).map(Record::position));
@@ -144,6 +146,7 @@ impl Link {
                     }
                 }
                 BatchStep::Undo => staged.clear(),
+                BatchStep::MoveAside(_) => return Err("a message moves although there are no tenants"),
                 BatchStep::DeadLetter(records) => {
                     records
                         .iter()
@@ -191,7 +194,7 @@ fn history(seed: u64) -> Result<(), String> {
         has_transactions: kind > 0,
         tells_each: kind > 1,
         status_of_bad: STATUSES[below(7)],
-        capacity: (1 + below(40), [504, NO_ANSWER][below(2)]),
+        capacity: (1 + below(40), [504, NO_ANSWER, 413, 500, 503][below(5)]),
         outage: (start..start + below(2) * below(800), [400, 500, 503, 504, 429, NO_ANSWER][below(6)]),
     };
     let (patience, batch, mut link) =
@@ -253,4 +256,52 @@ fn size_that_has_passed_is_remembered() {
         link.timeouts,
         link.requests
     );
+}
+
+#[test]
+fn gateway_that_refuses_large_batches_costs_the_patience_only_once() {
+    for status in [413, 500, 503, 429] {
+        let target = Target {
+            has_transactions: false,
+            tells_each: false,
+            status_of_bad: 400,
+            capacity: (6, status),
+            outage: (0..0, 500),
+        };
+        let mut link = Link { allowed: 400, ..Link::default() };
+        (0..3000).for_each(|_| link.publish("good"));
+        let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
+        while !link.good.is_empty() {
+            let mut batches = Batches::new(None, Default::default(), history, 20);
+            assert_eq!(link.attempt(&target, &mut batches), Ok(()));
+            history = batches.into_history();
+        }
+        assert!(
+            link.now < Duration::from_mins(20) && link.requests < 900,
+            "{status}: {:?}, {}",
+            link.now,
+            link.requests
+        );
+    }
+}
+
+#[test]
+fn lines_that_have_timed_out_keep_their_batch_while_the_server_may_finish_it() {
+    let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
+    history.time_to_finish = Duration::from_secs(60);
+    let mut batches = Batches::new(None, Default::default(), history, 20);
+    (1..=20).for_each(|position| batches.push(record_on("a/b", position, "good")));
+    let mut now = Duration::ZERO;
+    loop {
+        match batches.next_step() {
+            BatchStep::Stage(records) if records.len() < 20 => break,
+            BatchStep::Stage(_) => {
+                batches.set_time(now);
+                batches.staged(Answer::Whole(20, rejection(504)), Duration::ZERO);
+            }
+            BatchStep::Postpone(pause, _) => now += pause,
+            other => panic!("{other:?}"),
+        }
+    }
+    assert!((60..90).contains(&now.as_secs()), "{now:?}");
 }

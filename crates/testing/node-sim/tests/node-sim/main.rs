@@ -11,6 +11,7 @@ mod holds;
 mod lagging_nodes;
 mod leaders;
 mod linearizable;
+mod neighbours;
 mod pauses;
 mod qos0;
 mod returning;
