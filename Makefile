@@ -26,7 +26,7 @@ endif
 TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint proto fix \
   test test-all test-long test-kubernetes test-install test-arm64 check-mac \
   bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-tenants bench-bounds \
-  chaos-table screenshots clean
+  bench-neighbours chaos-table screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -172,6 +172,9 @@ bench-bystander: $(MEASURED) ## How long a client waits beside heavy ones, and o
 
 bench-tenants: $(MEASURED) ## 10,000 tenants beside none (docs/measurements.md)
 	@benches/tenants.py $(QUARTET) $(ARGS)
+
+bench-neighbours: $(MEASURED) ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
+	@benches/neighbours.py $(QUARTET) $(ARGS)
 
 bench-bounds: setup-tests $(MEASURED) ## Rates and times under attack, load and faults, each beside its bound (docs/bench.md)
 	@QUARTET_BIN=$(abspath $(QUARTET)) benches/bounds.sh $(ARGS)
