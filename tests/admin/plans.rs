@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Connect, LIMIT, Version, http, story, until};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 
 use super::apply::{apply, one_node};
 use crate::security::users::Plant;
@@ -278,6 +280,44 @@ fn command_shows_its_plan_in_a_dry_run_and_by_default_goes_through_with_a_warnin
             .stderr;
         ensure!(warned.contains("batch = 7") && warned.contains("where = \"true\""), "{warned}");
         ensure!(survivors(&plant).await? == STORED - 10);
+        Ok(())
+    })
+}
+
+/// The losses of a plan: cause, messages, and whether that needs force.
+async fn losses(plant: &Plant, request: &str, body: Value) -> Result<Value> {
+    let plan = plant.plan(request, body).await?;
+    let all = plan["losses"].as_array().context("losses")?.iter();
+    Ok(all.map(|it| json!([it["cause"], it["messages"], it["needs_force"]])).collect())
+}
+
+#[test]
+fn plan_counts_what_a_link_sends_at_qos_0() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        let found = losses(&plant, "PATCH links/l?", json!({ "maximum_qos": 0 })).await?;
+        ensure!(found == json!([["downgraded", 10, true]]), "{found}");
+        ensure!(losses(&plant, "PATCH links/l?", json!({ "maximum_qos": 1 })).await? == json!([]));
+        Ok(())
+    })
+}
+
+#[test]
+fn plan_counts_the_messages_of_a_bridge_that_are_all_in_flight() -> Result<()> {
+    story(LIMIT, async {
+        // The remote broker accepts the connection, and acknowledges nothing.
+        let (plant, remote) = (one_node().await?, TcpListener::bind("127.0.0.1:0").await?);
+        plant.run(&format!("link add b --filter b/# --to mqtt://{}", remote.local_addr()?)).await?;
+        let (mut bridge, _) = remote.accept().await?;
+        bridge.read_u8().await?;
+        bridge.write_all(&[0x20, 3, 0, 0, 0]).await?;
+        plant.connect(0, &Connect::clean(Version::V5, "")).await?.publish("b/1", "in flight", 1, 1).await?;
+        let mut sent = Vec::new();
+        while !sent.ends_with(b"in flight") {
+            sent.push(bridge.read_u8().await?);
+        }
+        let found = losses(&plant, "PATCH links/b?", json!({ "remote_prefix": "x/" })).await?;
+        ensure!(found == json!([["redirected", 1, false]]), "{found}");
         Ok(())
     })
 }

@@ -18,6 +18,8 @@ pub enum Cause {
     Shortened,
     /// Their link publishes them under other topics, which may have no subscriber.
     Redirected,
+    /// Their link sends them at QoS 0, so nobody acknowledges or keeps them.
+    Downgraded,
     /// Their session ends with its connection, which the change closes.
     Disconnected,
     /// Their client may no longer receive them.

@@ -100,6 +100,7 @@ fn needs_force(cause: Cause, effect: Effect, is_strict: bool) -> bool {
         Cause::Disconnected
         | Cause::Shortened
         | Cause::Redirected
+        | Cause::Downgraded
         | Cause::Characters
         | Cause::Unchecked
         | Cause::Skipped => is_strict,

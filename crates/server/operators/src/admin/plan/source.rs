@@ -19,16 +19,21 @@ pub(super) struct NodeSource {
 }
 
 impl NodeSource {
-    /// The waiting messages of a link that gets other MQTT topics. Nobody refuses a message for a mistyped topic, as a database would.
+    /// The waiting messages of a link that gets other MQTT topics, or QoS 0. Nobody refuses a message for a mistyped topic, as a database
+    /// would.
     pub(super) fn redirected(&self, link: &str, change: &LinkChange) -> Option<MessageLoss> {
         let LinkChange::Define { definition, .. } = change else { return None };
-        let view = self.read(|broker| broker.inspect().link(link)).filter(|view| view.queued > 0)?;
-        let [old, new] = [&view.link.definition, definition].map(|text| {
-            LinkDefinition::from_json(text).ok().map(|it| [it.topic, it.local_prefix, it.remote_prefix])
-        });
-        (old != new).then(|| {
-            MessageLoss::new(Receiver::of_link(link), Cause::Redirected, view.queued + view.inflight)
-        })
+        let view = self.read(|broker| broker.inspect().link(link))?;
+        let waiting = Some(view.queued + view.inflight).filter(|waiting| *waiting > 0)?;
+        let (old, new) = (
+            LinkDefinition::from_json(&view.link.definition).ok()?,
+            LinkDefinition::from_json(definition).ok()?,
+        );
+        let [before, after] = [&old, &new].map(|it| [&it.topic, &it.local_prefix, &it.remote_prefix]);
+        let is_downgraded = new.maximum_qos == Some(0) && old.maximum_qos != Some(0);
+        let cause =
+            (before != after).then_some(Cause::Redirected).or(is_downgraded.then_some(Cause::Downgraded))?;
+        Some(MessageLoss::new(Receiver::of_link(link), cause, waiting))
     }
 
     /// The name and the stored bytes of the first tenant whose quota is lowered below them.

@@ -119,8 +119,13 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
             "redirected",
             "gives other topics to",
             Some(
-                "without a subscriber there they are lost, so undoing it saves them only while the link is paused or failing",
+                "without a subscriber there they are lost, so undoing it saves them only while the link is paused",
             ),
+        ),
+        Cause::Downgraded => (
+            "downgraded",
+            "lowers to QoS 0",
+            Some("they may be lost on their way, so undoing it saves them only while the link is paused"),
         ),
         Cause::Denied => ("denied", "denies", AT_DELIVERY),
         Cause::Characters => ("characters", "forbids the control characters in", AT_DELIVERY),
@@ -128,7 +133,7 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
             FILTERED,
             "filters out",
             Some(
-                "they are dropped when the link reads them, so undoing it saves them only while the link is paused or failing",
+                "they are dropped when the link reads them, so undoing it saves them only while the link is paused",
             ),
         ),
         Cause::PublisherDenied => (
