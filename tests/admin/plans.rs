@@ -155,6 +155,7 @@ async fn plan_and_make(plant: &Plant, (operation, request, body, loss): Case) ->
         .as_array()
         .context("losses")?
         .iter()
+        .filter(|it| it["cause"] != "subscriptions-denied")
         .map(|it| json!([it["cause"], it["messages"], it["needs_force"]]));
     ensure!(losses.eq(loss.map(|loss| json!(loss))), "{request}: {plan}");
     let force = matches!(loss, Some((.., true)));
@@ -319,6 +320,29 @@ fn plan_counts_the_messages_of_a_bridge_that_are_all_in_flight() -> Result<()> {
         let found = losses(&plant, "PATCH links/b?", json!({ "remote_prefix": "x/" })).await?;
         ensure!(found == json!([["redirected", 1, false]]), "{found}");
         Ok(())
+    })
+}
+
+#[test]
+fn denied_subscription_without_messages_gives_a_warning_and_then_a_notice() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        let file = |filter: &str| {
+            format!(
+                "acl = \"allow everyone publish #\\nallow everyone receive {filter}\"\n[settings]\nlosses_need_force = true"
+            )
+        };
+        apply(&plant, &file("t/#"), "", 0).await?;
+        let mut client = plant.connect(0, &Connect::kept(Version::V5, "erp")).await?;
+        client.subscribe(1, &[("t/#", 1)]).await?;
+        ensure!(!apply(&plant, &file("t/1"), "", 0).await?.contains("subscription"));
+        let said = apply(&plant, &file("tt/#"), "", 0).await?;
+        ensure!(said.contains(r#"denies 1 subscription, such as "t/#" of the session "erp""#), "{said}");
+        plant.connect(0, &Connect::clean(Version::V5, "")).await?.publish("t/1", "", 1, 1).await?;
+        until("the status has a notice", || async {
+            Ok(plant.tries("status --json").await?.json()?["notices"].to_string().contains("rights_changed"))
+        })
+        .await
     })
 }
 

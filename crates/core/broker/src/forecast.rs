@@ -17,15 +17,21 @@ mod rights;
 mod sessions;
 pub(crate) mod source;
 mod stock;
+pub(crate) mod subscriptions;
 
 use intent::Intent;
 use loss::MessageLoss;
 use rights::NewRights;
 use source::ForecastSource;
+use subscriptions::DeniedSubscriptions;
 
 impl Intent {
-    /// Calls `found` for each owner that would lose messages.
-    pub fn forecast(&self, source: &impl ForecastSource, mut found: impl FnMut(MessageLoss)) {
+    /// Calls `found` for each owner that would lose messages. Returns the subscriptions that would miss all later ones.
+    pub fn forecast(
+        &self,
+        source: &impl ForecastSource,
+        mut found: impl FnMut(MessageLoss),
+    ) -> Option<DeniedSubscriptions> {
         let found: &mut dyn FnMut(MessageLoss) =
             &mut |loss| (loss.messages > 0).then_some(loss).into_iter().for_each(&mut found);
         let rights = NewRights::new(self, source);
@@ -34,5 +40,6 @@ impl Intent {
         limits::forecast(self, source, found);
         sessions::forecast(&rights, source, found);
         delayed::forecast(&rights, source, found);
+        subscriptions::forecast(&rights, source)
     }
 }

@@ -75,12 +75,13 @@ async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<
             .into_iter()
             .chain(intent.links.iter().filter_map(|(name, change)| source.redirected(name, change)))
             .for_each(|loss| summary.add(loss));
-        intent.forecast(&source, |loss| summary.add(loss));
+        let denied = intent.forecast(&source, |loss| summary.add(loss));
         let mut losses = summary.losses(|cause| needs_force(cause, effect, is_strict));
         if !losses.iter().any(|loss| loss.cause == summary::OVER_BUDGET) {
             losses
                 .extend(source.overfull_tenant(&intent).map(|(name, stored)| summary::no_room(name, stored)));
         }
+        losses.extend(denied.map(summary::denied_subscriptions));
         losses
     };
     spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))

@@ -4,6 +4,9 @@
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{Capability, Limit, Undelivered};
 
+/// The subject for what subscribers miss soon after a change of their rights. The operator may have meant that.
+pub(super) const RIGHTS_CHANGED: &str = "rights_changed";
+
 /// Drops that the publisher or the receiver has caused or asked for.
 const OF_CLIENTS: [Undelivered; 6] = [
     Undelivered::PublisherDenied,
@@ -23,7 +26,8 @@ pub(super) fn is_notice(alarm: &Alarm, cluster_version: u16) -> bool {
             Capability::CommonGates.is_in(cluster_version)
         }
         AlarmKind::MessagesDropped => {
-            subject == "mailbox_full" || OF_CLIENTS.map(Undelivered::name).contains(&subject)
+            ["mailbox_full", RIGHTS_CHANGED].contains(&subject)
+                || OF_CLIENTS.map(Undelivered::name).contains(&subject)
         }
         AlarmKind::ClientsRefused => {
             [Limit::UserSessions, Limit::UserConnections].map(Limit::name).contains(&subject)

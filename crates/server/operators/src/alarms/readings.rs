@@ -10,6 +10,7 @@ use quartet_broker::{
 };
 use quartet_replica::Replica;
 
+use super::notices::RIGHTS_CHANGED;
 use super::quotas;
 use super::recent::{Reading, STUCK_AFTER};
 use crate::admin::why::restarts::REMEDY_WHEN_STUCK;
@@ -48,6 +49,7 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
     readings.extend(handle.replica.read(stuck_clients));
+    readings.push(handle.replica.read(denied_after_change));
     readings.extend(handle.replica.read(awaited_acl));
     readings.extend(handle.replica.read(unfinished_apply));
     readings.extend(
@@ -149,6 +151,18 @@ fn after_changes(handle: &Handle) -> [(Words, u64); 2] {
     );
     [(denied, &handle.metrics.stored_messages_denied), (filtered, &handle.metrics.stored_messages_filtered)]
         .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total.get()))
+}
+
+/// Counts the messages that subscribers miss after their rights have changed. At other times that is what the ACL is for.
+fn denied_after_change(broker: &Broker) -> Reading {
+    let cause = "messages that subscribers may not receive, soon after a change of the ACL or of groups";
+    let remedy = "if that is not meant, see quartet audit, and undo the change";
+    Reading::CountAfterChange {
+        alarm: Alarm::new(MessagesDropped, RIGHTS_CHANGED, cause, remedy),
+        total: broker.counters().accounts.undelivered.of(Undelivered::ReceiverDenied),
+        // Both only rise. A change of groups moves only the second.
+        version: broker.access().loaded_at.0.wrapping_add(broker.access().checked_from.number()),
+    }
 }
 
 /// A run that goes on writes its first unfinished user within seconds.

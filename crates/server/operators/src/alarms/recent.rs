@@ -12,6 +12,9 @@ pub(super) const SHOWN_FOR: Duration = Duration::from_secs(60);
 /// target's answer.
 pub(super) const STUCK_AFTER: Duration = Duration::from_secs(30);
 
+/// For this long after a change, a rising counter may be its result. Many clients publish only every few minutes.
+const AFTER_CHANGE: Duration = Duration::from_secs(600);
+
 /// The most notices of quotas that a node shows. Thousands of tenants may be at one.
 const MOST_OF_QUOTAS: usize = 200;
 
@@ -19,6 +22,8 @@ const MOST_OF_QUOTAS: usize = 200;
 pub(super) enum Reading {
     /// How often something has happened. The recent count is appended to the alarm's cause.
     Count(Alarm, u64),
+    /// Like `Count`, but it counts only for `AFTER_CHANGE` after `version` has changed. There is one such reading.
+    CountAfterChange { alarm: Alarm, total: u64, version: u64 },
     /// How much of the later `Count` with this key is no reason for an alarm.
     Excused(Key, u64),
     /// The progress of something that has work to do. The alarm is raised if the value stays unchanged for `STUCK_AFTER`.
@@ -34,6 +39,9 @@ pub(super) struct Recent {
     excused: BTreeMap<Key, u64>,
     episodes: BTreeMap<Key, Episode>,
     positions: BTreeMap<Key, (u64, Instant)>,
+    /// The last version of `CountAfterChange`, and when this node saw it change.
+    version: u64,
+    changed: Option<Instant>,
     /// Whether the node has served clients yet. Until then it is replaying old log entries, so rising cluster counters raise no alarm.
     has_served: bool,
 }
@@ -54,7 +62,16 @@ impl Recent {
         let mut alarms = Vec::new();
         let excused = std::mem::take(&mut self.excused);
         for reading in readings {
+            let reading = match reading {
+                Reading::CountAfterChange { alarm, total, version }
+                    if self.has_just_changed(version, now) =>
+                {
+                    Reading::Count(alarm, total)
+                }
+                other => other,
+            };
             match reading {
+                Reading::CountAfterChange { alarm, total, .. } => _ = self.totals.insert(alarm.key(), total),
                 Reading::Excused(key, total) => _ = self.excused.insert(key, total),
                 Reading::Count(alarm, total) => {
                     let key = alarm.key();
@@ -95,6 +112,13 @@ impl Recent {
             ..alarm.clone()
         }));
         alarms
+    }
+
+    fn has_just_changed(&mut self, version: u64, now: Instant) -> bool {
+        if std::mem::replace(&mut self.version, version) != version && self.has_served {
+            self.changed = Some(now);
+        }
+        self.changed.is_some_and(|changed| now.duration_since(changed) < AFTER_CHANGE)
     }
 }
 
@@ -146,6 +170,16 @@ mod tests {
         };
         assert_eq!(of(dropped()), ["", "", "", "dropped: 1 for 60"]);
         assert_eq!(of(dropped().on("node-1"))[0], "dropped: 500 for 60", "a node's own count has no past");
+    }
+
+    #[test]
+    fn count_after_a_change_is_shown_only_if_it_rises_within_ten_minutes() {
+        let readings = [(10, 5, 1), (11, 6, 1), (12, 8, 2), (611, 9, 2), (700, 10, 2)];
+        let reading = |total, version| Some(Reading::CountAfterChange { alarm: dropped(), total, version });
+        assert_eq!(
+            shown(readings.map(|(second, total, version)| (second, reading(total, version)))),
+            ["", "", "dropped: 2 for 60", "dropped: 1 for 60", ""]
+        );
     }
 
     #[test]

@@ -4,10 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quartet_admin::plan::PlannedLoss;
-use quartet_broker::{Cause, Loser, MessageLoss};
+use quartet_broker::{Cause, DeniedSubscriptions, Loser, MessageLoss};
 use quartet_units::words;
 
 use crate::backlog::{key, named};
+use crate::stalls::cut;
 
 /// How many of the largest losers a sentence names.
 const NAMED: usize = 5;
@@ -85,6 +86,31 @@ pub(super) fn no_room(tenant: &str, stored_bytes: u64) -> PlannedLoss {
             "{tenant} stores {}, so the quota leaves no room for its new messages",
             words::size(stored_bytes)
         ),
+    }
+}
+
+pub(super) fn denied_subscriptions(
+    DeniedSubscriptions { count, is_exact, example: (client_id, filter) }: DeniedSubscriptions,
+) -> PlannedLoss {
+    let (bound, count) = (if is_exact { "" } else { "at least " }, words::count(count, "subscription"));
+    let (client_id, filter) = (cut(client_id.as_str()), cut(filter.as_str()));
+    of_later_messages(
+        "subscriptions-denied",
+        format!(
+            "the change denies {bound}{count}, such as {filter:?} of the session {client_id:?}; a denied subscription gets no more messages"
+        ),
+    )
+}
+
+/// A warning of a change that costs only messages which are not stored yet.
+fn of_later_messages(cause: &str, text: String) -> PlannedLoss {
+    PlannedLoss {
+        cause: cause.to_owned(),
+        messages: 0,
+        exact: true,
+        can_be_saved: true,
+        needs_force: false,
+        text,
     }
 }
 
