@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Connect, Version, frame, story, unique};
+use quartet_tests::{AckKind, Client, Connect, Version, frame, story, unique, until};
 use serde_json::json;
 
 use crate::security::credentials::{Known, LIMIT, SECRET, answer, signing};
@@ -163,5 +163,27 @@ fn failed_job_is_kept_if_its_only_dead_letter_subscriber_is_an_offline_jwt_clien
         worker.receive_publish().await?;
         drop(worker);
         known.cluster.metric_becomes(0, "quartet_work_queue_failed_jobs{work_queue=\"jobs\"}", 1).await
+    })
+}
+
+#[test]
+fn stored_message_that_a_token_denies_is_only_a_notice() -> Result<()> {
+    story(LIMIT, async {
+        let known = Known::start(1).await?;
+        let (cluster, token) = (&known.cluster, token_for(600, &["up"], &["down/mine"]).await?);
+        let connect = Connect::kept(Version::V5, "wide").with_login("any", token);
+        crate::storage::backlog_operator::leave(cluster, &connect, "down/#").await?;
+        let publisher = Connect::clean(Version::V5, "publisher").with_login("harness", "secret");
+        let mut publisher = Client::connect(cluster.address(0), &publisher).await?;
+        publisher.publish("down/other", "other", 1, 1).await?;
+        publisher.publish("down/mine", "mine", 1, 2).await?;
+        let mut client = Client::connect(cluster.address(0), &connect).await?;
+        ensure!(client.take().await?.payload == b"mine");
+        until("the status has a notice", || async {
+            let status = cluster.run(0, &["status", "--json"]).await?.json()?;
+            ensure!(!status.to_string().contains("has lost its right"), "{status}");
+            Ok(status["notices"].to_string().contains("token_denied"))
+        })
+        .await
     })
 }

@@ -92,6 +92,8 @@ pub struct Metrics {
     pub system_denied: Counter,
     /// Stored messages that were dropped at their delivery, because their receiver had lost its right meanwhile.
     pub stored_messages_denied: Counter,
+    /// Stored messages that were dropped at their delivery, because their receiver's token does not allow them. Only the status shows it.
+    pub stored_messages_beyond_token: Counter,
     /// Stored messages that the new definition of their link leaves out, as counted by the plan of that change.
     pub stored_messages_filtered: Counter,
     /// Results of authentication.
@@ -480,7 +482,7 @@ impl Metrics {
         );
         registry.register(
             "stored_messages_denied",
-            "Stored messages dropped at their delivery, since a changed ACL, group or token denies them",
+            "Stored messages dropped at their delivery, since a changed ACL or group denies them",
             self.stored_messages_denied.clone(),
         );
         registry.register(

@@ -193,13 +193,16 @@ impl Task {
         let cleared =
             access.authorize_delivery(packet, message, grants, || client.subject(&access.list, replica));
         // A denied message of a stream or a work queue stays there.
-        if cleared.is_err()
+        if let Err(by) = &cleared
             && matches!(
                 packet,
                 ServerPacket::Publish { packet_id: Some(_), label: quartet_broker::Label::None, .. }
             )
         {
-            self.context.metrics.stored_messages_denied.inc();
+            match by {
+                DeniedBy::Acl => self.context.metrics.stored_messages_denied.inc(),
+                DeniedBy::Grants => self.context.metrics.stored_messages_beyond_token.inc(),
+            };
         }
         if matches!(cleared, Err(DeniedBy::Acl)) {
             self.context.metrics.denied(DeniedAction::Receive, 1);

@@ -7,6 +7,9 @@ use quartet_broker::{Capability, Limit, Undelivered};
 /// The subject for what subscribers miss soon after a change of their rights. The operator may have meant that.
 pub(super) const RIGHTS_CHANGED: &str = "rights_changed";
 
+/// The subject for stored messages that a token denies. While its client is away, a session collects all that its filters match.
+pub(super) const BEYOND_TOKEN: &str = "token_denied";
+
 /// Drops that the publisher or the receiver has caused or asked for.
 const OF_CLIENTS: [Undelivered; 6] = [
     Undelivered::PublisherDenied,
@@ -26,7 +29,7 @@ pub(super) fn is_notice(alarm: &Alarm, cluster_version: u16) -> bool {
             Capability::CommonGates.is_in(cluster_version)
         }
         AlarmKind::MessagesDropped => {
-            ["mailbox_full", RIGHTS_CHANGED].contains(&subject)
+            ["mailbox_full", RIGHTS_CHANGED, BEYOND_TOKEN].contains(&subject)
                 || OF_CLIENTS.map(Undelivered::name).contains(&subject)
         }
         AlarmKind::ClientsRefused => {

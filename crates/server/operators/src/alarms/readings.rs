@@ -10,7 +10,7 @@ use quartet_broker::{
 };
 use quartet_replica::Replica;
 
-use super::notices::RIGHTS_CHANGED;
+use super::notices::{BEYOND_TOKEN, RIGHTS_CHANGED};
 use super::quotas;
 use super::recent::{Reading, STUCK_AFTER};
 use crate::admin::why::restarts::REMEDY_WHEN_STUCK;
@@ -138,19 +138,28 @@ fn stuck_clients(broker: &Broker) -> Vec<Reading> {
 }
 
 /// Counts the stored messages that are dropped some time after the change that has caused it.
-fn after_changes(handle: &Handle) -> [(Words, u64); 2] {
+fn after_changes(handle: &Handle) -> [(Words, u64); 3] {
     let denied = (
         "receiver_denied",
         "stored messages dropped since their receiver has lost its right to them",
-        "see quartet audit; undoing the change of the ACL, group or token saves those that still wait",
+        "see quartet audit; undoing the change of the ACL or group saves those that still wait",
+    );
+    let beyond_token = (
+        BEYOND_TOKEN,
+        "stored messages dropped since their receiver's token does not allow them",
+        "let the client subscribe only to the topics of its token, or give the token more",
     );
     let filtered = (
         "link_changed",
         "waiting messages that the new definition of their link leaves out",
         "see quartet audit; undoing the change saves those that still wait",
     );
-    [(denied, &handle.metrics.stored_messages_denied), (filtered, &handle.metrics.stored_messages_filtered)]
-        .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total.get()))
+    [
+        (denied, &handle.metrics.stored_messages_denied),
+        (beyond_token, &handle.metrics.stored_messages_beyond_token),
+        (filtered, &handle.metrics.stored_messages_filtered),
+    ]
+    .map(|((subject, cause, remedy), total)| ((MessagesDropped, subject, cause, remedy), total.get()))
 }
 
 /// Counts the messages that subscribers miss after their rights have changed. At other times that is what the ACL is for.
