@@ -347,6 +347,27 @@ fn denied_subscription_without_messages_gives_a_warning_and_then_a_notice() -> R
 }
 
 #[test]
+fn plan_counts_what_a_short_expiry_a_taken_client_id_and_an_early_end_of_a_user_cost() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        plant.run("user add press").await?;
+        for (request, body, expected) in [
+            ("PATCH settings?", json!({ "maximum_session_expiry": "3s" }), json!([["shortened", 10, true]])),
+            ("PATCH settings?", json!({ "maximum_session_expiry": "2h" }), json!([])),
+            ("PATCH settings?", json!({ "session_expiry_before_v5": "3s" }), json!([])),
+            ("PATCH users/press?", json!({ "client_ids": ["away"] }), json!([["reassigned", 10, true]])),
+            ("PATCH users/shop?", json!({ "client_ids": ["away"] }), json!([])),
+            ("PATCH users/shop?", json!({ "until": "10min" }), json!([["publisher-denied", 1, true]])),
+            ("PATCH users/shop?", json!({ "until": "2h" }), json!([])),
+        ] {
+            let found = losses(&plant, request, body.clone()).await?;
+            ensure!(found == expected, "{request} {body}: {found}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn denied_viewer_sees_no_payload_and_nobody_sees_a_deleted_one() -> Result<()> {
     story(LIMIT, async {
         let (plant, _idle) = filled().await?;

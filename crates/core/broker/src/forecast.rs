@@ -3,6 +3,7 @@
 //! ```text
 //!   Intent ─┬─► links      streams, work queues and links that shrink, filter or go
 //!           ├─► sessions   sessions that end, and clients that lose a right          ─► one MessageLoss for each owner and cause
+//!           ├─► ownership  sessions that expire sooner, or lose their client id
 //!           ├─► delayed    delayed messages whose publisher loses its right
 //!           └─► limits     queues above a lower limit, quota or budget
 //! ```
@@ -13,6 +14,7 @@ pub(crate) mod intent;
 mod limits;
 mod links;
 pub(crate) mod loss;
+mod ownership;
 mod rights;
 mod sessions;
 pub(crate) mod source;
@@ -38,6 +40,7 @@ impl Intent {
         self.deletions.iter().cloned().for_each(&mut *found);
         links::forecast(self, source, found);
         limits::forecast(self, source, found);
+        ownership::forecast(self, source, found);
         sessions::forecast(&rights, source, found);
         delayed::forecast(&rights, source, found);
         subscriptions::forecast(&rights, source)

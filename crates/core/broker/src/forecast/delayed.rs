@@ -9,6 +9,7 @@ use crate::forecast::rights::NewRights;
 use crate::forecast::source::{ForecastSource, STEP};
 use crate::receivers::ledger::listing::Owner;
 use crate::stores::delayed::DelayedMessage;
+use crate::stores::registry::user::User;
 use crate::values::delay::Delay;
 use crate::values::message::Message;
 use crate::values::tenant::namespace::Namespace;
@@ -73,9 +74,15 @@ fn becomes_denied(
     let (topic, intent) = (Delay::of(&message.topic)?.topic, rights.intent);
     let (added, address) = row.by.as_ref().map_or((None, None), |by| (by.added, by.address));
     let tenant = broker.publishing_tenant(&by.client_id, &topic);
+    let due = broker.calendar().due_date(row.due_time(broker.calendar()));
+    let lasts = |user: &User| user.revocation(due).is_none();
     let is_revoked = match intent.user(broker, &by.user) {
         Some(user) => {
-            user.revocation(broker.date()).is_some() || user.tenant.is_some() && user.tenant != tenant
+            let ends_too_soon =
+                !lasts(user) && broker.registry.users.get(&by.user).is_none_or(|before| lasts(before));
+            ends_too_soon
+                || user.revocation(broker.date()).is_some()
+                || user.tenant.is_some() && user.tenant != tenant
         }
         None => added.is_some(),
     };

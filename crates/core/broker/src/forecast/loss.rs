@@ -14,7 +14,7 @@ pub enum Cause {
     Deleted,
     /// Their stream keeps less.
     Trimmed,
-    /// Their stream keeps them for less than a further day.
+    /// Their stream or session keeps them for less than a further day.
     Shortened,
     /// Their link publishes them under other topics, which may have no subscriber.
     Redirected,
@@ -22,6 +22,8 @@ pub enum Cause {
     Downgraded,
     /// Their session ends with its connection, which the change closes.
     Disconnected,
+    /// Another user gets the client id of their session.
+    Reassigned,
     /// Their client may no longer receive them.
     Denied,
     /// They have control characters in their properties, which are no longer sent.

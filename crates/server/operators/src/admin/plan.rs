@@ -99,6 +99,7 @@ fn needs_force(cause: Cause, effect: Effect, is_strict: bool) -> bool {
         | Cause::PublisherDenied
         | Cause::OverLimit => is_strict || effect == Effect::CostlyStep,
         Cause::Disconnected
+        | Cause::Reassigned
         | Cause::Shortened
         | Cause::Redirected
         | Cause::Downgraded

@@ -138,6 +138,11 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
         Cause::Disconnected => {
             ("disconnected", "ends sessions that last only for their connection, and so deletes", None)
         }
+        Cause::Reassigned => (
+            "reassigned",
+            "gives a client id to another user, and so withholds",
+            Some("they are deleted at that user's first Clean Start, so undoing it before then saves them"),
+        ),
         Cause::Shortened => {
             ("shortened", "leaves less than a day to", Some("undoing it saves those that are left"))
         }
