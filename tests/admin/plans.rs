@@ -368,6 +368,18 @@ fn plan_counts_what_a_short_expiry_a_taken_client_id_and_an_early_end_of_a_user_
 }
 
 #[test]
+fn file_that_disables_a_user_is_not_held_up_by_its_delayed_message() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        let said =
+            apply(&plant, &CLUSTER.replace("[users.shop]", "[users.shop]\ndisabled = true"), "", 0).await?;
+        ensure!(said.contains("warning: the change denies 1 message"), "{said}");
+        ensure!(Client::connect_once(plant.cluster.address(0), &shop("away")).await.is_err());
+        Ok(())
+    })
+}
+
+#[test]
 fn denied_viewer_sees_no_payload_and_nobody_sees_a_deleted_one() -> Result<()> {
     story(LIMIT, async {
         let (plant, _idle) = filled().await?;

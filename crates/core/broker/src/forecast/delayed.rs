@@ -45,12 +45,16 @@ pub(super) fn forecast(
                     .map(|_| Cause::PublisherDenied),
                 false => Some(Cause::Unchecked),
             };
-            cause.into_iter().for_each(|cause| *counts.entry((row.owner().into(), cause)).or_default() += 1);
+            let is_lock_out = intent.disables(user_of(row));
+            cause
+                .into_iter()
+                .for_each(|cause| *counts.entry((row.owner().into(), cause, is_lock_out)).or_default() += 1);
         }
     }
-    for ((owner, cause), messages) in counts {
+    for ((owner, cause, is_lock_out), messages) in counts {
         found(MessageLoss {
             is_exact: cause != Cause::Unchecked,
+            is_lock_out,
             ..MessageLoss::new(Owner::Delayed(owner), cause, messages)
         });
     }

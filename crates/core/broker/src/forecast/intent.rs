@@ -126,6 +126,11 @@ impl Intent {
             .map_or_else(|| broker.registry.users.get(name).map(|user| &**user), Option::as_ref)
     }
 
+    /// Whether the change names this user, and leaves it disabled.
+    pub(super) fn disables(&self, name: &str) -> bool {
+        self.users.get(name).and_then(Option::as_ref).is_some_and(|user| user.is_disabled)
+    }
+
     pub(super) fn covers_user(&self, name: &str) -> bool {
         name >= self.first_user.as_str() && self.next_user.as_deref().is_none_or(|next| name < next)
     }

@@ -70,13 +70,15 @@ pub struct MessageLoss {
     pub messages: u64,
     /// If false, `messages` is an upper bound.
     pub is_exact: bool,
+    /// Whether the loss comes from disabling a user or a tenant, which must not be held up.
+    pub is_lock_out: bool,
 }
 
 impl MessageLoss {
     /// A loss of exactly this many messages.
     #[must_use]
     pub fn new(loser: impl Into<Loser>, cause: Cause, messages: u64) -> Self {
-        Self { loser: loser.into(), cause, messages, is_exact: true }
+        Self { loser: loser.into(), cause, messages, is_exact: true, is_lock_out: false }
     }
 
     pub(super) fn at_most(self) -> Self {

@@ -27,6 +27,7 @@ struct Members {
     /// The messages that those sessions give back.
     returned: u64,
     any_stays: bool,
+    any_is_locked_out: bool,
     any_loses_its_right: bool,
     any_has_the_right: bool,
 }
@@ -126,6 +127,9 @@ impl<'a> Scan<'a> {
         let client =
             self.rights.client(broker, &session.principal.0, &session.client_id, session.login.tenant);
         let (ending, may_shrink) = (self.ending(broker, session), self.rights.may_shrink(&client));
+        let is_lock_out = ending == Some(Cause::Disconnected)
+            && (self.rights.intent.disables(&session.principal.0)
+                || session.login.tenant.is_some_and(|id| self.disabled_tenants.contains(&id)));
         for (filter, _) in memberships {
             let Some((name, jobs)) = shared_queue(broker, filter) else { continue };
             let (members, allows) = (shared.entry(name).or_default(), |rights: StoredRights<'_>| {
@@ -133,12 +137,15 @@ impl<'a> Scan<'a> {
             });
             members.ending = members.ending.or(ending);
             members.any_stays |= ending.is_none();
+            members.any_is_locked_out |= is_lock_out;
             members.any_loses_its_right |= may_shrink && self.rights.takes(&client, allows);
             members.any_has_the_right =
                 members.any_has_the_right || ending.is_none() && allows(self.rights.of(&client)[1]);
         }
         if let Some(cause) = ending {
-            return Some(Finding::Ends(of_ending(broker, session, cause, shared)));
+            return Some(Finding::Ends(
+                of_ending(broker, session, cause, shared).map(|loss| MessageLoss { is_lock_out, ..loss }),
+            ));
         }
         let bars_characters = self.bars_characters && session.version.is_v5();
         (has_messages && (may_shrink || bars_characters)).then(|| {
@@ -229,6 +236,9 @@ impl Members {
         let is_withheld = self.any_loses_its_right && !self.any_has_the_right;
         let cause = self.ending.filter(|_| is_abandoned).or(is_withheld.then_some(Cause::Withheld))?;
         let holding = broker.ledger().holding(name)?;
-        Some(MessageLoss::new(holding.owner, cause, holding.messages + self.returned))
+        Some(MessageLoss {
+            is_lock_out: self.any_is_locked_out,
+            ..MessageLoss::new(holding.owner, cause, holding.messages + self.returned)
+        })
     }
 }

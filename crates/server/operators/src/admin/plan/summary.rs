@@ -24,6 +24,8 @@ struct Sum {
     messages: u64,
     losers: usize,
     is_bound: bool,
+    /// Whether any of the losses has another reason than a lock-out.
+    may_hold_up: bool,
     largest: Vec<MessageLoss>,
 }
 
@@ -33,6 +35,7 @@ impl Summary {
         sum.messages += loss.messages;
         sum.losers += 1;
         sum.is_bound |= !loss.is_exact;
+        sum.may_hold_up |= !loss.is_lock_out;
         sum.largest.push(loss);
         sum.largest.sort_by_key(|loss| Reverse(loss.messages));
         sum.largest.truncate(NAMED);
@@ -48,7 +51,7 @@ impl Summary {
                 messages: sum.messages,
                 exact: !sum.is_bound,
                 can_be_saved: rescue.is_some(),
-                needs_force: needs_force(cause),
+                needs_force: sum.may_hold_up && needs_force(cause),
                 text: format!(
                     "the change {verb} {bound}{count} of {}; {}",
                     sum.losers(),
