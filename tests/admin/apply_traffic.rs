@@ -107,7 +107,8 @@ fn renamed_link_keeps_its_messages_its_limits_and_its_name_at_the_target() -> Re
 fn cluster_that_waits_for_its_first_acl_admits_nobody_before_the_file_is_applied() -> Result<()> {
     story(LIMIT, async {
         let (plant, connect) = (one_node().await?, Connect::clean(Version::V5, "early"));
-        plant.run("settings set wait_for_first_acl=true").await?;
+        let warned = plant.tries("settings set wait_for_first_acl=true").await?.expect_code(0)?.stderr;
+        ensure!(warned.contains("refuses every client"), "{warned}");
         apply(&plant, "acl = \"alow everyone all t\"", "", 1).await?;
         ensure!(Client::connect_once(plant.cluster.address(0), &connect).await.is_err());
         apply(&plant, "acl = \"allow everyone all t\"", "", 0).await?;

@@ -82,6 +82,7 @@ async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<
                 .extend(source.overfull_tenant(&intent).map(|(name, stored)| summary::no_room(name, stored)));
         }
         losses.extend(denied.map(summary::denied_subscriptions));
+        losses.extend(source.begins_to_await_acl(&intent).then(summary::awaited_acl));
         losses
     };
     spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))

@@ -49,6 +49,16 @@ impl NodeSource {
         })
     }
 
+    /// Whether the change makes a running cluster refuse all clients, since it has never had an ACL.
+    pub(super) fn begins_to_await_acl(&self, intent: &Intent) -> bool {
+        intent.acl.is_none()
+            && intent.settings.as_ref().is_some_and(|settings| settings.wait_for_first_acl)
+            && self.read(|broker| {
+                let access = broker.access();
+                !broker.settings().wait_for_first_acl && access.loaded_at.0 == 0 && !access.list.is_loaded()
+            })
+    }
+
     /// The retained Sparkplug certificates, if the change turns `sparkplug_aware` off. The node deletes them, and not the core.
     pub(super) fn certificates(&self, intent: &Intent) -> Option<MessageLoss> {
         let ends = !intent.settings.as_ref()?.sparkplug_aware

@@ -105,6 +105,11 @@ pub(super) fn denied_subscriptions(
     )
 }
 
+pub(super) fn awaited_acl() -> PlannedLoss {
+    let text = "the cluster has no ACL, so wait_for_first_acl refuses every client that connects; load one with quartet acl load";
+    of_later_messages("clients-refused", text.to_owned())
+}
+
 /// A warning of a change that costs only messages which are not stored yet.
 fn of_later_messages(cause: &str, text: String) -> PlannedLoss {
     PlannedLoss {
