@@ -183,13 +183,26 @@ impl<'a> Provider<'a> {
         let mut claims = id_token::claims(token, &keys, expected)
             .map_err(|why| LoginError::Refused(format!("the ID token is refused: {why}")))?;
         // Some providers omit groups and names from the ID token, so fetch missing claims from the UserInfo endpoint.
-        if self.config.people.misses_a_claim(&claims)
-            && let Ok(url) = self.endpoint("userinfo_endpoint")
-            && let Ok(more) = self.get(&url, tokens["access_token"].as_str()).await
-        {
-            person::add_user_info(&mut claims, more);
+        if self.config.people.misses_a_claim(&claims) {
+            match self.user_info(tokens["access_token"].as_str()).await {
+                Ok(more) => person::add_user_info(&mut claims, more),
+                // An outage must not let an unverified address in.
+                Err(error) if self.config.people.cannot_judge_email(&claims) => return Err(error),
+                Err(_) => {}
+            }
         }
         self.config.people.person(&claims).map_err(LoginError::Refused)
+    }
+
+    /// Returns null if the provider gives this client no user info. Fails if it cannot answer for the moment.
+    async fn user_info(&self, bearer: Option<&str>) -> Result<Value, LoginError> {
+        let Ok(url) = self.endpoint("userinfo_endpoint") else { return Ok(Value::Null) };
+        let answer = self.client.ask(&url.0, None, bearer).await.map_err(|why| unusable(&url, why))?;
+        match answer.status().as_u16() {
+            200..300 => Ok(serde_json::from_slice(answer.body()).unwrap_or_default()),
+            408 | 429 | 500.. => Err(unusable(&url, format!("it answers {}", answer.status()))),
+            _ => Ok(Value::Null),
+        }
     }
 
     async fn tokens(&self, code: &str, login: &LoginValues, secret: &str) -> Result<Value, LoginError> {

@@ -8,6 +8,8 @@ use crate::jwt::claims::find;
 /// Maximum length in bytes of a person's name and subject, which are both stored in a cookie. It is OpenID Connect's limit for `sub`.
 const LONGEST: usize = 255;
 
+const VERIFIED: &str = "email_verified";
+
 const UNVERIFIED: &str = "the provider marks the e-mail address as unverified; verify it there. If the provider marks all addresses so, \
     as Authentik does, and nobody can choose their own, set http.oidc.accept_unverified_email";
 
@@ -18,7 +20,7 @@ pub struct PersonRules {
     pub name_claim: String,
     /// The claim with roles or groups.
     pub role_claim: String,
-    /// Whether an e-mail address gives a role although the provider marks it as unverified.
+    /// Whether an e-mail address gives a role or a name although the provider marks it as unverified.
     pub accepts_unverified_email: bool,
     /// For each role, the values of `role_claim` that grant it. The first matching role wins.
     pub roles: Vec<(TokenRole, Vec<String>)>,
@@ -38,12 +40,17 @@ pub struct Person {
 impl PersonRules {
     pub(super) fn misses_a_claim(&self, claims: &Value) -> bool {
         [&self.name_claim, &self.role_claim].iter().any(|name| find(claims, name).is_none())
-            || self.rests_on_email(claims) && claims.get("email_verified").is_none()
+            || self.cannot_judge_email(claims)
     }
 
-    /// Whether the role comes from an e-mail address that must not be unverified.
-    fn rests_on_email(&self, claims: &Value) -> bool {
-        !self.accepts_unverified_email && self.role_claim == "email" && claims.get("email").is_some()
+    /// Whether only the user info can tell if the e-mail address may be used.
+    pub(super) fn cannot_judge_email(&self, claims: &Value) -> bool {
+        self.rests_on_email() && (claims["email"].is_null() || claims[VERIFIED].is_null())
+    }
+
+    /// Whether the role, or the name that the ACL uses, is an e-mail address that must not be unverified.
+    fn rests_on_email(&self) -> bool {
+        !self.accepts_unverified_email && (self.role_claim == "email" || self.name_claim == "email")
     }
 
     pub(super) fn person(&self, claims: &Value) -> Result<Person, String> {
@@ -55,11 +62,9 @@ impl PersonRules {
         let subject = text("sub").ok_or("the ID token has no claim sub")?;
         let (name, claim) =
             (text(&self.name_claim).or_else(|| text("email")).unwrap_or(subject), &self.role_claim);
-        // Cognito writes the flag as text.
-        let is_unverified = claims["email_verified"] == false
-            || claims["email_verified"].as_str().is_some_and(|text| text.eq_ignore_ascii_case("false"));
+        let is_unverified = !claims["email"].is_null() && is_false(&claims[VERIFIED]);
         let why = match find(claims, claim) {
-            Some(_) if is_unverified && self.rests_on_email(claims) => UNVERIFIED.to_owned(),
+            Some(_) if is_unverified && self.rests_on_email() => UNVERIFIED.to_owned(),
             Some(values)
                 if let Some((role, _)) =
                     self.roles.iter().find(|(_, all)| all.iter().any(|one| has(values, one))) =>
@@ -81,6 +86,11 @@ impl PersonRules {
     }
 }
 
+/// Cognito writes the flag as text.
+fn is_false(flag: &Value) -> bool {
+    *flag == false || flag.as_str().is_some_and(|text| text.eq_ignore_ascii_case("false"))
+}
+
 fn has(claim: &Value, wanted: &str) -> bool {
     match claim {
         Value::Array(all) => all.iter().any(|one| one == wanted),
@@ -91,11 +101,16 @@ fn has(claim: &Value, wanted: &str) -> bool {
 }
 
 /// Adds the UserInfo claims in `more` that the ID token lacks, provided that both have the same `sub` (OpenID Connect Core 1.0, section
-/// 5.3.2).
+/// 5.3.2). An address that the user info marks as unverified is so, whatever the ID token says.
 pub(super) fn add_user_info(claims: &mut Value, more: Value) {
     if let (Value::Object(claims), Value::Object(more)) = (claims, more)
         && claims.get("sub") == more.get("sub")
     {
+        let addresses = [&*claims, &more].map(|all| all.get("email").and_then(Value::as_str));
+        let is_other_address = matches!(addresses, [Some(one), Some(other)] if one != other);
+        if !is_other_address && more.get(VERIFIED).is_some_and(is_false) {
+            claims.insert(VERIFIED.to_owned(), false.into());
+        }
         for (name, value) in more {
             claims.entry(name).or_insert(value);
         }
@@ -141,6 +156,41 @@ mod tests {
             [true, true, false, false]
         );
         assert!(gets_in("email", true, json!(false)) && gets_in("groups", false, json!(false)));
+    }
+
+    fn by_email(name_claim: &str, role_claim: &str) -> PersonRules {
+        PersonRules {
+            name_claim: name_claim.into(),
+            role_claim: role_claim.into(),
+            accepts_unverified_email: false,
+            roles: vec![(TokenRole::Write, vec!["a@b".to_owned(), "admins".to_owned()])],
+        }
+    }
+
+    #[test]
+    fn address_that_the_user_info_marks_as_unverified_gives_no_role_and_no_name() {
+        for rules in [by_email("sub", "email"), by_email("email", "groups")] {
+            for mut claims in [
+                json!({ "sub": "x", "email_verified": true }),
+                json!({ "sub": "x", "email": "a@b", "email_verified": null }),
+                json!({ "sub": "x", "email": "a@b" }),
+            ] {
+                claims["groups"] = json!(["admins"]);
+                assert!(rules.cannot_judge_email(&claims) && rules.misses_a_claim(&claims), "{claims}");
+                add_user_info(&mut claims, json!({ "sub": "x", "email": "a@b", "email_verified": false }));
+                assert!(rules.person(&claims).expect_err("refused").contains("unverified"), "{claims}");
+            }
+        }
+    }
+
+    #[test]
+    fn verified_address_needs_no_user_info_and_is_not_doubted_for_another_one() {
+        let (rules, mut claims) =
+            (by_email("sub", "email"), json!({ "sub": "x", "email": "a@b", "email_verified": true }));
+        assert!(!rules.cannot_judge_email(&claims));
+        add_user_info(&mut claims, json!({ "sub": "x", "email": "other@b", "email_verified": false }));
+        assert!(rules.person(&claims).is_ok());
+        assert!(!by_email("sub", "groups").cannot_judge_email(&json!({ "sub": "x" })));
     }
 
     #[test]
