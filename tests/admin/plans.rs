@@ -415,3 +415,29 @@ fn denied_viewer_sees_no_payload_and_nobody_sees_a_deleted_one() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn rule_against_a_queue_hides_its_jobs_and_one_against_a_birth_hides_its_certificate() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, mut client) = filled().await?;
+        plant.run("settings set hide_denied_payloads=true sparkplug_aware=true").await?;
+        let mut worker = plant.connect(0, &Connect::clean(Version::V5, "worker")).await?;
+        worker.subscribe(1, &[("$queue/q", 1)]).await?;
+        client.publish("spBv1.0/g/NBIRTH/e", "birth", 1, 12).await?;
+        let certificate = "GET retained/message?topic=$sparkplug/certificates/spBv1.0/g/NBIRTH/e";
+        let shows_job = || async {
+            let jobs = plant.ask(0, "GET queues/q/jobs", Value::Null, 200).await?;
+            anyhow::Ok(jobs.to_string().contains(r#""payload":"1""#))
+        };
+        until("the job is shown", shows_job).await?;
+        until("the certificate is shown", || async {
+            Ok(plant.ask(0, certificate, Value::Null, 200).await.is_ok())
+        })
+        .await?;
+        let rules =
+            "allow everyone all #\\ndeny user console:ops all $queue/q\\ndeny user console:ops all spBv1.0/#";
+        apply(&plant, &format!("acl = \"{rules}\""), "", 0).await?;
+        ensure!(!shows_job().await?);
+        plant.ask(0, certificate, Value::Null, 403).await.map(drop)
+    })
+}

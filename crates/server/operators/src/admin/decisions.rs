@@ -113,6 +113,9 @@ pub(super) fn ask(
             )
         }
     };
-    let certificates = certificates.filter(|_| has_certificates && decision.allowed);
-    Ok(certificates.and_then(|filter| rights.denied_birth(&filter)).unwrap_or(decision))
+    // A rule that denies the birth says more than the default that denies its copy.
+    let birth = certificates.filter(|_| has_certificates).and_then(|filter| rights.denied_birth(&filter));
+    Ok(birth
+        .filter(|birth| decision.allowed || decision.rule.is_none() && birth.rule.is_some())
+        .unwrap_or(decision))
 }

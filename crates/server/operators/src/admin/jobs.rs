@@ -10,7 +10,8 @@ use quartet_admin::work_queues::{ChangedJobs, Job, Jobs, ListJobs, PurgeJobs, Re
 use quartet_broker::Intent;
 use quartet_broker::{
     Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobView, LinkChange,
-    LinkView, LogIndex, Mark, Message, Stage, Timestamp, Undelivered, WorkQueue, link_client_id,
+    LinkView, LogIndex, Mark, Message, QUEUE_PREFIX, Stage, Timestamp, Undelivered, WorkQueue,
+    link_client_id,
 };
 use tonic::Status;
 
@@ -73,7 +74,10 @@ impl Perform<ListJobs> for Service {
         });
         let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
         let (replica, viewer) = (self.replica().clone(), Viewer::of_request(self.replica()));
+        // As for a worker, a rule can deny the queue by its name.
+        let hides_all = viewer.is_denied(&format!("{QUEUE_PREFIX}{name}"));
         in_turn(move || {
+            let is_hidden = |message: &Message| hides_all || viewer.is_denied(message.topic.as_str());
             let (now, began, mut jobs) = (replica.time(), Instant::now(), Vec::new());
             for (at, (id, view)) in all.enumerate() {
                 if at == most || at > 0 && began.elapsed() > PATIENCE {
@@ -83,7 +87,7 @@ impl Perform<ListJobs> for Service {
                 jobs.extend(
                     replica
                         .message(view.job.handle)
-                        .map(|message| shown(id, &view, &message, key, now, &viewer)),
+                        .map(|message| shown(id, &view, &message, key, now, is_hidden(&message))),
                 );
             }
             Jobs { jobs, next: None }
@@ -312,7 +316,7 @@ fn job_id(text: &str) -> Result<JobId, Status> {
     })
 }
 
-fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timestamp, viewer: &Viewer) -> Job {
+fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timestamp, is_hidden: bool) -> Job {
     let (state, reason) = match view.stage {
         _ if matches!(id, JobId::Listed(JobList::InDoubt, _)) => ("in-doubt", None),
         Stage::Ready => ("ready", None),
@@ -333,9 +337,6 @@ fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timesta
         behind: view.later_jobs,
         age_milliseconds: now.0.saturating_sub(view.job.link_time.0),
         payload_bytes: message.payload.len() as u64,
-        payload: str::from_utf8(&message.payload)
-            .ok()
-            .filter(|_| !viewer.is_denied(message.topic.as_str()))
-            .map(cut),
+        payload: str::from_utf8(&message.payload).ok().filter(|_| !is_hidden).map(cut),
     }
 }
