@@ -216,3 +216,26 @@ fn edited_acl_file_undoes_no_later_denial_and_follows_the_plan() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn comment_in_an_outdated_acl_file_undoes_no_later_permission() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
+        let [file, later] = ["acl", "later"].map(|name| cluster.node_directory(0).join(name));
+        let first = "allow everyone all first\n";
+        cluster.configure(0, NAMES_IT)?;
+        fs::write(&file, first)?;
+        cluster.restart_all().await?;
+        fs::write(&later, [first, "allow everyone all later\n"].concat())?;
+        cluster.run(0, &["acl", "load", &later.display().to_string()]).await?.expect_code(0)?;
+        fs::write(&file, [first, "# a comment"].concat())?;
+        cluster.logs(0, &["changes no rule"]).await?;
+        ensure!(publish(cluster.address(0), "later").await? < 0x80);
+
+        cluster.kill(0)?;
+        fs::write(&file, [first, "# another comment"].concat())?;
+        cluster.restart_all().await?;
+        ensure!(publish(cluster.address(0), "later").await? < 0x80);
+        Ok(())
+    })
+}

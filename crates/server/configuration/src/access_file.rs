@@ -10,7 +10,7 @@
 //! differs from the last version recorded on this node's disk. So a restart, a new disk or a restore changes nothing. Neither does an
 //! invalid file, whose errors are logged with line and column.
 //!
-//! A file may have fallen behind the cluster's ACL. An edit of its comments then undoes no later denial.
+//! A file may have fallen behind the cluster's ACL. An edit of its comments then loads nothing.
 //!
 //! Adding a file to a node that has served without one also counts as an edit, if it is the cluster's first ACL file and holds an ACL that
 //! the cluster never had.
@@ -168,10 +168,11 @@ impl AccessFile {
         }
     }
 
-    /// Checks an edit of a file whose last version, with the digest `seen`, is not the ACL in force.
-    fn check_behind(&self, new: &AccessList, seen: u64, access: &AccessState) -> Result<(), NotLoaded> {
-        let in_history =
-            || access.history.0.iter().find(|list| list.digest == seen).map(|list| list.text.to_string());
+    /// Checks an edit of a file whose last version, with the digest `seen`, is not the ACL in force. Returns whether to load it.
+    fn check_behind(&self, new: &AccessList, seen: u64, access: &AccessState) -> Result<bool, NotLoaded> {
+        let earlier = |digest: u64| access.history.0.iter().find(|list| list.digest == digest);
+        // A version with only new comments was never in force, and has the rules of the last file that was.
+        let in_history = || earlier(seen).or_else(|| earlier(access.file?)).map(|list| list.text.to_string());
         let last = self
             .state
             .text
@@ -180,9 +181,12 @@ impl AccessFile {
             .cloned()
             .or_else(in_history)
             .and_then(|text| AccessList::restore(&text).ok());
+        let keeps_its_rules = last.as_ref().is_some_and(|last| last.changes_to(new).is_empty());
         // If the last version is unknown, nothing shows that a rule was edited.
         let last = last.as_ref().unwrap_or(new);
-        let Some(rule) = access.list.restriction_undone_by(new, last) else { return Ok(()) };
+        let Some(rule) = access.list.restriction_undone_by(new, last) else {
+            return Ok(!keeps_its_rules || !access.list.is_loaded());
+        };
         let why =
             format!("the file has fallen behind the cluster's ACL, and undoes a later change of {rule:?}");
         if last.changes_to(new).is_empty() || self.replica.read(|broker| broker.settings().losses_need_force)
@@ -192,7 +196,7 @@ impl AccessFile {
             )));
         }
         tracing::warn!("{SETTING} {}: {why}", self.path.display());
-        Ok(())
+        Ok(true)
     }
 
     /// Loads the file's ACL for the cluster if it is a new edit, and records the file's digest on this node's disk.
@@ -214,12 +218,14 @@ impl AccessFile {
                     "the ACL of {shown} is not in force: the cluster has a newer one, or it was cleared; this stays so \
                      until the file is edited"
                 );
+            } else if let Some(seen) =
+                seen.filter(|seen| ![NO_FILE, text_digest(&in_force)].contains(seen) && !was_misread)
+                && !self.check_behind(&written.list, seen, &access)?
+            {
+                tracing::warn!(
+                    "the edit of {shown} changes no rule, so the cluster's newer ACL stays; quartet acl load puts the file in force"
+                );
             } else {
-                if let Some(seen) =
-                    seen.filter(|seen| ![NO_FILE, text_digest(&in_force)].contains(seen) && !was_misread)
-                {
-                    self.check_behind(&written.list, seen, &access)?;
-                }
                 (self.check)(self.replica.clone(), written.list.clone()).await.map_err(NotLoaded::Refused)?;
                 let load = AccessLoad { text: text.into(), replaces: access.loaded_at, from_file: true };
                 let index = self.replica.load_access(load).await.map_err(NotLoaded::Failed)?;
