@@ -84,6 +84,23 @@ fn secret_is_set_only_when_the_file_has_another() -> Result<()> {
 }
 
 #[test]
+fn secret_is_removed_only_when_the_file_had_one() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, without) = (one_node().await?, "[users.shop]\nno_secret = true\n");
+        for _ in 0..2 {
+            apply(&plant, without, "", 0).await?;
+            ensure!(!gets_in(&plant, "of the shop").await);
+            let by_hand = plant.run("user passwd shop").await?;
+            ensure!(apply(&plant, &format!("{without}note = \"new\""), "", 0).await?.contains("by hand"));
+            ensure!(gets_in(&plant, &by_hand).await);
+            apply(&plant, SHOP, "", 0).await?;
+            ensure!(gets_in(&plant, "of the shop").await);
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn adopted_user_is_pruned_and_only_its_owner_takes_it_back() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;

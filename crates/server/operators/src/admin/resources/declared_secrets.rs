@@ -8,6 +8,7 @@ use crate::admin::registry::Annotations;
 
 const DIGEST: &str = "digest ";
 const TEXT: &str = "text ";
+const NONE: &str = "none";
 
 /// What to note before these edits are made. After several changes by hand, the first replaced secret is still the file's.
 pub(in crate::admin) fn replaced_by(broker: &Broker, edits: &[UserEdit]) -> Annotations {
@@ -17,14 +18,19 @@ pub(in crate::admin) fn replaced_by(broker: &Broker, edits: &[UserEdit]) -> Anno
             (registry.users().get(&edit.name)?, MadeUser.of(&edit.name), ReplacedSecret.of(&edit.name));
         registry.annotation(&made).or(registry.annotation(&made.declared()))?;
         let is_replaced = edit.clone().applied_to(Some(user), broker.date()).secret != user.secret;
-        let text =
-            match user.secret.as_ref().filter(|_| is_replaced && registry.annotation(&key).is_none())? {
-                SecretHash::Digest(bytes) => format!("{DIGEST}{}", BASE64_STANDARD.encode(bytes)),
-                SecretHash::Text(text) => format!("{TEXT}{text}"),
-            };
+        let text = match (is_replaced && registry.annotation(&key).is_none()).then_some(&user.secret)? {
+            Some(SecretHash::Digest(bytes)) => format!("{DIGEST}{}", BASE64_STANDARD.encode(bytes)),
+            Some(SecretHash::Text(text)) => format!("{TEXT}{text}"),
+            None => NONE.to_owned(),
+        };
         Some((key, Some(text.into())))
     };
     edits.iter().filter(|_| Capability::Switches.is_in(broker.cluster_version())).filter_map(note).collect()
+}
+
+/// Whether the file left the user without a secret, and an operator has given it one.
+pub(super) fn replaced_none(broker: &Broker, user: &str) -> bool {
+    broker.registry().annotation(&ReplacedSecret.of(user)) == Some(NONE)
 }
 
 /// The secret of the file that an operator has replaced, if any.

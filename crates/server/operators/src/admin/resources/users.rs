@@ -56,11 +56,20 @@ impl ResourceKind for Users {
             });
             return Ok((Value::Null, lets_in));
         }
-        let given = complete(resource)?;
+        let mut given = complete(resource)?;
         replica.read(|broker| check_client_ids(broker, &given))?;
         let (old, secrets, clock) = replica.read(|broker| {
             (broker.registry().users().get(name).cloned(), secrets_of(broker, name), Clock::of(broker))
         });
+        let had_none = replica.read(|broker| declared_secrets::replaced_none(broker, name));
+        if given.no_secret && !given.keep_secret && !secrets.is_empty() {
+            if had_none {
+                given.no_secret = false;
+                warnings.push(format!("{name:?} was given a secret by hand, and keeps it; name it in the file, or remove no_secret"));
+            } else if Capability::Switches.is_in(replica.cluster_version()) {
+                notes.push((AnnotationKind::ReplacedSecret.of(name), None));
+            }
+        }
         let new = user_fields::edit(&given, None, clock)
             .map_err(Status::invalid_argument)?
             .applied_to(old.as_deref(), clock.wall);
@@ -80,7 +89,7 @@ impl ResourceKind for Users {
         } else if is_named
             && !is_kept
             && old.is_some()
-            && (replaced.is_some() || !is_current)
+            && (replaced.is_some() || had_none || !is_current)
             && Capability::Switches.is_in(replica.cluster_version())
         {
             notes.push((AnnotationKind::ReplacedSecret.of(name), None));
@@ -173,6 +182,7 @@ impl ResourceKind for Users {
                     if change.after["secret"].is_null() && change.after["keep_old"].is_null() {
                         (fields.password, fields.secret, fields.hash) = (None, None, None);
                     }
+                    fields.no_secret &= change.after["no_secret"] == true;
                     Ok(fields)
                 })
                 .collect::<Result<_, Status>>()?;
