@@ -104,6 +104,24 @@ fn renamed_link_keeps_its_messages_its_limits_and_its_name_at_the_target() -> Re
 }
 
 #[test]
+fn new_name_with_another_change_warns_that_the_link_sends_its_stream_again() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        let file = |name: &str, topic: &str| {
+            format!(
+                "[streams.log]\nfilters = [\"t\"]\n[links.{name}]\nto = \"local://\"\ntopic = \"{topic}\"\nfilters = [\"t\"]\nfrom_stream = \"log\""
+            )
+        };
+        apply(&plant, &file("a", "x"), "", 0).await?;
+        for (name, topic, warns) in [("b", "x", false), ("c", "y", true)] {
+            let said = apply(&plant, &file(name, topic), "--prune", 0).await?;
+            ensure!(said.contains("sends the stream log again") == warns, "{said}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn cluster_that_waits_for_its_first_acl_admits_nobody_before_the_file_is_applied() -> Result<()> {
     story(LIMIT, async {
         let (plant, connect) = (one_node().await?, Connect::clean(Version::V5, "early"));

@@ -106,6 +106,9 @@ impl Arguments {
         let renames = if switches { renames::find(&mut plan.changes) } else { Vec::new() };
         let Division { is_carried, left_over } = switch::divide(&plan.changes);
         let mut cost = Plan { warnings: plan.warnings, ..Plan::default() };
+        if switches {
+            cost.warnings.extend(renames::repeated_streams(&plan.changes));
+        }
         if can_switch.is_some() {
             cost.losses = losses::count(&mut member, &plan.changes, &is_carried, &renames).await?;
         }

@@ -63,6 +63,23 @@ pub(super) fn find(changes: &mut Vec<Change>) -> Vec<Rename> {
     renames
 }
 
+/// Warns of each pair that is no rename, if its new link reads the stream of the removed one from the start.
+pub(super) fn repeated_streams(changes: &[Change]) -> Vec<String> {
+    let links = || changes.iter().filter(|change| change.entry.kind == Kind::Link);
+    let warning = |new: &Change| {
+        let after = &new.difference.after;
+        let stream = after["from_stream"].as_str().filter(|_| after["since"] != "latest")?;
+        let old = links()
+            .find(|old| old.difference.after.is_null() && old.difference.before["from_stream"] == stream)?;
+        let [old, new] = [old, new].map(|link| &link.entry.resource.name);
+        Some(format!(
+            "the link {new} is no rename of {old}, so it sends the stream {stream} again, with other keys; \
+             to rename a link, change nothing else of it in the same run"
+        ))
+    };
+    links().filter(|link| link.difference.before.is_null()).filter_map(warning).collect()
+}
+
 impl Rename {
     pub(super) async fn make(self, member: &mut AnyMember) -> anyhow::Result<()> {
         match member.try_ask(RenameLink { name: self.old, to: self.new }).await {
