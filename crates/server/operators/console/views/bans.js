@@ -4,6 +4,7 @@ import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { paged } from "../live.js";
 import { ask, button, card, choice, field, nothingOn, table } from "../parts.js";
+import { planned } from "../plan.js";
 import { date, escapedName, excerpt, name } from "../words.js";
 
 /** @typedef {{ kind: string, value: string, reason: string, by: string, since: string, until: string | null }} Ban */
@@ -49,7 +50,7 @@ function add() {
     field("End (2027-03-31, 1h; empty: never)", "until"),
   ];
   const act = (/** @type {Record<string, string>} */ values) =>
-    change("POST", "bans", { body: { ...values, until: values.until || null } });
+    planned("POST", "bans", { body: { ...values, until: values.until || null } });
   ask({ title: "Add a ban", about: "All nodes close the connections that match the ban, and refuse new ones.", fields, verb: "Ban", act });
 }
 

@@ -1,6 +1,6 @@
 // Work queues with their workers, and delayed messages.
 
-import { change, operator, read } from "../api.js";
+import { operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live, paged } from "../live.js";
 import { ask, button, card, clientLink, empty, facts, field, filledIn, link, nothingOn, state, table } from "../parts.js";
@@ -93,7 +93,7 @@ function edit(queue) {
     field("Topic of dead letters", "dead_letters", { value: queue?.dead_letters }),
   ];
   const act = (/** @type {Record<string, string>} */ { name, dead_letters, ...rules }) =>
-    change(queue ? "PATCH" : "PUT", `queues/${encodeURIComponent(queue?.name ?? name)}`, { body: { ...filledIn(rules), dead_letters } });
+    planned(queue ? "PATCH" : "PUT", `queues/${encodeURIComponent(queue?.name ?? name)}`, { body: { ...filledIn(rules), dead_letters } });
   const about = queue ? "Its jobs stay." : "The queue collects all matching messages from now on, with or without workers.";
   ask({ title: queue ? `Change the queue ${queue.name}` : "Add a work queue", about, fields, verb: queue ? "Change" : "Add", act });
 }
