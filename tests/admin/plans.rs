@@ -308,7 +308,8 @@ fn plan_counts_the_messages_of_a_bridge_that_are_all_in_flight() -> Result<()> {
     story(LIMIT, async {
         // The remote broker accepts the connection, and acknowledges nothing.
         let (plant, remote) = (one_node().await?, TcpListener::bind("127.0.0.1:0").await?);
-        plant.run(&format!("link add b --filter b/# --to mqtt://{}", remote.local_addr()?)).await?;
+        let file = format!("[links.b]\nto = \"mqtt://{}\"\nfilters = [\"b/#\"]", remote.local_addr()?);
+        apply(&plant, &file, "", 0).await?;
         let (mut bridge, _) = remote.accept().await?;
         bridge.read_u8().await?;
         bridge.write_all(&[0x20, 3, 0, 0, 0]).await?;

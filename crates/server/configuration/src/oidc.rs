@@ -43,8 +43,8 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
     let role_claim = section.key("role_claim", Restart,
         "The claim with a person's roles or groups. Dots select nested claims.").or("groups".to_owned());
     let accepts_unverified_email = section.key("accept_unverified_email", Restart,
-        "If `role_claim` or `name_claim` is `email`: whether an address gives a role although the provider marks it as unverified, as Authentik does \
-         with all. Set it only if nobody can choose their own address.").or(false);
+        "If `role_claim` or `name_claim` is `email`: whether an address gives a role although the provider marks it as unverified, as \
+         Authentik does with all. Set it only if nobody can choose their own address.").or(false);
     let roles = Vec::from([
         (TokenRole::Write, "The values of that claim that give the role `write`."),
         (TokenRole::Users, "Those that give the role `users`, unless a person has `write`."),
