@@ -293,6 +293,20 @@ async fn losses(plant: &Plant, request: &str, body: Value) -> Result<Value> {
 }
 
 #[test]
+fn plan_counts_the_messages_that_a_new_body_empties() -> Result<()> {
+    story(LIMIT, async {
+        let (plant, _idle) = filled().await?;
+        for (body, expected) in
+            [("{order: .} | .oder", json!([["filtered", 10, true]])), ("{order: .}", json!([]))]
+        {
+            let found = losses(&plant, "PATCH links/l?", json!({ "body": body })).await?;
+            ensure!(found == expected, "{body}: {found}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn plan_counts_what_a_link_sends_at_qos_0() -> Result<()> {
     story(LIMIT, async {
         let (plant, _idle) = filled().await?;

@@ -309,6 +309,12 @@ impl Part<'_> {
         }))
     }
 
+    /// Whether what is sent for this part has at least one byte.
+    #[must_use]
+    pub fn has_content(&self) -> bool {
+        !self.body().into_bytes().is_empty()
+    }
+
     /// The result of `--body`, or else the part itself.
     pub(crate) fn body(&self) -> Body {
         let made = self.body.clone().or_else(|| self.json().cloned().map(Body::Json));

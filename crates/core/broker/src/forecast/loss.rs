@@ -28,7 +28,7 @@ pub enum Cause {
     Denied,
     /// They have control characters in their properties, which are no longer sent.
     Characters,
-    /// Their link no longer selects them.
+    /// Their link no longer selects them, or sends them without their content.
     Filtered,
     /// They are delayed, and their publisher may no longer publish them.
     PublisherDenied,

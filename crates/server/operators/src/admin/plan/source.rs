@@ -107,13 +107,18 @@ impl ForecastSource for NodeSource {
             });
             let record =
                 Record { tenant_since, ..Record::outside(view.first_open, date, Message::clone(message)) };
-            match [&old, &new]
-                .map(|plan| plan.shape.apply(&record, |_| Ok(((), 0))).map(|(parts, _)| parts.len()))
-            {
-                [Ok(0), _] if !old.shape.decodes => None,
-                [_, Ok(0)] => Some(Cause::Filtered),
+            // The number of parts, and of those with content. A mistyped `--body` gives null, which is sent as an empty body.
+            let count = |plan: &LinkPlan| {
+                let made = plan.shape.apply(&record, |part| Ok((part.has_content(), 0)));
+                made.map(|(parts, _)| (parts.len(), parts.iter().filter(|has_content| **has_content).count()))
+            };
+            match [&old, &new].map(count) {
+                [Ok((0, _)), _] if !old.shape.decodes => None,
+                [_, Ok((0, _))] | [Ok((_, 1..)), Ok((_, 0))] => Some(Cause::Filtered),
                 [Ok(before), Ok(after)]
-                    if after < before && old.definition.each == new.definition.each && !old.shape.decodes =>
+                    if (after.0 < before.0 || after.1 < before.1)
+                        && old.definition.each == new.definition.each
+                        && !old.shape.decodes =>
                 {
                     Some(Cause::Filtered)
                 }

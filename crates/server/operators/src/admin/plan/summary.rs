@@ -170,9 +170,9 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
         Cause::Characters => ("characters", "forbids the control characters in", AT_DELIVERY),
         Cause::Filtered => (
             FILTERED,
-            "filters out",
+            "filters out or empties",
             Some(
-                "they are dropped when the link reads them, so undoing it saves them only while the link is paused",
+                "they are lost when the link reads them, so undoing it saves them only while the link is paused",
             ),
         ),
         Cause::PublisherDenied => (
