@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::time::Duration;
 
 use quartet_broker::{Limit, Message, RelaySource, RelayStep};
 use quartet_link::error::ForbiddenMessage;
@@ -16,6 +17,9 @@ use crate::{LinkLost, LinkSession, Runner, RunnerState};
 
 /// The messages that a side queue has in flight. The window is small, because a link may have many side queues.
 const SIDE_WINDOW: u16 = 32;
+
+/// The longest pause of a side queue whose tenant stays full. Each try writes a payload to the log.
+const LONGEST_WAIT_FOR_ROOM: Duration = Duration::from_secs(5);
 
 /// A record that waits to be published in this cluster.
 pub(crate) struct Item {
@@ -70,7 +74,7 @@ pub(crate) async fn publish_side_queue(
     session: &mut dyn LinkSession,
 ) -> Result<(), LinkLost> {
     session.take(SIDE_WINDOW).await?;
-    let mut records = VecDeque::new();
+    let (mut records, mut wait) = (VecDeque::new(), WAIT_FOR_ROOM);
     loop {
         if records.is_empty() {
             records.extend(session.receive().await?.into_iter().filter_map(SessionEvent::into_record));
@@ -89,8 +93,9 @@ pub(crate) async fn publish_side_queue(
         let limit = relay_some(session, &mut steps).await?;
         records.drain(..before - steps.len());
         runner.progress.stalled(limit.map(no_room).as_deref());
+        wait = if steps.len() < before { WAIT_FOR_ROOM } else { LONGEST_WAIT_FOR_ROOM.min(2 * wait) };
         if limit.is_some() {
-            tokio::time::sleep(WAIT_FOR_ROOM).await;
+            tokio::time::sleep(wait).await;
         }
     }
 }

@@ -63,7 +63,12 @@ fn uncovered(broker: &Broker) -> Option<Alarm> {
         largest.kind.name(),
         largest.name
     );
-    let remedy = format!("limit such queues to {} together, with quartet backlog limit", words::size(room));
+    let remedy = match room {
+        0 => {
+            "raise the budget or lower the quotas: each link may hold a tenant's quota twice more".to_owned()
+        }
+        _ => format!("limit such queues to {} together, with quartet backlog limit", words::size(room)),
+    };
     Some(Alarm::new(AlarmKind::TenantIsolation, "uncovered", cause, remedy))
 }
 
