@@ -88,7 +88,7 @@ impl PersonRules {
 
 /// Cognito writes the flag as text.
 fn is_false(flag: &Value) -> bool {
-    *flag == false || flag.as_str().is_some_and(|text| text.eq_ignore_ascii_case("false"))
+    *flag == false || *flag == 0 || flag.as_str().is_some_and(|text| text.eq_ignore_ascii_case("false"))
 }
 
 fn has(claim: &Value, wanted: &str) -> bool {
