@@ -97,7 +97,12 @@ fn own_quotas_are_notices_that_name_their_tenant() -> Result<()> {
         plant.run("queue add acme:jobs --filter acme/jobs").await?;
         let mut client = hosting.connect(0, "plc").await?;
         ensure!(client.subscribe(1, &[("picture", 0), ("more", 0)]).await? == [0, QUOTA_EXCEEDED]);
-        for (key, topic, size) in [("1", "picture", 30_000), ("2", "jobs", 600), ("3", "jobs", 600)] {
+        // More than the socket of a client takes that does not read.
+        let mut camera = hosting.connect(0, "camera").await?;
+        for _ in 0..100 {
+            camera.publish("picture", vec![0; 200_000], 0, 0).await?;
+        }
+        for (key, topic, size) in [("2", "jobs", 600), ("3", "jobs", 600)] {
             publish(plant, 0, &hosting.basic(0), key, json!({"topic": topic, "payload": "x".repeat(size)}))
                 .await?;
         }

@@ -14,6 +14,7 @@ use quartet_link::{
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::error::Failure;
+use crate::http::LONGEST_RETRY_AFTER;
 use crate::intake::Intake;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkProgress, LinkSession, Runner, losses, relay};
@@ -177,8 +178,9 @@ impl<T: BatchTarget> Carrier<'_, T> {
                     self.batches.dead_letter();
                 }
                 BatchStep::MoveAside(records) => {
-                    let now = self.session.date();
-                    let steps = records.iter().map(|record| side_queue::move_aside(record, now)).collect();
+                    let (now, rest) = (self.session.date(), self.batches.rest_after_move());
+                    let steps =
+                        records.iter().map(|record| side_queue::move_aside(record, now, rest)).collect();
                     relay::relay_all(self.session, progress, steps).await?;
                     self.batches.moved();
                 }
@@ -264,7 +266,11 @@ impl<T: BatchTarget> Carrier<'_, T> {
     /// Writes `records` without committing, and reports the result to `Batches`. Any failed write is reported as a rejection of the batch,
     /// because a record may have caused it.
     async fn stage(&mut self, records: &[Record]) -> Result<(), Failure> {
-        if let Some(pause) = Some(self.batches.pause()).filter(|pause| !pause.is_zero()) {
+        let origin = records.first().and_then(|record| record.moved_from);
+        let rest = origin.map_or(0, |origin| origin.rests_until.0.saturating_sub(self.session.date().0));
+        // The cluster's date can be set back, so the rest has a bound of its own.
+        let rest = Duration::from_millis(rest).min(LONGEST_RETRY_AFTER);
+        if let Some(pause) = Some(self.batches.pause().max(rest)).filter(|pause| !pause.is_zero()) {
             let why =
                 (pause >= LATE).then(|| format!("the target has asked for a wait of {} s", pause.as_secs()));
             self.runner.progress.stalled(why.as_deref());

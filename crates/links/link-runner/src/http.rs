@@ -24,7 +24,7 @@ use crate::socket::Dialer;
 use masking::Masking;
 
 /// The cap on a server's `Retry-After`, so that a wrong value does not stop the link for days.
-const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(3600);
+pub(crate) const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// The maximum number of characters of a response body that an error message quotes.
 const LONGEST_ANSWER: usize = 300;

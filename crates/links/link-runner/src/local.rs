@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quartet_broker::{Limit, Message, RelaySource, RelayStep};
+use quartet_broker::{Limit, Message, RelaySource, RelayStep, Undelivered};
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::local::LocalPlan;
 use quartet_link::{Disposition, Record, Refusal, SessionEvent, side_queue};
@@ -74,14 +74,21 @@ pub(crate) async fn publish_side_queue(
     session: &mut dyn LinkSession,
 ) -> Result<(), LinkLost> {
     session.take(SIDE_WINDOW).await?;
+    let skipped = session.view()?.link.marks.skipped;
     let (mut records, mut wait) = (VecDeque::new(), WAIT_FOR_ROOM);
     loop {
         if records.is_empty() {
             records.extend(session.receive().await?.into_iter().filter_map(SessionEvent::into_record));
         }
         let now = session.date();
-        let expired = std::iter::from_fn(|| records.pop_front_if(|record| record.has_expired(now)));
-        session.acknowledge(expired.map(|record| record.ack_expired()).collect());
+        // A skipped message cannot become a dead letter: a retry would take it through the link's definition again, or the wrong way.
+        let gone = std::iter::from_fn(|| {
+            records.pop_front_if(|record| record.position() <= skipped || record.has_expired(now))
+        });
+        let reason = |record: &Record| {
+            if record.position() <= skipped { Undelivered::Removed } else { Undelivered::Expired }
+        };
+        session.acknowledge(gone.map(|record| record.ack_dropped(reason(&record))).collect());
         // While the tenant is full, each try would put all these payloads into the log again.
         let most = if runner.progress.report().state == RunnerState::Failing { 1 } else { records.len() };
         let live = records.iter().take(most).take_while(|record| !record.has_expired(now));

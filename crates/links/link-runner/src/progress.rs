@@ -97,6 +97,12 @@ impl LinkProgress {
             .for_each(|progress| change(&mut progress.tally.lock()));
     }
 
+    /// For a side queue: how many messages its link has carried beside those of this runner.
+    pub(crate) fn carried_for_others(&self) -> u64 {
+        let carried = |progress: &Self| progress.tally.lock().report.carried;
+        self.whole.as_deref().map_or(0, |whole| carried(whole).saturating_sub(carried(self)))
+    }
+
     /// The time since the runner began.
     pub(crate) fn age(&self) -> Duration {
         self.began.elapsed()
@@ -178,8 +184,8 @@ impl LinkProgress {
 
     /// Counts a failed attempt, and sets the state to `Failing`.
     pub fn failed(&self, why: &str) {
+        self.count(|tally| tally.report.failures += 1);
         let mut tally = self.tally.lock();
-        tally.report.failures += 1;
         tally.is_stalled = false;
         let is_new = std::mem::replace(&mut tally.report.state, RunnerState::Failing) != RunnerState::Failing
             || tally.report.last_error.as_ref().is_none_or(|(last, _)| *last != one_line(why));

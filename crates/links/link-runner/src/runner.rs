@@ -111,10 +111,11 @@ impl Runner {
         batches.time_to_finish = self.plan.time_to_finish();
         let (mut wait, mut worked_at, mut history) =
             (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
+        let mut of_others = None;
         while worked_at.elapsed() < HAND_OVER_AFTER {
             let (held_at, before, began) = (session.view()?.taken_at, self.progress.report(), Instant::now());
             let (advances, effort, mark) =
-                (history.batches.advances(), history.effort(), history.batches.mark().clone());
+                (history.batches.advances(), history.effort(), history.batches.mark());
             let Err(failure) = self.attempt(session, &mut history).await;
             if matches!(failure, Failure::Lost) {
                 return Err(LinkLost);
@@ -130,17 +131,19 @@ impl Runner {
                 tokio::time::sleep(LAST_ANSWERS).await;
                 session.take(0).await?;
             }
-            if *history.batches.mark() != mark {
+            if history.batches.mark() != mark {
                 losses::commit(
                     self,
                     session,
                     None,
-                    vec![RelaySource::Note(note(SEARCH_NOTE, history.batches.mark()))],
+                    vec![RelaySource::Note(note(SEARCH_NOTE, &history.batches.mark()))],
                 )
                 .await?;
             }
             self.progress.failed(&format!("{}: {failure}", self.plan.url.host_list()));
             tokio::time::sleep(wait.mul_f64(rand::random_range(0.75..=1.0)).max(failure.retry_after())).await;
+            let now = self.progress.carried_for_others();
+            history.batches.has_seen_success = of_others.replace(now).is_some_and(|before| now > before);
             if history.effort() != effort {
                 worked_at = Instant::now();
             }

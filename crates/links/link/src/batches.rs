@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_broker::{Ack, LinkMarks, Mutants, Timestamp, mutant};
+use quartet_broker::{Ack, LinkMarks, Mutants, Timestamp, Undelivered, mutant};
 
 use crate::error::{ContentError, Stall};
 use crate::{Hint, Record, Refusal, Rejection};
@@ -143,7 +143,10 @@ impl Batches {
         mut history: BatchHistory,
         largest_batch: usize,
     ) -> Self {
-        history.search.end_round();
+        match std::mem::take(&mut history.has_seen_success) {
+            true => history.search.end_round_beside_success(),
+            false => history.search.end_round(),
+        }
         if stored.is_some() {
             history.until = 0;
         }
@@ -395,7 +398,7 @@ impl Batches {
             filtered += u64::from(*state == State::Filtered);
             self.acks.push(match state {
                 State::Filtered | State::Moved => record.ack_filtered(),
-                State::Expired => record.ack_expired(),
+                State::Expired => record.ack_dropped(Undelivered::Expired),
                 other => record.ack(*other == State::Staged),
             });
             false

@@ -175,6 +175,10 @@ impl LinkPlan {
         match self.target {
             // Sparkplug can be decoded only in the link's order.
             _ if !self.isolates_tenants || self.shape.decodes || self.definition.has_one_namespace() => 0,
+            // A move divides a batch anew, and lines have no keys by which a server could know them again.
+            TargetPlan::Http(ref plan) if plan.format == Format::Lines && self.definition.order.is_none() => {
+                0
+            }
             TargetPlan::Http(_) => HTTP_SIDE_QUEUES,
             // A program that polls a table for higher positions would miss the rows that come late.
             TargetPlan::Postgres(_) if self.definition.order.is_none() => 0,

@@ -10,6 +10,7 @@ use quartet_broker::{
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_packet::{PacketId, ReasonCode, Topic};
 
+use crate::side_queue::Origin;
 use crate::sparkplug::context::Context;
 
 /// What a link's session gives to its runner.
@@ -45,8 +46,8 @@ pub struct Record {
     pub tenant_since: Option<Timestamp>,
     /// Set if the link writes ids as the tenant's clients see them.
     pub id_mask: Option<IdMask>,
-    /// In a side queue: the position that the record had in its link.
-    pub moved_from: Option<u64>,
+    /// Set if the record has moved to a side queue.
+    pub moved_from: Option<Origin>,
 }
 
 impl Record {
@@ -98,7 +99,7 @@ impl Record {
     /// The position that the target and operators see. A move to a side queue does not change it.
     #[must_use]
     pub fn link_position(&self) -> u64 {
-        self.moved_from.unwrap_or(self.position())
+        self.moved_from.map_or(self.position(), |origin| origin.position)
     }
 
     /// The record's position in the session that has delivered it.
@@ -140,14 +141,10 @@ impl Record {
         Some(u32::try_from(end.0.saturating_sub(now.0).div_ceil(1000)).unwrap_or(u32::MAX))
     }
 
-    /// The acknowledgement of a record that has expired.
+    /// The acknowledgement of a record that is dropped for this reason.
     #[must_use]
-    pub fn ack_expired(&self) -> Ack {
-        Ack {
-            kind: AckKind::Discard,
-            packet_id: self.delivery.packet_id,
-            reason: Undelivered::Expired.code(),
-        }
+    pub fn ack_dropped(&self, reason: Undelivered) -> Ack {
+        Ack { kind: AckKind::Discard, packet_id: self.delivery.packet_id, reason: reason.code() }
     }
 
     /// The acknowledgement of a record that the link has filtered out, or may have.

@@ -33,6 +33,9 @@ pub struct SearchMark {
     tried: u64,
     /// The suspects after `start` are the next to be tried again. At `end` that begins anew.
     again: Range<u64>,
+    /// The ids of the messages from behind the window that the target has taken. Taken again, one would set the search back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) taken_ahead: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -85,7 +88,7 @@ impl Search {
 
     /// Counts a try that has left a suspect, and moves on to the next part of the round.
     pub(crate) fn step(&mut self) {
-        let (share, SearchMark { tried, again }) = (self.share_of_suspects(), &mut self.mark);
+        let (share, SearchMark { tried, again, .. }) = (self.share_of_suspects(), &mut self.mark);
         let Round { cursor, steps, .. } = &mut self.round;
         if *steps == 0 && again.is_empty() {
             *again = *cursor..*tried;
@@ -102,7 +105,10 @@ impl Search {
     pub(crate) fn succeeded(&mut self, position: u64) {
         let position = if self.proven <= position + FEW { position.max(self.proven) } else { position };
         *self = Self {
-            mark: SearchMark { tried: self.mark.tried.min(position.saturating_sub(1)), again: 0..0 },
+            mark: SearchMark {
+                tried: self.mark.tried.min(position.saturating_sub(1)),
+                ..SearchMark::default()
+            },
             proven: position,
             proven_before: self.proven_before.min(position),
             mutants: self.mutants,
@@ -187,6 +193,20 @@ impl Search {
         }
         (self.proven, self.round) = (position + 1, Round::default());
         Some((position, rejection))
+    }
+
+    /// Ends the round like [`end_round`](Self::end_round), in a side queue whose link has meanwhile carried another tenant's message. That
+    /// counts as a later success, unless the error points at an outage, or at this tenant's own URL.
+    pub(crate) fn end_round_beside_success(&mut self) {
+        let counts = self.round.first.as_ref().is_some_and(|(_, rejection)| match rejection.hint {
+            Hint::Open | Hint::Message => !rejection.says_later,
+            Hint::Target => rejection.place.is_none(),
+            Hint::Silent | Hint::Busy(_) => false,
+        });
+        self.end_round();
+        if counts {
+            self.succeeded(self.mark.tried + 1);
+        }
     }
 
     /// Blames the target for now. The next round begins with the first suspect.

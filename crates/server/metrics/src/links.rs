@@ -94,7 +94,12 @@ pub(super) fn register(registry: &mut Registry, links: &[LinkReport]) {
         link.view.link.paused.into()
     });
     gauge("link_running", "Whether a link runs on this node without a failure: 1 or 0", |link| {
-        link.progress.as_ref().is_some_and(|progress| progress.state == RunnerState::Running).into()
+        // A side queue that waits for room in its tenant has no failures.
+        let has_failed = |(_, side): &(String, LinkReport)| {
+            side.fails() && side.progress.as_ref().is_some_and(|progress| progress.failures > 0)
+        };
+        let runs = link.progress.as_ref().is_some_and(|progress| progress.state == RunnerState::Running);
+        (runs && !link.side_queues.iter().any(has_failed)).into()
     });
     let mut counter = |name: &str, help: &str, value: fn(&LinkReport) -> Option<u64>| {
         let family = Family::<OfLink, Counter>::default();

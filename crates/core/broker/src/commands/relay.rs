@@ -211,7 +211,7 @@ impl RelaySink {
     ) -> Result<(), Limit> {
         let outcome = match self {
             Self::Subscribers => broker.publish_from_link(slot, messages, effects),
-            Self::DeadLetters => broker.keep_dead_letters(broker.receivers.link_of(slot), messages, effects),
+            Self::DeadLetters => broker.keep_dead_letters(slot, messages, effects),
             Self::Link(date) => broker.retry_dead_letters(slot, messages, date, effects),
             Self::SideQueue(date) => {
                 let time = broker.cluster.calendar.first_time_of(date);
@@ -227,12 +227,15 @@ impl RelaySink {
 impl Broker {
     fn keep_dead_letters(
         &mut self,
-        link: SessionSlot,
+        from: SessionSlot,
         messages: Vec<Message>,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
-        let name =
-            self.receivers.sessions.get(link).and_then(|session| link_name(session.client_id.as_str()));
+        let name = self
+            .receivers
+            .sessions
+            .get(self.receivers.link_of(from))
+            .and_then(|session| link_name(session.client_id.as_str()));
         let Some(to) = self.internal_queue(&dead_letter_queue_name(name.unwrap_or_default()), effects) else {
             return Ok(());
         };
@@ -242,7 +245,7 @@ impl Broker {
                 broker.receivers.queue(QueueName::Session(to)).map_or(0, |queue| queue.size().weight());
             weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
         };
-        let tally = messages.first().and_then(|message| self.dead_letter_tally(link, to, message));
+        let tally = messages.first().and_then(|message| self.dead_letter_tally(from, to, message));
         self.publish_all(
             Publisher::Moved { to, time: self.cluster.time },
             messages,

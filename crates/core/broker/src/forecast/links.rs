@@ -37,10 +37,16 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
         let loss = source.read(|broker| {
             let tenant = broker.registry.tenants.get(*id)?;
             let used = broker.tenant_use(tenant);
+            let sides = broker.receivers.incoming_side_queues(&tenant.name);
+            let aside: u64 = sides
+                .iter()
+                .filter_map(|name| broker.inspect().link(name))
+                .map(|side| side.queued + side.inflight)
+                .sum();
             Some(MessageLoss::new(
                 Loser::Tenant(tenant.name.clone()),
                 Cause::Removed,
-                used.stored_messages + used.retained_messages,
+                used.stored_messages + used.retained_messages + aside,
             ))
         });
         loss.into_iter().for_each(&mut *found);
@@ -90,6 +96,9 @@ fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLo
             _,
             JobChange::Failed(JobAction::Purge, jobs) | JobChange::InDoubt(JobAction::Purge, jobs),
         ) => (Cause::Deleted, length(jobs.len())),
+        LinkChange::Skip(until) if broker.receivers.is_incoming(view.slot) => {
+            (Cause::Deleted, until.saturating_sub(view.position()))
+        }
         // The target may have some of them already.
         LinkChange::Skip(until) => {
             return Some(

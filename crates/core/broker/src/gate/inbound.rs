@@ -194,6 +194,7 @@ impl Broker {
                 if let Some(limit) = self
                     .limited_user(publisher, &message)
                     .and_then(|user| self.message_limit(&message, user, effects))
+                    .filter(|limit| *limit != Limit::TenantRetained || !self.isolates_tenants(publisher))
                 {
                     self.count_limit(limit, &message.topic);
                     return Err(Refusal::Limit(limit));
@@ -228,17 +229,23 @@ impl Broker {
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })
     }
 
-    /// Whether a link's message would be rejected at a limit of its own tenant. The message is not published.
+    /// Whether a link's message would be rejected by a full queue of its own tenant. The message is not published.
     pub(crate) fn is_refused_by_tenant(
         &mut self,
         link: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> bool {
-        match self.message_limit(message, ANONYMOUS, effects) {
-            Some(limit) => limit == Limit::TenantRetained,
-            None => self.route(Publisher::Link(link), message.clone()).is_refused_by_tenant(self, effects),
-        }
+        self.route(Publisher::Link(link), message.clone()).is_refused_by_tenant(self, effects)
+    }
+
+    /// Whether this is a link that keeps tenants apart. At a tenant's quota of retained messages it delivers without retaining: waiting
+    /// would hold up the others, or the deletion that makes room.
+    fn isolates_tenants(&self, publisher: Publisher) -> bool {
+        publisher
+            .session()
+            .and_then(|slot| self.receivers.isolation(slot))
+            .is_some_and(|isolation| isolation.is_on)
     }
 
     /// Accepts a message for a link's side queue. `time` is when it was published.

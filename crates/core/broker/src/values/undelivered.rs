@@ -64,13 +64,15 @@ reasons! {
 
 /// When a node cannot send a message to its client, it reports why through the log, as an MQTT reason code in an `AckKind::Discard`. This
 /// table maps the reasons to those codes. Any other error code means that the receiver refused the message.
-const CODES: [(Undelivered, ReasonCode); 6] = [
+const CODES: [(Undelivered, ReasonCode); 7] = [
     (Undelivered::Expired, ReasonCode::MaximumConnectTime),
     (Undelivered::Damaged, ReasonCode::ServerMoved),
     (Undelivered::TooLarge, ReasonCode::PacketTooLarge),
     (Undelivered::TooLarge, Undelivered::TOO_LARGE_AFTER_A_SEND),
     (Undelivered::ReceiverDenied, ReasonCode::NotAuthorized),
     (Undelivered::Characters, ReasonCode::MalformedPacket),
+    // Only side queues report this, so no older cluster sees it.
+    (Undelivered::Removed, ReasonCode::AdministrativeAction),
 ];
 
 impl Undelivered {

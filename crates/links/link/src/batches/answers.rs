@@ -187,6 +187,7 @@ impl Batches {
         }
         self.history.size.timed_out(count);
         if count > 1 {
+            self.history.trouble.divide();
             self.history.next_batch();
         }
         count > 1

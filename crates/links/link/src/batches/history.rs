@@ -25,6 +25,8 @@ pub struct BatchHistory {
     pub(super) timed_out_at: Duration,
     /// How long a batch is repeated unchanged after that.
     pub time_to_finish: Duration,
+    /// For a side queue: whether the link has carried a message of another tenant since the last attempt has failed.
+    pub has_seen_success: bool,
     /// The last position of the batch that is being divided. Its parts are not repeated.
     pub(super) divided: u64,
     /// The likely cause of the last failure. `None` if nothing has failed since the last commit.
@@ -45,16 +47,19 @@ impl BatchHistory {
     /// The history of a new runner. `patience` is how long messages wait for a target that reports temporary errors or fails
     /// intermittently. `mark` is from the runner before.
     #[must_use]
-    pub fn new(patience: Duration, mark: SearchMark) -> Self {
-        let mut history = Self::default();
+    pub fn new(patience: Duration, mut mark: SearchMark) -> Self {
+        let taken_ahead = mark.taken_ahead.drain(..).filter_map(|id| MessageId::parse(&id)).collect();
+        let mut history = Self { taken_ahead, ..Self::default() };
         (history.patience.limit, history.search.mark) = (patience, mark);
         history
     }
 
     /// How far the search for a good message has come.
     #[must_use]
-    pub fn mark(&self) -> &SearchMark {
-        &self.search.mark
+    pub fn mark(&self) -> SearchMark {
+        let mut mark = self.search.mark.clone();
+        mark.taken_ahead = self.taken_ahead.iter().map(MessageId::to_string).collect();
+        mark
     }
 
     /// A counter of the waits and repetitions. While it grows, the link stays on this node, because another node would begin them anew.

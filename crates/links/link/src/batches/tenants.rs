@@ -4,6 +4,7 @@
 //! tenant or the target is at fault: a needless move costs one more write, and the side queue has the same rules for retries.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::time::Duration;
 
 use super::{Answer, BatchStep, Batches, Disposition, State};
@@ -22,6 +23,8 @@ pub(super) struct Tenants {
     with_side_queue: BTreeSet<String>,
     /// The tenants whose side queue has messages. Their later records must follow those.
     waiting: BTreeSet<String>,
+    /// The wait that the target has asked of the records that move now.
+    asked: Duration,
 }
 
 /// The failures since a record was last written or moved.
@@ -31,6 +34,9 @@ pub(super) struct Trouble {
     /// The number of tenants that have moved since a record was last written.
     moves: u32,
     suspect: Option<Suspect>,
+    /// The wait that the target has asked for, and whether it has asked that at a URL that depends on the message.
+    asked: Duration,
+    has_own_place: bool,
     /// Up to this position, a batch has the records of only one tenant.
     divided: u64,
     /// Whether the last failure is no reason to move: nobody waits behind it, or a smaller batch may pass.
@@ -63,6 +69,13 @@ impl Tenants {
 }
 
 impl Trouble {
+    /// Divides the batch that has last failed, if it has the records of several tenants.
+    pub(super) fn divide(&mut self) {
+        if let Some(Suspect::Several(last)) = self.suspect {
+            self.divided = self.divided.max(last);
+        }
+    }
+
     /// How many of these records may form a batch.
     pub(super) fn of_one_tenant<'a>(&self, mut records: impl ExactSizeIterator<Item = &'a Record>) -> usize {
         let count = records.len();
@@ -80,11 +93,18 @@ impl Batches {
         let waiting =
             sides.iter().filter(|(_, messages)| *messages > 0).map(|(name, _)| name.clone()).collect();
         let with_side_queue = sides.into_iter().map(|(name, _)| name).collect();
-        self.tenants = Tenants { most, with_side_queue, waiting };
+        self.tenants = Tenants { most, with_side_queue, waiting, asked: Duration::ZERO };
+    }
+
+    /// How long the records of the `MoveAside` step have to rest in their side queue.
+    #[must_use]
+    pub fn rest_after_move(&self) -> Duration {
+        self.tenants.asked
     }
 
     /// Reports that the records of the `MoveAside` step are committed to the log.
     pub fn moved(&mut self) {
+        self.tenants.asked = Duration::ZERO;
         for pending in self.pending.iter_mut().filter(|pending| pending.state == State::Moving) {
             pending.state = State::Moved;
         }
@@ -130,17 +150,25 @@ impl Batches {
         let (now, trouble) = (self.history.patience.now, &mut self.history.trouble);
         trouble.since.get_or_insert(now.saturating_sub(took));
         (trouble.suspect, trouble.is_harmless) = (suspect, false);
+        if let Answer::Whole(_, rejection) = answer {
+            (trouble.asked, trouble.has_own_place) = (rejection.hint.wait(), rejection.place.is_some());
+        }
     }
 
     /// If `step` would hold up the other tenants for too long, returns a shorter wait in its place. After that wait the failing tenant's
     /// records move, or the batch is divided by tenant.
     pub(super) fn spare_other_tenants(&mut self, step: &BatchStep) -> Option<BatchStep> {
-        let (pause, why) = match step {
-            BatchStep::Postpone(pause, why) => (*pause, why.clone()),
-            BatchStep::Fail(stall) => (self.wait(), stall.to_string()),
+        let (pause, why): (_, &dyn Display) = match step {
+            BatchStep::Postpone(pause, why) => (*pause, why),
+            BatchStep::Fail(stall) => (self.wait(), stall),
             _ => return None,
         };
-        let Trouble { since, moves, ref suspect, is_harmless, .. } = self.history.trouble;
+        let Trouble { since, moves, ref suspect, is_harmless, asked, has_own_place, .. } =
+            self.history.trouble;
+        // If one URL asks a second tenant in a row to wait, it means all.
+        if moves > 0 && !asked.is_zero() && !has_own_place {
+            return None;
+        }
         let left = (since? + HOLD * (1 << moves.min(DOUBLINGS))).saturating_sub(self.history.patience.now);
         if is_harmless || pause < left || self.tenants.waiting.len() >= self.tenants.most {
             return None;
@@ -155,12 +183,15 @@ impl Batches {
         let is_search = matches!(step, BatchStep::Fail(_)) && self.history.search.is_round_over();
         match suspect.clone().filter(|_| !is_search).or_else(first)? {
             Suspect::Nobody => return None,
-            Suspect::Several(last) => self.history.trouble.divided = last,
-            Suspect::Tenant(name) => self.move_tenant(name),
+            Suspect::Several(_) => self.history.trouble.divide(),
+            Suspect::Tenant(name) => {
+                self.tenants.asked = asked.saturating_sub(left);
+                self.move_tenant(name);
+            }
         }
         self.history.search.end_round();
         self.history.next_batch();
-        Some(BatchStep::Postpone(left, why))
+        Some(BatchStep::Postpone(left, why.to_string()))
     }
 
     fn move_tenant(&mut self, name: String) {

@@ -208,6 +208,12 @@ fn history(seed: u64) -> Result<(), String> {
     link.allow_tries(false);
     let (mut history, mut retries) = (BatchHistory::new(patience, Default::default()), 2);
     while !link.good.is_empty() {
+        // Failovers allow further tries, and so could hide a link that stands still.
+        if link.requests > 50_000 {
+            return Err(format!(
+                "seed {seed}: the link goes in circles: batch {batch}, {patience:?}, {target:?}"
+            ));
+        }
         let mut batches =
             Batches::new(target.has_transactions.then_some(link.stored), Default::default(), history, batch);
         link.attempt(&target, &mut batches)
@@ -215,7 +221,7 @@ fn history(seed: u64) -> Result<(), String> {
         (link.now, history) = (link.now + batches.wait() + Duration::from_secs(1), batches.into_history());
         match below(12) {
             0 => {
-                history = BatchHistory::new(patience, history.mark().clone());
+                history = BatchHistory::new(patience, history.mark());
                 link.allowed += BASE_TRIES;
             }
             1 if retries > 0 => {

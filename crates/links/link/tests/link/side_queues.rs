@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{LinkMarks, RelaySink, Timestamp};
-use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Record, side_queue};
+use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Record, Rejection, side_queue};
 use serde_json::json;
 
 use crate::progress::{NO_ANSWER, rejection};
@@ -52,13 +52,13 @@ impl Link {
         }
     }
 
-    /// Runs until the attempt fails, or the node dies after a move.
+    /// Runs until the attempt ends. Returns whether the node has died in a move.
     fn attempt(
         &mut self,
         target: &Target,
         batches: &mut Batches,
         dice: &mut Dice,
-    ) -> Result<(), &'static str> {
+    ) -> Result<bool, &'static str> {
         let (mut staged, mut handed, mut is_hungry) = (Vec::new(), 0, true);
         for _ in 0..100_000 {
             batches.take_acks().iter().for_each(|ack| _ = self.queue.remove(&ack.packet_id.get().into()));
@@ -83,7 +83,12 @@ impl Link {
                     self.now += batches.pause() + took;
                     batches.set_time(self.now);
                     if fails {
-                        batches.staged(Answer::Whole(records.len(), rejection(target.failing.1)), took);
+                        // Only a webhook asks for a wait, and it has a URL for each tenant.
+                        let rejection = Rejection {
+                            place: (target.failing.1 == 429).then_some(1),
+                            ..rejection(target.failing.1)
+                        };
+                        batches.staged(Answer::Whole(records.len(), rejection), took);
                     } else {
                         batches.staged(Answer::Each(vec![Disposition::Written; records.len()]), took);
                         staged.extend(records);
@@ -105,7 +110,7 @@ impl Link {
                         self.left.entry(tenant(record)).or_default().push(record.position());
                     }
                     if count < usize::MAX {
-                        return Ok(());
+                        return Ok(true);
                     }
                     batches.moved();
                 }
@@ -139,7 +144,7 @@ impl Link {
                     records if records.is_empty() => batches.no_later_message(),
                     records => batches.look_ahead(records),
                 },
-                BatchStep::Wait | BatchStep::Fail(_) => return Ok(()),
+                BatchStep::Wait | BatchStep::Fail(_) => return Ok(false),
             }
         }
         Err("the link goes in circles")
@@ -178,14 +183,18 @@ fn history(seed: u64) -> Result<(), String> {
             history,
             batch,
         );
-        if let Err(why) = link.attempt(&target, &mut batches, &mut dice) {
-            return fail(why, link.now);
-        }
+        let has_died = match link.attempt(&target, &mut batches, &mut dice) {
+            Ok(has_died) => has_died,
+            Err(why) => return fail(why, link.now),
+        };
         if link.now > bound {
             return fail("the others wait too long", link.now);
         }
-        (link.now, history) =
-            (link.now + batches.wait() + Duration::from_millis(500), batches.into_history());
+        link.now += if has_died { Duration::ZERO } else { batches.wait() + Duration::from_millis(500) };
+        history = batches.into_history();
+        if has_died {
+            history = BatchHistory::new(Duration::from_mins(15), history.mark());
+        }
     }
     let all = Vec::from_iter(link.left.values().flatten());
     if BTreeSet::from_iter(&all).len() < all.len() {
@@ -212,7 +221,7 @@ fn moved_record_keeps_its_position_its_properties_and_the_end_of_its_life() {
         Timestamp(1000),
         message(json!({ "topic": "acme/a", "payload": "x", "properties": properties })),
     );
-    let mut step = side_queue::move_aside(&original, Timestamp(21_000));
+    let mut step = side_queue::move_aside(&original, Timestamp(21_000), Duration::from_secs(5));
     assert_eq!(
         (step.sink, step.messages[0].message_expiry),
         (RelaySink::SideQueue(Timestamp(1000)), Some(40))
@@ -220,6 +229,7 @@ fn moved_record_keeps_its_position_its_properties_and_the_end_of_its_life() {
     let mut moved = Record::outside(1, Timestamp(1000), step.messages.remove(0));
     side_queue::restore(&mut moved);
     assert_eq!((moved.position(), moved.link_position(), &moved.message), (1, 41, &original.message));
+    assert_eq!(moved.moved_from.map(|origin| origin.rests_until), Some(Timestamp(26_000)));
 }
 
 #[test]
@@ -230,6 +240,7 @@ fn only_new_links_that_several_tenants_can_share_have_side_queues_by_default() {
         ("http://h", json!({ "filters": ["+/a"], "order": "tenant" }), 6, 64),
         ("http://h", json!({ "filters": ["+/a"], "order": "link" }), 7, 0),
         ("http://h", json!({ "filters": ["acme/#"] }), 7, 0),
+        ("http://h", json!({ "filters": ["+/a"], "format": "lines" }), 7, 0),
         ("kafka://h", json!({ "filters": ["#"] }), 7, 8),
         ("postgresql://app@h/d", json!({ "filters": ["#"] }), 7, 0),
         ("postgresql://app@h/d", json!({ "filters": ["#"], "order": "tenant" }), 7, 8),
@@ -239,4 +250,41 @@ fn only_new_links_that_several_tenants_can_share_have_side_queues_by_default() {
         assert_eq!(link.most_side_queues(), most, "{to} {more} at {version}");
     }
     assert!(plan("http://h", json!({ "order": "topic" })).is_err());
+}
+
+/// Stages until the attempt ends. Returns the positions that have become dead letters.
+fn refuse_all(batches: &mut Batches, rejection: &Rejection) -> Vec<u64> {
+    loop {
+        match batches.next_step() {
+            BatchStep::Stage(records) => {
+                batches.staged(Answer::Whole(records.len(), rejection.clone()), Duration::ZERO)
+            }
+            BatchStep::DeadLetter(records) => {
+                return records.iter().map(|(record, _)| record.position()).collect();
+            }
+            BatchStep::Doubt => batches.no_later_message(),
+            _ => return Vec::new(),
+        }
+    }
+}
+
+#[test]
+fn success_of_another_tenant_blames_a_message_in_a_side_queue_but_not_an_outage_or_its_own_url() {
+    for (status, place, has_seen_success, is_set_aside) in [
+        (400, Some(1), true, true),
+        (500, None, true, true),
+        (500, None, false, false),
+        (500, Some(1), true, false),
+        (503, None, true, false),
+    ] {
+        let (mut history, mut letters) = (BatchHistory::new(Duration::ZERO, Default::default()), Vec::new());
+        for _ in 0..12 {
+            history.has_seen_success = has_seen_success;
+            let mut batches = Batches::new(None, Default::default(), history, 1);
+            batches.push(record_on("acme/a", 1, "x"));
+            letters.extend(refuse_all(&mut batches, &Rejection { place, ..rejection(status) }));
+            history = batches.into_history();
+        }
+        assert_eq!(letters.contains(&1), is_set_aside, "{status} at {place:?}");
+    }
 }

@@ -9,7 +9,7 @@ use quartet_admin::links::{
 };
 use quartet_admin::plan::Prepare;
 use quartet_broker::{
-    Capability, Direction, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
+    Capability, LinkChange, LinkView, LogIndex, Message, MessageHandle, dead_letter_queue_name,
     side_queue_name,
 };
 use quartet_host::thread::spawn_blocking;
@@ -46,12 +46,6 @@ impl Service {
     }
 
     fn side_queue_to_skip(&self, link: &LinkView, tenant: &str) -> Result<LinkView, Status> {
-        // A retry would send an incoming message the wrong way.
-        if plan(link).is_none_or(|plan| plan.isolation().direction != Direction::Out) {
-            return Err(refused(
-                "this link's side queues wait for room in their tenants; see quartet tenant show",
-            ));
-        }
         let side = self.replica().read(|broker| broker.inspect().link(&side_queue_name(&link.name, tenant)));
         side.filter(|side| side.queued + side.inflight > 0).ok_or_else(|| {
             refused(format!(
@@ -196,6 +190,14 @@ impl Prepare<SkipMessages> for Service {
                 LinkChange::Skip((link.first_open - 1).saturating_add(count)),
             ),
         };
+        if here == 0
+            && tenant.is_none()
+            && self.replica().read(|broker| broker.inspect().waiting_aside(&name)) > 0
+        {
+            return Err(refused(format!(
+                "its messages wait in side queues; add --tenant with a name from quartet link show {name}"
+            )));
+        }
         if !(1..=waiting).contains(&count) {
             return Err(refused(format!(
                 "the link has {}, so it cannot skip {count}",

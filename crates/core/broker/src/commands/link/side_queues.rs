@@ -12,7 +12,6 @@ use quartet_packet::QoS;
 
 use crate::broker::Broker;
 use crate::gate::inbound::{Accepted, Content, Publisher, Refusal};
-use crate::receivers::ledger::limits::QueueLoad;
 use crate::receivers::link::isolation::{MAX_SIDE_QUEUES, TENANT_NOTE};
 use crate::receivers::link::notes::{LinkNote, VERSION_NOTE};
 use crate::values::capability::Capability;
@@ -111,7 +110,6 @@ impl Broker {
         has_to_wait.then(|| self.open_side_queue(link, tenant, effects))?
     }
 
-    /// A link that republishes has refused this tenant's publishers before the reserve of the side queue is used up.
     fn check_room_aside(&mut self, side: SessionSlot, message: &Message) -> Result<(), Refusal> {
         if message.qos == QoS::AtMostOnce {
             return Ok(());
@@ -119,8 +117,7 @@ impl Broker {
         if self.cluster.proposal_cursors.short_of_disk() {
             return Err(Refusal::Limit(Limit::DiskReserve));
         }
-        let load = QueueLoad { takes_reserve: true, ..QueueLoad::new(1, message.size()) };
-        let Some(limit) = self.ledger().side_queue_limit(side, load) else { return Ok(()) };
+        let Some(limit) = self.ledger().incoming_limit(side, message.size()) else { return Ok(()) };
         self.queues().count_refused(limit);
         Err(Refusal::QueueFull(limit))
     }
@@ -171,20 +168,30 @@ impl Broker {
         }
     }
 
+    /// Deletes what links have yet to publish for a removed tenant. A new tenant of that name must not get it.
+    pub(crate) fn remove_incoming_side_queues(&mut self, tenant: &str, effects: &mut Effects) {
+        for name in self.receivers.incoming_side_queues(tenant) {
+            self.remove_link(&name, effects);
+        }
+    }
+
     /// The tenants for which a link has a side queue.
     pub(super) fn tenants_aside(&self, link: &str) -> Vec<String> {
         self.receivers.side_queues(link).map(|(tenant, ..)| tenant.to_string()).collect()
     }
 
-    /// The notes that count a dead letter for its tenant. Call this before it is queued in `letters`.
+    /// The notes that count a dead letter of the link or side queue `from` for its tenant. Call this before it is queued in `letters`.
     pub(crate) fn dead_letter_tally(
         &self,
-        link: SessionSlot,
+        from: SessionSlot,
         letters: SessionSlot,
         message: &Message,
     ) -> Option<[LinkNote; 2]> {
-        let tenant = self.registry.tenants.of_topic(message.topic.as_str())?;
-        self.receivers.isolation(link)?;
+        let (tenant, link) =
+            (self.registry.tenants.of_topic(message.topic.as_str())?, self.receivers.link_of(from));
+        // A side queue may still have the messages of an earlier tenant of that name.
+        let is_own = from == link || self.receivers.tenant_of_side_queue(from) == Some(tenant.id);
+        self.receivers.isolation(link).filter(|_| is_own)?;
         Some(self.ledger().count_dead_letter(letters, tenant.id, message.size()))
     }
 }

@@ -54,6 +54,7 @@ impl Broker {
                 None if self.receivers.sessions.indexes().tenants().counts(tenant.id).slots > 0 => return,
                 None => {
                     budget = (budget - 1).saturating_sub(self.note_removed_tenant(&tenant.name));
+                    self.remove_incoming_side_queues(&tenant.name, effects);
                     self.store.tenant_quotas.remove(&tenant.id);
                     self.store.retained.tenants.forget(&tenant.name);
                     self.registry.delete_annotation(AnnotationKind::MadeTenant.of(&tenant.name));

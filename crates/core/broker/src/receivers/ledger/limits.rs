@@ -233,7 +233,7 @@ impl Ledger<'_> {
     }
 
     /// By how much `load` would exceed the disk budget, of which `headroom` bytes must stay free. `None` if it fits.
-    fn over_budget(&self, load: QueueLoad, headroom: u64) -> Option<Excess> {
+    pub(super) fn over_budget(&self, load: QueueLoad, headroom: u64) -> Option<Excess> {
         // Relax the check for a message that is already stored. Otherwise its first copy could use up the space, and queues of the same
         // size would not all get the message.
         let (load, headroom) =

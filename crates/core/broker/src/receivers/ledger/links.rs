@@ -10,7 +10,7 @@ use crate::receivers::ledger::limits::QueueLoad;
 use crate::receivers::link::isolation::Direction;
 use crate::receivers::link::notes::LinkNote;
 use crate::receivers::queue::rules::{QueueLimits, QueueRules};
-use crate::values::amount::weight;
+use crate::values::amount::{Amount, weight};
 use crate::values::limit::Limit;
 use crate::values::receiver::{QueueName, SessionSlot, dead_letter_queue_name};
 use crate::values::settings::WhenQueueFull;
@@ -60,19 +60,42 @@ impl Ledger<'_> {
         self.stored_quota(self.receivers.tenant_of_side_queue(slot)?)
     }
 
+    /// Messages in flight count too. A failing target keeps them there, and they may be more than the whole quota.
+    pub(crate) fn side_queue_size(&self, slot: SessionSlot) -> Amount {
+        let held = self.receivers.sessions.get(slot).map(|side| side.outbound.held());
+        let held =
+            held.map_or_else(Amount::default, |held| Amount { messages: held.messages, bytes: held.bytes });
+        self.size(QueueName::Session(slot)).plus(held)
+    }
+
     /// The limit at which a side queue with the policy `keep` refuses `load`. An empty one takes any message.
     pub(crate) fn side_queue_limit(&self, slot: SessionSlot, load: QueueLoad) -> Option<Limit> {
         let name = QueueName::Session(slot);
-        let limits = self.limits(name);
-        if limits.when_full != WhenQueueFull::Keep || self.size(name).messages == 0 {
+        let (limits, size) = (self.limits(name), self.side_queue_size(slot));
+        if limits.when_full != WhenQueueFull::Keep || size.messages == 0 {
             return None;
         }
-        Some(match self.excess(name, load, 0)?.limit {
+        let own = load.over(Limit::SessionQueue, size, (limits.messages, limits.bytes));
+        Some(match own.or_else(|| self.excess(name, load, 0))?.limit {
             Limit::SessionQueue if self.quota_of_side_queue(slot) == Some(limits.bytes) => {
                 Limit::TenantStorage
             }
             other => other,
         })
+    }
+
+    /// The limit at which a side queue refuses a message that its link publishes here. Within the cluster that is only a move, so the
+    /// tenant's quota must not hold up the link: it has refused the publishers already.
+    pub(crate) fn incoming_limit(&self, slot: SessionSlot, size: u32) -> Option<Limit> {
+        let (link, load) =
+            (self.receivers.link_of(slot), QueueLoad { takes_reserve: true, ..QueueLoad::new(1, size) });
+        let limit = self.side_queue_limit(slot, load)?;
+        if self.receivers.isolation(link).is_none_or(|isolation| isolation.direction != Direction::Within) {
+            return Some(limit);
+        }
+        let (limits, held) = (self.limits(QueueName::Session(link)), self.side_queue_size(slot));
+        let own = load.over(Limit::SessionQueue, held, (limits.messages, limits.bytes));
+        own.or_else(|| self.over_budget(load, 0)).map(|excess| excess.limit)
     }
 
     /// The limit at which a link takes no further message of this tenant, while it takes those of the others.

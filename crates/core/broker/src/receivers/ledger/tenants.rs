@@ -132,6 +132,7 @@ impl Ledger<'_> {
             let average_message =
                 QueueLoad::new(1, (size.bytes / size.messages.max(1)).try_into().unwrap_or(u32::MAX));
             self.tenant_of(*name).is_none()
+                && self.kind(*name) != ReceiverKind::SideQueue
                 && matches!(self.limits(*name).when_full, WhenQueueFull::Keep | WhenQueueFull::Refuse)
                 && self.excess(*name, average_message, 0).is_some()
         };

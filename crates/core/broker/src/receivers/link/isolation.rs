@@ -4,6 +4,8 @@
 //! messages follow them until it is empty, which keeps their order. An empty side queue stays, so that its positions go on.
 
 use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 use core::num::NonZeroU32;
 use core::ops::Bound;
 
@@ -98,6 +100,20 @@ impl Receivers {
                 Some((session.link_and_tenant()?.1, *slot, session))
             },
         )
+    }
+
+    /// Whether the messages of this side queue go to receivers here.
+    pub(crate) fn is_incoming(&self, side: SessionSlot) -> bool {
+        let link = self.link_of(side);
+        link != side && self.isolation(link).is_some_and(|isolation| isolation.direction != Direction::Out)
+    }
+
+    /// The stored names of a tenant's side queues whose messages go to receivers here.
+    pub(crate) fn incoming_side_queues(&self, tenant: &str) -> Vec<String> {
+        let names = self.link_names().map(|link| side_queue_name(link, tenant));
+        names
+            .filter(|name| self.links.get(name.as_bytes()).is_some_and(|side| self.is_incoming(*side)))
+            .collect()
     }
 
     /// The tenant whose quota bounds a side queue.
