@@ -145,6 +145,7 @@ impl NodeProcess {
                     is_key_judged: false,
                     id_mask: None,
                     tenant_since: None,
+                    moved_from: None,
                 });
             }
             // Kill every third runner after its dead letters are in the log and before the database commits. Random faults would seldom hit

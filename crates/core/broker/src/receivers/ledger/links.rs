@@ -76,12 +76,9 @@ impl Ledger<'_> {
             return None;
         }
         let own = load.over(Limit::SessionQueue, size, (limits.messages, limits.bytes));
-        Some(match own.or_else(|| self.excess(name, load, 0))?.limit {
-            Limit::SessionQueue if self.quota_of_side_queue(slot) == Some(limits.bytes) => {
-                Limit::TenantStorage
-            }
-            other => other,
-        })
+        let limit = own.or_else(|| self.excess(name, load, 0))?.limit;
+        let is_quota = limit == Limit::SessionQueue && self.quota_of_side_queue(slot) == Some(limits.bytes);
+        Some(if is_quota { Limit::TenantStorage } else { limit })
     }
 
     /// The limit at which a side queue refuses a message that its link publishes here. Within the cluster that is only a move, so the
