@@ -105,7 +105,6 @@ pub use forecast::subscriptions::DeniedSubscriptions;
 pub use gate::idempotency::IDEMPOTENCY_KEY;
 pub use gate::inbound::MAX_COPIES_PER_ENTRY;
 pub use gate::outbound::{Cleared, DeniedBy};
-pub use inspect::filled_by_tenants::FilledByTenants;
 pub use inspect::links::LinkView;
 pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
 pub use inspect::listing::subscriptions::SubscriptionSummary;

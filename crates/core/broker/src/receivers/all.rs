@@ -5,6 +5,7 @@
 //! stored on disk: [`Receiver::of_link`] derives it from the name when a receiver is added or loaded.
 
 pub(crate) mod collector_filters;
+mod side_queues;
 
 use alloc::collections::BTreeMap;
 
