@@ -96,7 +96,9 @@ impl RunningLinks {
     }
 
     fn report(&self, replica: &Replica, view: LinkView) -> LinkReport {
-        let (own, now) = (*replica.origin().borrow(), replica.time());
+        // The borrow must end before `time` takes the member's lock. Raft's thread holds that lock while it sets the origin.
+        let own = *replica.origin().borrow();
+        let now = replica.time();
         let age =
             replica.read(|broker| Some(now.0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0)));
         let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);
