@@ -43,10 +43,9 @@ fn links_are_managed_over_http_and_have_metrics() -> Result<()> {
         );
         let node = stage.cluster.http_address(0);
         let description: Value = serde_json::from_str(&http::get(node, "/openapi.json").await?.body)?;
+        let is_always_there = |key: &&String| !["plan", "side_queues"].contains(&key.as_str());
         let keys = |value: &Value| {
-            value
-                .as_object()
-                .map(|fields| fields.keys().filter(|key| *key != "plan").cloned().collect::<Vec<_>>())
+            value.as_object().map(|fields| fields.keys().filter(is_always_there).cloned().collect::<Vec<_>>())
         };
         ensure!(
             keys(&link) == keys(&description["components"]["schemas"]["Link"]["properties"]),
