@@ -68,7 +68,7 @@ async fn flood(stage: &Stage, name: &str, topic: &str, size: usize, qos: u8, ret
             .await?;
     for id in 1..=u16::MAX {
         let topic = if retains { format!("{topic}/{id}") } else { topic.to_owned() };
-        let mut bytes = frame::publish(version, &topic, &vec![0; size], qos, (qos > 0).then_some(id), false);
+        let mut bytes = frame::publish(version, &topic, vec![0; size], qos, (qos > 0).then_some(id), false);
         bytes[0] |= u8::from(retains);
         client.send(&bytes).await?;
         client.next(Duration::from_millis(20)).await?;
