@@ -68,8 +68,9 @@ pub(crate) struct World {
     /// The user name and client id of each connection.
     clients: BTreeMap<ConnectionId, (&'static str, &'static str)>,
     tenants: BTreeMap<ConnectionId, Arc<Tenant>>,
-    /// The stored will messages. A will is numbered at CONNECT, long before it is published, so the check of publishing order skips it.
-    wills: BTreeSet<MessageHandle>,
+    /// The messages that the check of publishing order skips. A will is numbered at CONNECT, long before it is published. A group's message
+    /// that outlives its group looks like one of the session's own.
+    unordered: BTreeSet<MessageHandle>,
     routes: Routes,
     /// The checkpoint rows of the first replica, updated incrementally.
     rows: Rows,
@@ -122,7 +123,7 @@ impl World {
             refills: Vec::new(),
             clients: BTreeMap::new(),
             tenants: BTreeMap::new(),
-            wills: BTreeSet::new(),
+            unordered: BTreeSet::new(),
             rows: Rows::default(),
             checkpoint: None,
         };
@@ -211,7 +212,7 @@ impl World {
             prop_assert_eq!(self.first.retained(&topic).is_some(), *late, "{}", topic);
         }
         if connects {
-            self.wills.extend(effects.iter().filter_map(|effect| match effect {
+            self.unordered.extend(effects.iter().filter_map(|effect| match effect {
                 Effect::Store { handle, .. } => Some(*handle),
                 _ => None,
             }));
@@ -600,7 +601,10 @@ impl World {
         prop_assert_eq!(self.first.digest(), self.second.digest());
         let fails = |violation: invariants::Violation| TestCaseError::fail(violation.to_string());
         invariants::check_all(&self.first).map_err(fails)?;
-        invariants::publishing_order_is_kept::check(&self.first, &self.wills).map_err(fails)?;
+        for (_, sent) in before.freeze().parts().sessions.iter().flat_map(|session| &session.inflight) {
+            self.unordered.extend(sent.from.and(sent.step.delivery()).map(|delivery| delivery.handle));
+        }
+        invariants::publishing_order_is_kept::check(&self.first, &self.unordered).map_err(fails)?;
         invariants::boots_and_cursors_never_go_back::check(before, &self.first).map_err(fails)?;
         let stored = self.store.keys().copied().filter(|handle| !handle.is_in_backlog());
         prop_assert_eq!(Vec::from_iter(self.first.messages()), Vec::from_iter(stored), "stored messages");
