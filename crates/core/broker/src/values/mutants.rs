@@ -156,6 +156,10 @@ mutants! {
         29 FailedJobDropped,
         /// Bug: an expired job is retried instead of being dead-lettered.
         29 JobExpiryUnseen,
+        /// Bug: a job that keeps failing stays ahead of all younger ones, so enough bad jobs keep every good one from running.
+        29 BadJobKeepsItsTurn,
+        /// Bug: a worker gets several jobs at once that have timed out before. Only the first of them loses an attempt.
+        29 SuspectsRunTogether,
         /// Bug: a work queue does not take over the members of the shared subscription with the same name.
         29 ShareBesideQueue,
         /// Bug: a stream reader whose queue is full loses messages, instead of catching up from the stream later.

@@ -21,6 +21,7 @@ mod limits;
 mod model;
 mod neighbours;
 mod progress;
+mod side_queues;
 mod subject;
 
 use features::Pairs;
@@ -35,6 +36,13 @@ const REGRESSION_SEEDS: [u64; 4] = [11_101, 17_088, 28_091, 82_613];
 
 fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
+}
+
+/// Checks a property for as many seeds as `QUARTET_SIM_SEEDS` says.
+fn holds_for_all_seeds(history: impl Fn(u64) -> Result<(), String>) {
+    let seeds = 0..env_number("QUARTET_SIM_SEEDS").unwrap_or(300);
+    let failures = Vec::from_iter(seeds.filter_map(|seed| history(seed).err()));
+    assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
 }
 
 #[test]
@@ -72,7 +80,11 @@ fn reference_model_detects_each_planted_bug() {
             assert!(lost(Mutants::default().with(*fault)) > 0, "{fault:?} is not found");
             continue;
         }
-        let play = |seed| Some((seed, History::play(seed, Mutants::default().with(*fault), false).err()?));
+        let mutants = Mutants::default().with(*fault);
+        let play = |seed| match progress::PLANTED.contains(fault) {
+            true => Some((seed, progress::history(seed, mutants).err()?)),
+            false => Some((seed, History::play(seed, mutants, false).err()?)),
+        };
         let (seed, finding) = REGRESSION_SEEDS
             .into_iter()
             .chain(0..10 * DEFAULT_HISTORIES)

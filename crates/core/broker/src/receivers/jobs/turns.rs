@@ -10,6 +10,7 @@
 
 use alloc::vec::Vec;
 
+use crate::mutant;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::jobs::begun::CurrentJob;
 use crate::receivers::work_queue::indexes::Place;
@@ -44,6 +45,7 @@ impl WorkQueues<'_> {
         if let Some(queue) = self.receivers.collectors.queue_mut(slot)
             && queue.rules.key != JobKey::All
             && self.cluster.has(Capability::Progress)
+            && !mutant!(self.cluster.mutants, BadJobKeepsItsTurn)
         {
             queue.change(key, |key_queue| {
                 let turn = &mut key_queue.handling.turn;
@@ -145,6 +147,9 @@ impl WorkQueues<'_> {
     /// Whether a worker has passed all other suspects and timed-out jobs, and keeps half of its usable window for fresh keys.
     fn takes_suspect(&self, queue: &WorkQueue, worker: Worker, suspect: &Place) -> bool {
         let Some(session) = self.receivers.sessions.get(worker.slot) else { return false };
+        if mutant!(self.cluster.mutants, SuspectsRunTogether) {
+            return queue.load(worker, session).is_some();
+        }
         let (answered, mut suspects) = (self.latest_answered(worker.slot), 1);
         for (slot, other) in self.receivers.collectors.queues_of(worker.slot) {
             let is_passed = |id| session.outbound.sequence_of(id) <= answered;

@@ -9,7 +9,7 @@ use quartet_packet::{QoS, Version};
 
 use super::commands::{self, Peer, name, text};
 use super::dice::Dice;
-use super::env_number;
+use super::holds_for_all_seeds;
 use super::jobs::TIMEOUT;
 use super::model::{Answer, MessageSpec, Sent, Sub, Timer};
 use super::subject::{SERIALS, Seen, Subject};
@@ -140,13 +140,19 @@ impl Shop {
     }
 }
 
-fn history(seed: u64) -> Result<(), String> {
+/// The planted bugs that break progress, and nothing that the reference model checks.
+#[cfg(feature = "mutants")]
+pub(super) const PLANTED: [Mutant; 2] = [Mutant::BadJobKeepsItsTurn, Mutant::SuspectsRunTogether];
+
+pub(super) fn history(seed: u64, mutants: Mutants) -> Result<(), String> {
     let mut dice = Dice(seed);
     let habit = [Habit::Ignores, Habit::Hangs, Habit::Crashes, Habit::Refuses][dice.below(4)];
     let (window, attempts) = ([1, 2, 5, 20][dice.below(4)], [2, 5, u32::MAX][dice.below(3)]);
     let (workers, receive_maximum) = (1 + dice.below(3), [3, 1000, 1000][dice.below(3)]);
     let settings = Settings { queued_in_memory: [4, 1000][dice.below(2)], ..Settings::of_new_clusters() };
-    let mut shop = Shop::open(Broker::of_new_cluster(seed, settings), window, attempts, dice.below(2) as u32);
+    let mut broker = Broker::of_new_cluster(seed, settings);
+    broker.set_mutants(mutants);
+    let mut shop = Shop::open(broker, window, attempts, dice.below(2) as u32);
     (0..dice.below(2 * window * workers + 5)).for_each(|_| shop.publish(BAD));
     let (mut retried, mut failed) = (0, Vec::new());
     while shop.now < 100 || !shop.waiting.is_empty() || (attempts != u32::MAX && failed.len() < shop.bad_jobs)
@@ -195,10 +201,7 @@ fn history(seed: u64) -> Result<(), String> {
 
 #[test]
 fn good_job_is_done_whatever_stands_before_it() {
-    let failures = Vec::from_iter(
-        (0..env_number("QUARTET_SIM_SEEDS").unwrap_or(300)).filter_map(|seed| history(seed).err()),
-    );
-    assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
+    holds_for_all_seeds(|seed| history(seed, Mutants::default()));
 }
 
 /// Runs good jobs on one worker that does them side by side. `takes` gives the seconds that a job needs, by the time at which it begins.
