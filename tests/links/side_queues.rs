@@ -205,6 +205,15 @@ fn tenant_that_cannot_take_in_what_another_broker_sends_holds_up_no_other() -> R
         ensure!(reader == numbers(0..200), "{reader:?}");
         let link = stage.drained("hub").await?;
         ensure!(link["position"] == 0, "nothing goes back to where it came from: {link}");
+
+        // A full side queue holds up the link, unless it may drop.
+        drop(erp);
+        stage.run("backlog limit --link hub --when-full drop-newest --force").await?;
+        for _ in 0..40 {
+            sender.publish("acme/orders", "x".repeat(10_000), 2, 1).await?;
+        }
+        sender.publish("bolt/orders", "2", 2, 1).await?;
+        ensure!(bolt.take().await?.payload == b"2");
         Ok(())
     })
 }

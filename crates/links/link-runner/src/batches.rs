@@ -223,7 +223,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
     /// Reads the next messages that do not fit even the widest window. Sparkplug is left out: its messages can be decoded only in order.
     async fn behind_window(&mut self, is_wide: bool) -> Result<Vec<Record>, Failure> {
         let view = self.session.view()?;
-        let is_widest = is_wide || self.runner.is_side_queue;
+        let is_widest = is_wide || self.runner.progress.is_side_queue();
         if !is_widest || view.inflight > self.batches.len() as u64 || self.intake.needs_order() {
             return Ok(Vec::new());
         }

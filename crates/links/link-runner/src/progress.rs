@@ -91,6 +91,11 @@ impl LinkProgress {
         Self { whole: Some(Arc::clone(self)), ..Self::new(&side_queue_name(&self.link, tenant)) }
     }
 
+    /// Whether the runner has a side queue of the link, and not the link's own queue.
+    pub(crate) fn is_side_queue(&self) -> bool {
+        self.whole.is_some()
+    }
+
     fn count(&self, change: impl Fn(&mut Tally)) {
         std::iter::once(self)
             .chain(self.whole.as_deref())

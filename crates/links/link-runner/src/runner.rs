@@ -59,8 +59,6 @@ pub struct Runner {
     pub progress: Arc<LinkProgress>,
     /// Which host the link tries first.
     pub hosts: HostOrder,
-    /// Whether the runner has a side queue of the link, and not the link's own queue.
-    pub is_side_queue: bool,
 }
 
 /// The retry state that is kept from one connection attempt to the next.
@@ -97,7 +95,7 @@ impl Runner {
     /// # Errors
     /// [`LinkLost`] if this runner no longer owns the side queue.
     pub async fn run_side_queue(mut self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
-        (self.is_side_queue, self.plan.isolates_tenants) = (true, false);
+        self.plan.isolates_tenants = false;
         match self.plan.isolation().direction {
             Direction::Out => self.keep_trying(session).await,
             Direction::Within | Direction::In => local::publish_side_queue(&self, session).await,
@@ -108,7 +106,8 @@ impl Runner {
         let usual = if session.note(VERSION_NOTE).is_empty() { Duration::ZERO } else { USUAL_PATIENCE };
         let mark = read_note(&session.note(SEARCH_NOTE)).unwrap_or_default();
         let mut batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
-        batches.time_to_finish = self.plan.time_to_finish();
+        batches.has_only_batch_keys = self.plan.has_only_batch_keys();
+        batches.has_own_urls = self.plan.has_own_urls();
         let (mut wait, mut worked_at, mut history) =
             (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
         let mut of_others = None;
@@ -192,7 +191,7 @@ impl Runner {
         Ok(
             if wants_later
                 && needs_room
-                && !self.is_side_queue
+                && !self.progress.is_side_queue()
                 && Capability::LinkNotes.is_in(session.cluster_version())
             {
                 SEARCH_WINDOW

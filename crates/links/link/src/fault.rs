@@ -91,6 +91,11 @@ impl Rejection {
         Self { code: Some(0), says_later: true, ..Self::new(Hint::Busy(Duration::ZERO), answer) }
     }
 
+    /// Whether an HTTP server may have done the request all the same: no answer came, or only a gateway's.
+    pub(crate) fn leaves_outcome_open(&self) -> bool {
+        self.is_timeout || matches!(self.code, None | Some(0 | 502))
+    }
+
     pub(crate) fn into_refusal(self) -> Refusal {
         Refusal::new(RefusalReason::Refused, &self.answer)
     }

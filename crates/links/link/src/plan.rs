@@ -32,9 +32,6 @@ const LONGEST_LINGER: Duration = Duration::from_secs(20);
 /// The maximum of `--patience`. A message that waited for longer would in effect stop its link for ever.
 const LONGEST_PATIENCE: Duration = Duration::from_hours(30 * 24);
 
-/// How long a server may work on a request of lines after it has timed out.
-const LATE_LINES: Duration = Duration::from_secs(60);
-
 /// The most tenants of a webhook that wait in side queues at once. Each has a connection of its own.
 const HTTP_SIDE_QUEUES: usize = 64;
 /// The same for PostgreSQL and Kafka, whose connections cost much more.
@@ -175,7 +172,7 @@ impl LinkPlan {
         match self.target {
             // Sparkplug can be decoded only in the link's order.
             _ if !self.isolates_tenants || self.shape.decodes || self.definition.has_one_namespace() => 0,
-            // A move divides a batch anew, and lines have no keys by which a server could know them again.
+            // A move divides a batch anew. Some servers store lines although they answer with an error.
             TargetPlan::Http(ref plan) if plan.format == Format::Lines && self.definition.order.is_none() => {
                 0
             }
@@ -187,14 +184,16 @@ impl LinkPlan {
         }
     }
 
-    /// How long a batch that has timed out is repeated unchanged. Lines have no keys of their own, so a server that finishes the batch
-    /// late would store its parts a second time.
+    /// Whether the link calls a webhook whose URL depends on the message.
     #[must_use]
-    pub fn time_to_finish(&self) -> Duration {
-        match &self.target {
-            TargetPlan::Http(plan) if plan.format == Format::Lines => LATE_LINES,
-            _ => Duration::ZERO,
-        }
+    pub fn has_own_urls(&self) -> bool {
+        matches!(&self.target, TargetPlan::Http(plan) if plan.has_fields_in_url())
+    }
+
+    /// Whether a server can know a message again only by the key of its whole batch. That holds for lines.
+    #[must_use]
+    pub fn has_only_batch_keys(&self) -> bool {
+        matches!(&self.target, TargetPlan::Http(plan) if plan.format == Format::Lines)
     }
 
     /// Whether the target keeps the link's retained messages.

@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quartet_broker::{LinkView, side_queue_name};
+use quartet_broker::{LinkView, Origin, Timestamp, side_queue_name};
 use quartet_link::{LinkDefinition, LinkPlan, Losses};
 use quartet_link_runner::{LinkProgress, Runner, Secrets as _};
 use quartet_replica::Replica;
@@ -59,7 +59,6 @@ impl RunningLinks {
             secrets: Arc::<NodeSecrets>::clone(&self.secrets),
             maximum_packet_size: self.maximum_packet_size,
             hosts: Default::default(),
-            is_side_queue: false,
             progress,
         }
     }
@@ -84,21 +83,21 @@ impl RunningLinks {
     /// All links of the cluster, with the progress of those that run here.
     pub fn reports(&self, replica: &Replica) -> Vec<LinkReport> {
         let links = replica.read(|broker| broker.inspect().links().collect::<Vec<_>>());
+        // The borrow must end before `time` takes the member's lock. Raft's thread holds that lock while it sets the origin.
+        let own = *replica.origin().borrow();
+        let now = replica.time();
         let with_side_queues = |view: LinkView| {
             let sides = side_queues(replica, &view.name);
-            let mut report = self.report(replica, view);
-            sides
-                .into_iter()
-                .for_each(|(tenant, side)| report.add_side_queue(tenant, self.report(replica, side)));
+            let mut report = self.report(replica, view, own, now);
+            for (tenant, side) in sides {
+                report.add_side_queue(tenant, self.report(replica, side, own, now));
+            }
             report
         };
         links.into_iter().map(with_side_queues).collect()
     }
 
-    fn report(&self, replica: &Replica, view: LinkView) -> LinkReport {
-        // The borrow must end before `time` takes the member's lock. Raft's thread holds that lock while it sets the origin.
-        let own = *replica.origin().borrow();
-        let now = replica.time();
+    fn report(&self, replica: &Replica, view: LinkView, own: Option<Origin>, now: Timestamp) -> LinkReport {
         let age =
             replica.read(|broker| Some(now.0.saturating_sub(broker.inspect().oldest_of_link(&view)?.0)));
         let runs_here = view.runner.is_some_and(|runner| Some(runner.origin()) == own);

@@ -34,6 +34,5 @@ fn runner(to: String, mut options: Value) -> Result<Runner> {
         maximum_packet_size: 1024,
         progress: Arc::new(LinkProgress::new("test")),
         hosts: HostOrder::default(),
-        is_side_queue: false,
     })
 }

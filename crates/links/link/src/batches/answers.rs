@@ -27,6 +27,9 @@ const MOST_TAKEN_AHEAD: usize = 1024;
 /// The HTTP status with which a server says that a request with the same idempotency key is in progress.
 const CONFLICT: u16 = 409;
 
+/// The HTTP status with which a gateway says that the server behind it has not answered in time.
+const GATEWAY_TIMEOUT: u16 = 504;
+
 impl Batches {
     /// Handles the target's answer to a `Stage` step. `took` is how long the target needed.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
@@ -99,7 +102,13 @@ impl Batches {
         if has_failed {
             history.search.step();
         }
-        if ends_search { self.ahead.clear() } else { history.size.passed(count, took) }
+        if ends_search {
+            return self.ahead.clear();
+        }
+        history.size.passed(count, took);
+        if last_written.is_some() {
+            self.spare_others_a_slow_tenant(took);
+        }
     }
 
     pub(super) fn list(&self) -> &VecDeque<Pending> {
@@ -126,8 +135,15 @@ impl Batches {
             self.pause = rejection.hint.wait();
             return self.history.next_batch();
         }
-        let (has_shrunk, history) = (rejection.is_timeout && self.timed_out(count), &mut self.history);
-        match history.patience.rejected(positions, &topics, &rejection) {
+        let may_finish = self.history.has_only_batch_keys && rejection.is_timeout && count > 1;
+        if may_finish {
+            (rejection.says_later, rejection.code) = (true, Some(GATEWAY_TIMEOUT));
+        }
+        let verdict = self.history.patience.rejected(positions, &topics, &rejection);
+        let stays_whole = may_finish && matches!(verdict, Verdict::Wait(..));
+        let has_shrunk = rejection.is_timeout && self.timed_out(count, took, stays_whole);
+        let history = &mut self.history;
+        match verdict {
             Verdict::Wait(pause, why) => {
                 self.postponement = Some(BatchStep::Postpone(pause, why));
                 return;
@@ -175,17 +191,13 @@ impl Batches {
 
     /// Returns whether the next batch is smaller. A server without transactions may have completed the batch after all, so it first sees
     /// the same idempotency key once more.
-    fn timed_out(&mut self, count: usize) -> bool {
-        let history = &mut self.history;
-        if history.timeouts == 0 {
-            history.timed_out_at = history.patience.now;
-        }
-        history.timeouts += 1;
-        let may_finish = count > 1 && history.patience.now < history.timed_out_at + history.time_to_finish;
-        if !self.is_ordered && (history.timeouts < 2 || may_finish) {
+    fn timed_out(&mut self, count: usize, took: Duration, stays_whole: bool) -> bool {
+        self.history.timeouts += 1;
+        if stays_whole || (!self.is_ordered && self.history.timeouts < 2) {
             return false;
         }
-        self.history.size.timed_out(count);
+        // Where each time-out costs the patience, only a much quicker target is worth a larger batch.
+        self.history.size.timed_out(count, self.history.has_only_batch_keys.then_some(took / 2));
         if count > 1 {
             self.history.trouble.divide();
             self.history.next_batch();

@@ -1,6 +1,6 @@
 //! [`BatchHistory`]: what outlasts a failed attempt.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use quartet_broker::MessageId;
@@ -21,10 +21,10 @@ pub struct BatchHistory {
     /// How often in a row the current batch has failed, and how many of these failures were time-outs.
     pub(super) failures: u32,
     pub(super) timeouts: u32,
-    /// When the current batch first timed out.
-    pub(super) timed_out_at: Duration,
-    /// How long a batch is repeated unchanged after that.
-    pub time_to_finish: Duration,
+    /// Whether the target would store the parts of a divided batch again. A batch that may have arrived then stays whole for the patience.
+    pub has_only_batch_keys: bool,
+    /// Whether the URL depends on the message, so that the target may be slow for one tenant alone.
+    pub has_own_urls: bool,
     /// For a side queue: whether the link has carried a message of another tenant since the last attempt has failed.
     pub has_seen_success: bool,
     /// The last position of the batch that is being divided. Its parts are not repeated.
@@ -41,6 +41,8 @@ pub struct BatchHistory {
     pub(super) search: Search,
     pub(super) patience: Patience,
     pub(super) trouble: Trouble,
+    /// The tenants for which the target is slow, each with the time until which its records move aside.
+    pub(super) slow_tenants: BTreeMap<String, Duration>,
 }
 
 impl BatchHistory {

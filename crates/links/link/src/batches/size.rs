@@ -19,6 +19,8 @@ pub(super) struct BatchSize {
     /// The largest batch that has passed under the ceiling.
     largest: usize,
     passes: u32,
+    /// If set, only a batch that takes less time counts as a pass.
+    quick: Option<Duration>,
 }
 
 impl Default for BatchSize {
@@ -29,12 +31,12 @@ impl Default for BatchSize {
 
 impl BatchSize {
     fn below(limit: usize, ceiling: usize) -> Self {
-        Self { limit, ceiling, proven_ceiling: ceiling, largest: 0, passes: 0 }
+        Self { limit, ceiling, proven_ceiling: ceiling, largest: 0, passes: 0, quick: None }
     }
 
     pub(super) fn passed(&mut self, count: usize, took: Duration) {
         self.largest = self.largest.max(count);
-        self.passes += u32::from(count >= self.ceiling);
+        self.passes += u32::from(count >= self.ceiling && self.quick.is_none_or(|quick| took < quick));
         if self.passes == PASSES_TO_GROW {
             (self.ceiling, self.passes) = (self.ceiling + self.ceiling.div_ceil(4), 0);
             self.proven_ceiling = self.proven_ceiling.max(self.ceiling);
@@ -44,14 +46,15 @@ impl BatchSize {
     }
 
     /// If a single record has timed out, the size was not the cause, and none is remembered.
-    pub(super) fn timed_out(&mut self, count: usize) {
-        *self = Self::below(1, if count > 1 { count / 2 } else { usize::MAX });
+    pub(super) fn timed_out(&mut self, count: usize, quick: Option<Duration>) {
+        *self = Self { quick, ..Self::below(1, if count > 1 { count / 2 } else { usize::MAX }) };
     }
 
     /// A batch of several records has used up its tries. Gateways refuse large requests with any status, so its size is a suspect.
     pub(super) fn rejected(&mut self, count: usize, is_outage: bool) {
         let limit = if is_outage { 1 } else { count / 2 };
-        *self = Self { proven_ceiling: self.proven_ceiling, ..Self::below(limit, count / 2) };
+        *self =
+            Self { proven_ceiling: self.proven_ceiling, quick: self.quick, ..Self::below(limit, count / 2) };
     }
 
     pub(super) fn rejected_alone(&mut self) {

@@ -7,13 +7,19 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
-use super::{Answer, BatchStep, Batches, Disposition, State};
+use super::{Answer, BatchHistory, BatchStep, Batches, Disposition, State};
 use crate::Record;
 
 /// How long a tenant's records may hold up the others. It doubles with each tenant that moves before any record is written, since the
 /// target is then probably down for all.
 const HOLD: Duration = Duration::from_secs(1);
 const DOUBLINGS: u32 = 3;
+
+/// How long a tenant's records go through its side queue after one has taken longer than `HOLD`. Then the link tries one itself again.
+const SLOW_FOR: Duration = Duration::from_mins(10);
+
+/// The most tenants that move for being slow. A server that is slow for all gets that many requests at once.
+const MOST_SLOW: usize = 8;
 
 /// The side queues of the link.
 #[derive(Debug, Default)]
@@ -41,6 +47,8 @@ pub(super) struct Trouble {
     divided: u64,
     /// Whether the last failure is no reason to move: nobody waits behind it, or a smaller batch may pass.
     pub(super) is_harmless: bool,
+    /// Whether the target may have stored records that it would not know again in another batch.
+    may_have_arrived: bool,
 }
 
 /// Whose records the target has last rejected as a whole.
@@ -90,8 +98,10 @@ impl Batches {
     /// Says which tenants have a side queue, with how many messages, and how many side queues may have messages at once. Call this only
     /// while no `MoveAside` step is due, or a record could overtake the ones of that step.
     pub fn set_side_queues(&mut self, sides: Vec<(String, u64)>, most: usize) {
-        let waiting =
-            sides.iter().filter(|(_, messages)| *messages > 0).map(|(name, _)| name.clone()).collect();
+        let BatchHistory { slow_tenants, patience, .. } = &mut self.history;
+        slow_tenants.retain(|_, until| *until > patience.now);
+        let used = sides.iter().filter(|(_, messages)| *messages > 0).map(|(name, _)| name);
+        let waiting = used.chain(slow_tenants.keys()).cloned().collect();
         let with_side_queue = sides.into_iter().map(|(name, _)| name).collect();
         self.tenants = Tenants { most, with_side_queue, waiting, asked: Duration::ZERO };
     }
@@ -152,6 +162,23 @@ impl Batches {
         (trouble.suspect, trouble.is_harmless) = (suspect, false);
         if let Answer::Whole(_, rejection) = answer {
             (trouble.asked, trouble.has_own_place) = (rejection.hint.wait(), rejection.place.is_some());
+            trouble.may_have_arrived |= self.history.has_only_batch_keys && rejection.leaves_outcome_open();
+        }
+    }
+
+    /// Call this when the target has taken a batch. If it was slow at a tenant's own URL, that tenant's next records move.
+    pub(super) fn spare_others_a_slow_tenant(&mut self, took: Duration) {
+        let has_room =
+            self.history.slow_tenants.len() < MOST_SLOW && self.tenants.waiting.len() < self.tenants.most;
+        if took > HOLD
+            && self.history.has_own_urls
+            && has_room
+            && !self.has_suspects()
+            && let Some(name) = self.sent.first().and_then(|place| self.list().get(*place)?.record.tenant())
+        {
+            let name = name.to_owned();
+            self.history.slow_tenants.insert(name.clone(), self.history.patience.now + SLOW_FOR);
+            self.move_records_of(name);
         }
     }
 
@@ -163,14 +190,16 @@ impl Batches {
             BatchStep::Fail(stall) => (self.wait(), stall),
             _ => return None,
         };
-        let Trouble { since, moves, ref suspect, is_harmless, asked, has_own_place, .. } =
-            self.history.trouble;
+        let Trouble {
+            since, moves, ref suspect, is_harmless, may_have_arrived, asked, has_own_place, ..
+        } = self.history.trouble;
         // If one URL asks a second tenant in a row to wait, it means all.
         if moves > 0 && !asked.is_zero() && !has_own_place {
             return None;
         }
         let left = (since? + HOLD * (1 << moves.min(DOUBLINGS))).saturating_sub(self.history.patience.now);
-        if is_harmless || pause < left || self.tenants.waiting.len() >= self.tenants.most {
+        let has_room = self.tenants.waiting.len() < self.tenants.most;
+        if is_harmless || may_have_arrived || pause < left || !has_room {
             return None;
         }
         let first = || {
@@ -194,11 +223,15 @@ impl Batches {
         Some(BatchStep::Postpone(left, why.to_string()))
     }
 
-    fn move_tenant(&mut self, name: String) {
+    fn move_records_of(&mut self, name: String) {
         let own = self.pending.iter_mut().filter(|pending| pending.record.tenant() == Some(&name));
         own.filter(|pending| pending.state == State::Fresh).for_each(|pending| pending.state = State::Moving);
         self.ahead.clear();
         self.tenants.waiting.insert(name);
+    }
+
+    fn move_tenant(&mut self, name: String) {
+        self.move_records_of(name);
         self.history.patience.end_run();
         let Trouble { moves, divided, .. } = self.history.trouble;
         self.history.trouble = Trouble { moves: moves + 1, divided, ..Trouble::default() };

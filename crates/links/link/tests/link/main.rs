@@ -52,6 +52,13 @@ fn record_on(topic: &str, position: u16, payload: &str) -> Record {
     record
 }
 
+/// Checks a property for as many seeds as `QUARTET_SIM_SEEDS` says.
+fn holds_for_all_seeds(history: fn(u64) -> Result<(), String>) {
+    let seeds = std::env::var("QUARTET_SIM_SEEDS").map_or(200, |text| text.parse().expect("a number"));
+    let failures = Vec::from_iter((0..seeds).filter_map(|seed| history(seed).err()));
+    assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
+}
+
 /// A deterministic pseudo-random number generator.
 struct Dice(u64);
 

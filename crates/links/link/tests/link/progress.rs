@@ -12,7 +12,7 @@ use std::time::Duration;
 use quartet_broker::MessageId;
 use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Record, Rejection};
 
-use crate::{Dice, record_on};
+use crate::{Dice, holds_for_all_seeds, record_on};
 
 /// The bound of docs/links.md: this many tries for each bad message, and `BASE_TRIES` more. Waits for "later" are not counted.
 const TRIES_FOR_EACH: usize = 40;
@@ -30,7 +30,7 @@ pub(crate) fn rejection(status: u16) -> Rejection {
         413 => Rejection::new(Hint::Message, "too large"),
         429 => Rejection { hint: Hint::Busy(Duration::from_secs(5)), ..Rejection::later("in 5 s") },
         500 => Rejection::new(Hint::Target, "broken"),
-        503 | 504 => Rejection { is_timeout: status == 504, ..Rejection::later("busy") },
+        502..=504 => Rejection { is_timeout: status == 504, ..Rejection::later("busy") },
         _ => Rejection::new(Hint::Open, "no"),
     };
     Rejection { code: Some(status), ..plain }
@@ -238,9 +238,7 @@ fn history(seed: u64) -> Result<(), String> {
 
 #[test]
 fn good_message_gets_through_and_is_never_set_aside() {
-    let seeds = std::env::var("QUARTET_SIM_SEEDS").map_or(200, |text| text.parse().expect("a number"));
-    let failures = Vec::from_iter((0..seeds).filter_map(|seed| history(seed).err()));
-    assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
+    holds_for_all_seeds(history);
 }
 
 #[test]
@@ -291,23 +289,48 @@ fn gateway_that_refuses_large_batches_costs_the_patience_only_once() {
     }
 }
 
-#[test]
-fn lines_that_have_timed_out_keep_their_batch_while_the_server_may_finish_it() {
+/// Sends 3,000 lines to a server that stores each request with a new key, but answers in time only if it has at most 6 lines, or if the
+/// first request is older than `finishes_after`. Returns the lines that the server has stored, and the time.
+fn send_lines(status: u16, finishes_after: Duration) -> (Vec<u64>, Duration) {
     let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
-    history.time_to_finish = Duration::from_secs(60);
+    history.has_only_batch_keys = true;
     let mut batches = Batches::new(None, Default::default(), history, 20);
-    (1..=20).for_each(|position| batches.push(record_on("a/b", position, "good")));
-    let mut now = Duration::ZERO;
+    (1..=3000).for_each(|position| batches.push(record_on("a/b", position, "good")));
+    let (mut now, mut keys, mut stored) = (Duration::ZERO, BTreeSet::new(), Vec::new());
     loop {
         match batches.next_step() {
-            BatchStep::Stage(records) if records.len() < 20 => break,
-            BatchStep::Stage(_) => {
+            BatchStep::Stage(records) => {
+                let lines = Vec::from_iter(records.iter().map(Record::position));
+                let (answer, took) = match lines.len() <= 6 || now > finishes_after {
+                    true => (Answer::Each(vec![Disposition::Written; lines.len()]), 16),
+                    false => (Answer::Whole(lines.len(), rejection(status)), 30),
+                };
+                if keys.insert(lines.clone()) {
+                    stored.extend(lines);
+                }
+                now += batches.pause() + Duration::from_secs(took);
                 batches.set_time(now);
-                batches.staged(Answer::Whole(20, rejection(504)), Duration::ZERO);
+                batches.staged(answer, Duration::from_secs(took));
             }
             BatchStep::Postpone(pause, _) => now += pause,
+            BatchStep::Commit { .. } => _ = batches.committed(),
+            BatchStep::Wait => return (stored, now),
             other => panic!("{other:?}"),
         }
     }
-    assert!((60..90).contains(&now.as_secs()), "{now:?}");
+}
+
+#[test]
+fn lines_that_a_server_finishes_within_the_patience_are_stored_once() {
+    for (status, minutes) in [(504, 1), (504, 14), (NO_ANSWER, 2), (NO_ANSWER, 14)] {
+        let (stored, _) = send_lines(status, Duration::from_mins(minutes));
+        assert!(stored.into_iter().eq(1..=3000), "{status} for {minutes} minutes");
+    }
+}
+
+#[test]
+fn lines_that_always_time_out_are_divided_when_the_patience_is_over() {
+    let (stored, _) = send_lines(504, Duration::MAX);
+    assert_eq!(stored[20..23], [1, 2, 3]);
+    assert_eq!(BTreeSet::from_iter(stored).len(), 3000);
 }

@@ -10,7 +10,7 @@ use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Record
 use serde_json::json;
 
 use crate::progress::{NO_ANSWER, rejection};
-use crate::{Dice, message, plan, record_on};
+use crate::{Dice, holds_for_all_seeds, message, plan, record_on};
 
 const TENANTS: [&str; 6] = ["acme", "bolt", "cora", "dart", "echo", "fern"];
 const WINDOW: usize = 40;
@@ -208,9 +208,7 @@ fn history(seed: u64) -> Result<(), String> {
 
 #[test]
 fn failing_tenants_hold_up_the_others_only_briefly() {
-    let seeds = std::env::var("QUARTET_SIM_SEEDS").map_or(200, |text| text.parse().expect("a number"));
-    let failures = Vec::from_iter((0..seeds).filter_map(|seed| history(seed).err()));
-    assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
+    holds_for_all_seeds(history);
 }
 
 #[test]
@@ -286,5 +284,71 @@ fn success_of_another_tenant_blames_a_message_in_a_side_queue_but_not_an_outage_
             history = batches.into_history();
         }
         assert_eq!(letters.contains(&1), is_set_aside, "{status} at {place:?}");
+    }
+}
+
+/// A link with side queues, and with `count` records of acme and bolt in turn.
+fn shared(history: BatchHistory, batch: usize, count: u16) -> Batches {
+    let mut batches = Batches::new(None, Default::default(), history, batch);
+    batches.set_side_queues(Vec::new(), 64);
+    (1..=count)
+        .for_each(|position| batches.push(of_tenant(TENANTS[usize::from(1 - position % 2)], position)));
+    batches
+}
+
+fn of_tenant(name: &str, position: u16) -> Record {
+    Record { tenant_since: Some(Timestamp(0)), ..record_on(&format!("{name}/a"), position, "x") }
+}
+
+#[test]
+fn lines_that_may_have_arrived_are_neither_divided_nor_moved_within_the_patience() {
+    for (status, stays_whole) in [(504, true), (NO_ANSWER, true), (502, true), (503, false)] {
+        let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
+        history.has_only_batch_keys = true;
+        let (mut batches, mut now) = (shared(history, 20, 20), Duration::ZERO);
+        while now < Duration::from_mins(14) {
+            match batches.next_step() {
+                BatchStep::Stage(records) if records.len() == 20 => {
+                    let took = Duration::from_secs(if status == NO_ANSWER { 30 } else { 0 });
+                    now += took;
+                    batches.set_time(now);
+                    batches.staged(Answer::Whole(20, rejection(status)), took);
+                }
+                BatchStep::Postpone(pause, _) => now += pause,
+                _ => break,
+            }
+        }
+        assert_eq!(now >= Duration::from_mins(14), stays_whole, "{status}");
+    }
+}
+
+#[test]
+fn tenant_whose_own_url_is_slow_holds_up_the_others_once_in_ten_minutes() {
+    for has_own_urls in [true, false] {
+        let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
+        history.has_own_urls = has_own_urls;
+        let (mut batches, mut slow_requests) = (shared(history, 1, 0), 0);
+        for position in 1..=60 {
+            batches.set_side_queues(Vec::new(), 64);
+            batches.push(of_tenant(TENANTS[usize::from(position % 2)], position));
+            batches.set_time(Duration::from_secs(15 * u64::from(position)));
+            while !batches.is_empty() {
+                match batches.next_step() {
+                    BatchStep::Stage(records) => {
+                        let is_slow = tenant(&records[0]) == "acme";
+                        slow_requests += u64::from(is_slow);
+                        let took = Duration::from_millis(if is_slow { 5000 } else { 5 });
+                        batches.staged(Answer::Each(vec![Disposition::Written]), took);
+                    }
+                    BatchStep::MoveAside(records) => {
+                        assert_eq!(tenant(&records[0]), "acme");
+                        batches.moved();
+                    }
+                    BatchStep::Commit { .. } => _ = batches.committed(),
+                    other => panic!("{other:?}"),
+                }
+            }
+        }
+        assert_eq!(slow_requests, if has_own_urls { 2 } else { 30 });
     }
 }
