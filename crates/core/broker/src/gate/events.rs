@@ -13,6 +13,7 @@ use quartet_packet::Utf8String;
 use crate::broker::Broker;
 use crate::gate::inbound::{Content, Publisher};
 use crate::stores::cluster::ClusterState;
+use crate::values::capability::Capability;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
 use crate::values::json::JsonObject;
@@ -133,6 +134,11 @@ impl Broker {
         json.value("time", self.cluster.date().0);
         json.text("client_id", client_id.as_str());
         json.text("user", user.as_str());
+        if let Some(tenant) = self.registry.tenants.of_client(client_id.as_str())
+            && self.cluster.has(Capability::TenantIsolation)
+        {
+            json.text("tenant", &tenant.name);
+        }
         fields(&mut json);
         json.message(&format!("$events/{kind}/{}", level(client_id.as_str())))
     }
