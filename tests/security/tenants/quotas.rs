@@ -4,11 +4,14 @@ use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_tests::{Connect, LIMIT, Will, http, story, until};
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 
 use super::Hosting;
 use crate::security::users::backends::publish;
 
 const QUOTA_EXCEEDED: u8 = 0x97;
+const OPEN_REQUESTS: &str = "quartet_http_publish_requests_open";
 
 #[test]
 fn quotas_limit_only_their_own_tenant_and_are_reported_to_operators() -> Result<()> {
@@ -60,6 +63,45 @@ fn quotas_limit_only_their_own_tenant_and_are_reported_to_operators() -> Result<
     })
 }
 
+/// Begins a request whose body lacks its last byte.
+async fn stall(hosting: &Hosting, bytes: usize) -> Result<TcpStream> {
+    let (login, length) = (BASE64_STANDARD.encode(hosting.basic(0)), bytes + 1);
+    let head = format!(
+        "POST /api/v1/publish HTTP/1.1\r\nHost: q\r\nAuthorization: Basic {login}\r\nContent-Length: {length}\r\n\r\n"
+    );
+    let mut socket = TcpStream::connect(hosting.plant.cluster.http_address(0)).await?;
+    socket.write_all(&[head.into_bytes(), vec![b' '; bytes]].concat()).await?;
+    Ok(socket)
+}
+
+#[test]
+fn tenant_that_holds_all_open_requests_or_bodies_does_not_shut_out_another() -> Result<()> {
+    story(LIMIT, async {
+        let hosting = Hosting::start(1).await?;
+        let (plant, message) = (&hosting.plant, json!({"topic": "t", "payload": "x".repeat(1000)}));
+        quartet_edge::limits::open_files::raise_limit();
+        for (requests, bytes) in [(1536, 0), (64, (1 << 20) - 1)] {
+            let (mut stalled, key) = (Vec::new(), requests.to_string());
+            while stalled.len() < requests {
+                stalled.push(stall(&hosting, bytes).await?);
+                // All at once would overflow the checks of one login.
+                if stalled.len() % 64 == 0 {
+                    plant.cluster.metric_becomes(0, OPEN_REQUESTS, stalled.len() as u64).await?;
+                }
+            }
+            until("the first tenant has filled the node", || async {
+                Ok(publish(plant, 0, &hosting.basic(0), &key, message.clone()).await?.starts_with("429"))
+            })
+            .await?;
+            let told = publish(plant, 0, &hosting.basic(1), &key, message.clone()).await?;
+            ensure!(told.starts_with("200"), "beside {requests} requests: {told}");
+            drop(stalled);
+            plant.cluster.metric_becomes(0, OPEN_REQUESTS, 0).await?;
+        }
+        Ok(())
+    })
+}
+
 #[test]
 fn metrics_list_at_most_200_tenants_and_status_warns_of_overcommitted_quotas() -> Result<()> {
     story(LIMIT, async {
@@ -72,6 +114,8 @@ fn metrics_list_at_most_200_tenants_and_status_warns_of_overcommitted_quotas() -
         let _client = hosting.connect(1, "plc").await?;
         let metrics = http::get(plant.cluster.http_address(0), "/metrics").await?.body;
         ensure!(metrics.matches("\nquartet_tenant_sessions{").count() == 200);
+        let fullest = plant.ask(0, "GET tenants?fullest=true&limit=3", json!(null), 200).await?;
+        ensure!(fullest["tenants"][0]["name"] == "bolt" && fullest["tenants"][3].is_null(), "{fullest}");
         ensure!(
             metrics.contains("\nquartet_tenant_sessions{tenant=\"bolt\"} 1")
                 && metrics.contains("\nquartet_tenants 300")

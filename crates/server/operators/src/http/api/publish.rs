@@ -5,6 +5,7 @@
 //!    429             403                  401, 503          400, 413    403, 422, 429, 503
 //! ```
 
+mod reserve;
 mod results;
 
 use axum::body::Body;
@@ -26,6 +27,7 @@ use super::user_login::{self, UserLogins};
 use super::{Api, HttpPeer, refusal};
 use crate::admin::publish::HttpPublisher;
 use crate::http::answer::Answer;
+use reserve::Reserve;
 use results::{Refused, Verdict};
 
 /// The `WWW-Authenticate` challenge for Basic authentication. Some clients send a password only after receiving it.
@@ -65,6 +67,7 @@ impl PublishRoute {
 pub(super) struct Publishers {
     logins: UserLogins,
     bodies: BodyRoom,
+    reserve: Reserve,
     /// Lets only one batch be parsed at a time, so that a small request is delayed by at most one batch.
     reading_turn: Mutex<()>,
 }
@@ -91,8 +94,15 @@ impl Api {
         metrics.open.inc();
         let _open = Open(&metrics.open);
         let verdicts = async {
-            let publisher = self.publisher(peer, &head, has_room, &mut sender).await?;
-            let read = self.publishers.bodies.text(&mut body).await;
+            let Publishers { bodies, reserve, .. } = &self.publishers;
+            let in_reserve = if has_room { None } else { reserve.admit() };
+            let publisher =
+                self.publisher(peer, &head, has_room || in_reserve.is_some(), &mut sender).await?;
+            let counted = reserve.count(publisher.tenancy().map(|tenancy| tenancy.tenant.id));
+            if !has_room && counted.bodies.is_none() {
+                return Err(HttpRefusal::Busy(body::NO_ROOM).into());
+            }
+            let read = counted.bodies.unwrap_or(bodies).text(&mut body).await;
             let (text, _room) = read.map_err(|status| match head.headers.get(CONTENT_ENCODING) {
                 Some(_) if status.code() == Code::InvalidArgument => {
                     Status::invalid_argument("the body cannot be read; send it without Content-Encoding")
