@@ -43,6 +43,9 @@ pub(crate) enum Command {
         /// Only tenants with this text in their name or their note
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         search: String,
+        /// One page, with the tenants first that have the largest part of a quota, or of what all use
+        #[arg(long)]
+        fullest: bool,
         #[command(flatten)]
         target: Target,
         /// Print JSON for programs, one object for each page
@@ -179,9 +182,11 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Enable { plan, tenant: OneTenant { name, target } } => {
             (plan.ask(&target, EnableTenant { name }, false).await?, "enabled")
         }
-        Command::List { search, target, json } => {
+        Command::List { search, fullest, target, json } => {
             let member = target.newest().await?;
-            let page = async |from| member.ask(ListTenants { search: search.clone(), from, limit: 0 }).await;
+            let page = async |from| {
+                member.ask(ListTenants { search: search.clone(), from, limit: 0, fullest }).await
+            };
             return pages::print(page, json, describe::table).await.map(|()| ExitCode::SUCCESS);
         }
         Command::Show { tenant: OneTenant { name, target }, json } => {

@@ -48,6 +48,19 @@ impl TenantReport {
     /// Collects the tenants' figures. `traffic` returns how many messages a tenant has published on this node, and how often it was
     /// throttled.
     pub fn of(replica: &Replica, traffic: impl Fn(TenantId) -> (u64, u64)) -> Self {
+        let all = Self::ranked(replica, traffic);
+        Self {
+            count: all.len(),
+            shown: all.into_iter().take(SHOWN).map(|one| (one.tenant.name.to_string(), one)).collect(),
+        }
+    }
+
+    /// All tenants, the fullest or largest first.
+    pub fn fullest(replica: &Replica) -> impl Iterator<Item = Arc<Tenant>> + use<> {
+        Self::ranked(replica, |_| (0, 0)).into_iter().map(|one| one.tenant)
+    }
+
+    fn ranked(replica: &Replica, traffic: impl Fn(TenantId) -> (u64, u64)) -> Vec<Figures> {
         let mut all: Vec<Figures> = Vec::new();
         loop {
             let from = all.last().map_or("", |last| &last.tenant.name);
@@ -65,10 +78,7 @@ impl TenantReport {
         }
         let totals = Quota::ALL.map(|quota| (quota, all.iter().map(|one| one.of(quota)).sum()));
         all.sort_by_cached_key(|one| Reverse(one.fullness(&totals)));
-        Self {
-            count: all.len(),
-            shown: all.into_iter().take(SHOWN).map(|one| (one.tenant.name.to_string(), one)).collect(),
-        }
+        all
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {

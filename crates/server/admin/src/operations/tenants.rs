@@ -33,6 +33,9 @@ pub struct ListTenants {
     pub from: String,
     /// Most tenants on the page; 1,000 at most
     pub limit: u32,
+    /// One page, with the tenants first that have the largest part of a quota, or of what all use
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fullest: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -3,7 +3,7 @@
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
-import { ask, button, card, field, link, nothingOn, state, table } from "../parts.js";
+import { ask, button, card, checkbox, field, link, nothingOn, state, table } from "../parts.js";
 import { count, escaped, excerpt, name } from "../words.js";
 import { ABOUT_QUOTAS, QUOTAS, editor, standing, use } from "./tenant_parts.js";
 
@@ -31,10 +31,11 @@ export default function tenants(query, signal) {
     return [rows, page.total > 0 && h("p.faint", `The cluster has ${count(page.total, "tenant")}.`)];
   }
   /** @type {(page: object, request: AbortSignal) => Promise<Page>} */
-  const load = (page, request) => read("tenants", { ...page, search: query.search }, request);
+  const load = (page, request) => read("tenants", { ...page, search: query.search, fullest: query.fullest && "true" }, request);
   const list = paged(signal, load, render);
   const part = field("Part of a name or note", "search", { type: "search", value: query.search, maxlength: 256 });
-  return card(null, searchForm(query, list.restart, part, operator.mayChange && button("Add a tenant", add)), list);
+  const order = checkbox("Fullest first", "fullest", query.fullest);
+  return card(null, searchForm(query, list.restart, part, order, operator.mayChange && button("Add a tenant", add)), list);
 }
 
 function add() {

@@ -8,6 +8,8 @@ use quartet_admin::tenants::{
     GetTenant, ListTenants, QuotaUse, Tenant, TenantTraffic, TenantTrafficHere, Tenants,
 };
 use quartet_broker::{self as state, Broker, Page, Quota};
+use quartet_metrics::tenants::TenantReport;
+use quartet_replica::Replica;
 use tonic::Status;
 
 use super::named;
@@ -15,28 +17,53 @@ use crate::admin::clock::rfc3339;
 use crate::admin::{Service, scan};
 
 impl Perform<ListTenants> for Service {
-    async fn perform(&self, ListTenants { search, from, limit }: ListTenants) -> Result<Tenants, Status> {
-        let search = search.to_lowercase();
-        let Page { items, next } =
-            scan::fill(self.replica(), from, page_size(limit), move |broker, from, most| {
-                let links = broker.bytes_in_links();
-                let mut later = broker.registry().tenants().after(from);
-                let step = Vec::from_iter(later.by_ref().take(most));
-                let found = step.iter().filter(|tenant| {
-                    [&tenant.name, &tenant.note].iter().any(|text| text.to_lowercase().contains(&search))
-                });
-                Page {
-                    items: found.map(|tenant| shown(broker, tenant, &links)).collect(),
-                    next: later.next().and(step.last()).map(|last| last.name.to_string()),
-                }
-            })
-            .await?;
+    async fn perform(
+        &self,
+        ListTenants { search, from, limit, fullest }: ListTenants,
+    ) -> Result<Tenants, Status> {
+        let (search, most) = (search.to_lowercase(), page_size(limit));
+        let Page { items, next } = match fullest {
+            true => {
+                let replica = self.replica().clone();
+                scan::in_turn(move || Page { items: by_fullness(&replica, &search, most), next: None })
+                    .await?
+            }
+            false => {
+                scan::fill(self.replica(), from, most, move |broker, from, most| {
+                    by_name(broker, &search, from, most)
+                })
+                .await?
+            }
+        };
         Ok(Tenants {
             tenants: items,
             total: self.replica().read(|broker| broker.registry().tenants().len() as u64),
             next,
         })
     }
+}
+
+fn by_name(broker: &Broker, search: &str, from: &str, most: usize) -> Page<Tenant> {
+    let (links, mut later) = (broker.bytes_in_links(), broker.registry().tenants().after(from));
+    let step = Vec::from_iter(later.by_ref().take(most));
+    let found = step.iter().filter(|tenant| mentions(tenant, search));
+    Page {
+        items: found.map(|tenant| shown(broker, tenant, &links)).collect(),
+        next: later.next().and(step.last()).map(|last| last.name.to_string()),
+    }
+}
+
+fn by_fullness(replica: &Replica, search: &str, most: usize) -> Vec<Tenant> {
+    let found =
+        Vec::from_iter(TenantReport::fullest(replica).filter(|tenant| mentions(tenant, search)).take(most));
+    replica.read(|broker| {
+        let links = broker.bytes_in_links();
+        found.iter().map(|tenant| shown(broker, tenant, &links)).collect()
+    })
+}
+
+fn mentions(tenant: &state::Tenant, search: &str) -> bool {
+    [&tenant.name, &tenant.note].iter().any(|text| text.to_lowercase().contains(search))
 }
 
 impl Perform<GetTenant> for Service {
