@@ -187,13 +187,18 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Refused(arguments) => refused::run(arguments).await?,
         Command::Retry { link, count } => refused::retry(&link, count).await?,
         Command::Skip { link, count, tenant, plan } => {
+            let incoming = if tenant.is_some() {
+                "those that it would publish here are deleted; for others "
+            } else {
+                ""
+            };
             let changed = link
                 .planned(plan, SkipMessages { name: link.name.clone(), count: Some(count), tenant })
                 .await?;
             let messages = quartet_units::words::count(count, "message");
             link.text(
                 &changed.link,
-                format!("the link {0} skips {messages}; see quartet link refused {0}", link.name),
+                format!("the link {0} skips {messages}; {incoming}see quartet link refused {0}", link.name),
             )
         }
         Command::Dismiss(link) => {
