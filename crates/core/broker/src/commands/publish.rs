@@ -19,13 +19,14 @@ use crate::broker::Broker;
 use crate::commands::publish::keys::KeyVerdict;
 use crate::gate::fan_out::FanOut;
 use crate::gate::idempotency::{IDEMPOTENCY_KEY, Keyed};
-use crate::gate::inbound::{Publisher, Refusal};
+use crate::gate::inbound::{Accepted, Publisher, Refusal};
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
 use crate::receivers::session::inbound::compat::repetitions::ContentHash;
 use crate::receivers::session::inbound::{Arriving, Recognised};
 use crate::receivers::session::{Session, inbound};
 use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::limit::Limit;
@@ -35,103 +36,102 @@ use crate::values::receiver::SessionSlot;
 use crate::values::settings::WhenPublishDenied;
 
 impl Publish {
-    pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        let (to, answer) = (self.connection, Answer { packet_id: self.packet_id, qos: self.message.qos });
+        self.note_stale_alias(broker);
+        let keyed = self.keyed(broker);
+        if self.is_deferred(keyed, broker, effects) {
+            return self.hand_back(broker, effects);
+        }
+        let answer = Answer::to(&self);
+        let memory = match self.arrive(keyed, broker) {
+            Arrival::New(memory) => memory,
+            Arrival::Known if self.is_routed_by_mutant(broker) => Memory::Nothing,
+            // A duplicate is acknowledged like its original, even if the message would be rejected now [MQTT-4.3.3-10].
+            Arrival::Known => return answer.send(ReasonCode::Success, effects),
+        };
+        match self.decide(keyed, broker, effects) {
+            Decision::Accept(accepted) => {
+                answer.hold(broker, memory);
+                answer.send_and_publish(accepted, broker, effects);
+            }
+            Decision::Drop => {
+                answer.hold(broker, memory);
+                answer.send(ReasonCode::Success, effects);
+            }
+            Decision::Refuse(reason) => {
+                answer.note_refusal(broker);
+                answer.send(reason, effects);
+            }
+        }
+    }
+
+    /// Remembers that this client resends with the Topic Aliases of an earlier connection.
+    fn note_stale_alias(&self, broker: &mut Broker) {
         if self.verdict == PublishVerdict::StaleAlias && broker.cluster.has(Capability::Habits) {
             broker.receivers.sessions.change(self.session, |session| session.habits.resends_aliases = true);
         }
-        let keyed = self.keyed(broker);
-        if self.is_deferred(keyed, broker, effects) {
-            let is_first = broker
-                .receivers
-                .sessions
-                .get(self.session)
-                .is_some_and(|session| session.deferred == self.packet_id);
-            return effects.send(to, || ServerPacket::Deferred {
-                publish: Box::new(Self {
-                    message: self.message.detach(),
-                    key: self.key.map(|key| Box::new(key.detach())),
-                    ..self
-                }),
-                is_first,
-            });
-        }
-        let memory = match self.arrive(keyed, broker) {
-            Arrival::New(memory) => memory,
-            // A duplicate is acknowledged like its original, even if the message would be rejected now.
-            Arrival::Known if !self.is_routed_by_mutant(broker) => {
-                return effects.push(send(to, answer.with(ReasonCode::Success)));
+    }
+
+    /// Returns a deferred PUBLISH to its connection, which proposes it again.
+    fn hand_back(self, broker: &Broker, effects: &mut Effects) {
+        let session = broker.receivers.sessions.get(self.session);
+        let is_first = session.is_some_and(|session| session.deferred == self.packet_id);
+        effects.send(self.connection, || {
+            let (message, key) = (self.message.detach(), self.key.map(|key| Box::new(key.detach())));
+            ServerPacket::Deferred { publish: Box::new(Self { message, key, ..self }), is_first }
+        });
+    }
+
+    /// Decides what becomes of a new message, and uses up its idempotency key.
+    fn decide(mut self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> Decision {
+        let new_key = match keyed.map(|keyed| self.check_key(keyed, broker, effects)) {
+            None => None,
+            Some(KeyVerdict::Pass(new_key)) => new_key,
+            Some(KeyVerdict::Repeat) => return Decision::Drop,
+            Some(KeyVerdict::Refuse(reason)) => {
+                self.verdict = PublishVerdict::Refuse(reason);
+                None
             }
-            Arrival::Known => Memory::Nothing,
         };
-        let is_v5 = |broker: &Broker| {
-            broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
-        };
-        let (verdict, new_key) =
-            match keyed.map_or(KeyVerdict::Pass(None), |keyed| self.check_key(keyed, broker, effects)) {
-                KeyVerdict::Pass(new_key) => (self.verdict, new_key),
-                KeyVerdict::Repeat => {
-                    answer.hold(broker, self.session, memory);
-                    return effects.push(send(to, answer.with(ReasonCode::Success)));
-                }
-                KeyVerdict::Refuse(reason) => (PublishVerdict::Refuse(reason), None),
-            };
-        if let Some(keyed) = new_key {
-            broker.note_key(keyed, Some(self.session), &mut self.message);
-        }
+        let Some(new_key) = new_key else { return self.admit(broker, effects) };
+        broker.note_key(new_key, Some(self.session), &mut self.message);
         let is_retained = self.message.retain;
-        let accepted = match verdict {
-            PublishVerdict::Refuse(reason) => Err(reason),
-            PublishVerdict::StaleAlias => Err(PublishVerdict::STALE_ALIAS_CODE),
-            PublishVerdict::Admit => broker
-                .admit_from_session(self.session, self.message, effects)
-                .map_err(|refusal| reason_code(refusal, is_v5(broker), broker)),
+        let decision = self.admit(broker, effects);
+        let uses_key = match &decision {
+            // The key stays unused if nobody gets the message, so the publisher can send it again once there is a receiver.
+            Decision::Accept(accepted) => is_retained || accepted.is_wanted(),
+            Decision::Drop => false,
+            Decision::Refuse(_) => mutant!(broker.cluster.mutants, RefusalUsesKey),
         };
-        let accepted = match accepted {
-            Ok(accepted) => accepted,
-            // Acknowledge and drop the message. MQTT 3.x can reject it only by closing the connection, and the client would then reconnect
-            // and resend it forever.
-            Err(ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
-                if self.packet_id.is_some()
-                    && broker.cluster.settings.when_publish_denied == WhenPublishDenied::Acknowledge
-                    && !is_v5(broker) =>
-            {
-                broker.queues().count_publisher_denied();
-                answer.hold(broker, self.session, memory);
-                return effects.push(send(to, answer.with(ReasonCode::Success)));
-            }
-            Err(reason) => {
-                answer.note_refusal(broker, self.session);
-                if let Some(keyed) = new_key.filter(|_| mutant!(broker.cluster.mutants, RefusalUsesKey)) {
-                    broker.use_key(keyed);
-                }
-                return effects.push(send(to, answer.with(reason)));
-            }
-        };
-        let reason = match (accepted.is_throttled, accepted.is_wanted()) {
-            (true, _) => ReasonCode::QuotaExceeded,
-            (false, true) => ReasonCode::Success,
-            (false, false) => ReasonCode::NoMatchingSubscribers,
-        };
-        answer.hold(broker, self.session, memory);
-        // The idempotency key stays unused if nobody gets the message, so the publisher can send it again once there is a receiver.
-        new_key
-            .filter(|_| is_retained || accepted.is_wanted())
-            .into_iter()
-            .for_each(|keyed| broker.use_key(keyed));
-        let answer = send(to, answer.with(reason));
-        if self.packet_id.is_some() {
-            effects.push(answer);
-            accepted.publish(broker, effects);
-            return;
+        if uses_key {
+            broker.use_key(new_key);
         }
-        // At QoS 0, deliver the message before telling the publisher's node that it was routed. That answer lets the connection's next QoS
-        // 0 message bypass the log, so it could otherwise overtake this one.
-        accepted.publish(broker, effects);
-        effects.push(answer);
+        decision
+    }
+
+    /// Checks the message against the ACL and the limits, and finds its receivers.
+    fn admit(self, broker: &mut Broker, effects: &mut Effects) -> Decision {
+        let reason = match self.verdict {
+            PublishVerdict::Refuse(reason) => reason,
+            PublishVerdict::StaleAlias => PublishVerdict::STALE_ALIAS_CODE,
+            PublishVerdict::Admit => match broker.admit_from_session(self.session, self.message, effects) {
+                Ok(accepted) => return Decision::Accept(accepted),
+                Err(refusal) => reason_code(refusal, is_v5(self.session, broker), broker),
+            },
+        };
+        // MQTT 3.x can reject a message only by closing the connection, and the client would then reconnect and resend it forever.
+        if matches!(reason, ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
+            && self.packet_id.is_some()
+            && broker.cluster.settings.when_publish_denied == WhenPublishDenied::Acknowledge
+            && !is_v5(self.session, broker)
+        {
+            broker.queues().count_publisher_denied();
+            return Decision::Drop;
+        }
+        Decision::Refuse(reason)
     }
 
     /// Whether the PUBLISH of an MQTT 3.x client has to wait, unacknowledged, because there is no space for it. What is full may be a queue
@@ -316,6 +316,10 @@ impl Publish {
     }
 }
 
+fn is_v5(slot: SessionSlot, broker: &Broker) -> bool {
+    broker.receivers.sessions.get(slot).is_some_and(|session| session.version.is_v5())
+}
+
 /// The reason code for a rejected PUBLISH. Also counts the rejection if a limit on retained messages caused it.
 fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
     match refusal {
@@ -338,6 +342,15 @@ enum Arrival {
     New(Memory),
 }
 
+/// What becomes of a new message.
+enum Decision {
+    /// It is acknowledged, and goes to its receivers.
+    Accept(Accepted),
+    /// It is only acknowledged: its idempotency key is known, or its publisher cannot be told that it is denied.
+    Drop,
+    Refuse(ReasonCode),
+}
+
 /// What a session stores with the packet identifier of a new QoS 2 message, to recognise duplicates later.
 #[derive(Clone, Copy)]
 enum Memory {
@@ -349,35 +362,60 @@ enum Memory {
 
 /// The PUBACK or PUBREC for a PUBLISH, before its reason code is known. At QoS 0 only the client's node gets an answer.
 struct Answer {
+    connection: ConnectionId,
+    session: SessionSlot,
     packet_id: Option<PacketId>,
     qos: QoS,
 }
 
 impl Answer {
-    fn with(&self, reason: ReasonCode) -> ServerPacket {
-        match (self.qos, self.packet_id) {
+    fn to(&Publish { connection, session, packet_id, ref message, .. }: &Publish) -> Self {
+        Self { connection, session, packet_id, qos: message.qos }
+    }
+
+    fn send(&self, reason: ReasonCode, effects: &mut Effects) {
+        let packet = match (self.qos, self.packet_id) {
             (QoS::AtLeastOnce, Some(packet_id)) => ServerPacket::PubAck(packet_id, reason),
             (QoS::ExactlyOnce, Some(packet_id)) => ServerPacket::PubRec(packet_id, reason),
             (QoS::AtMostOnce, _) | (_, None) => ServerPacket::Routed,
+        };
+        effects.push(send(self.connection, packet));
+    }
+
+    fn send_and_publish(&self, accepted: Accepted, broker: &mut Broker, effects: &mut Effects) {
+        let reason = match (accepted.is_throttled, accepted.is_wanted()) {
+            (true, _) => ReasonCode::QuotaExceeded,
+            (false, true) => ReasonCode::Success,
+            (false, false) => ReasonCode::NoMatchingSubscribers,
+        };
+        if self.packet_id.is_some() {
+            self.send(reason, effects);
+            accepted.publish(broker, effects);
+        } else {
+            // At QoS 0 the answer comes last. It lets the connection's next QoS 0 message bypass the log, which could overtake this one.
+            accepted.publish(broker, effects);
+            self.send(reason, effects);
         }
     }
 
     /// Records that a QoS 2 message was rejected. With the setting `confirm_repeated_pubrel`, a later PUBREL with its packet identifier
     /// could otherwise be answered with Success.
-    fn note_refusal(&self, broker: &mut Broker, slot: SessionSlot) {
-        let is_v5 = broker.receivers.sessions.get(slot).is_some_and(|session| session.version.is_v5());
+    fn note_refusal(&self, broker: &mut Broker) {
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id)
-            && is_v5
+            && is_v5(self.session, broker)
             && broker.cluster.settings.confirm_repeated_pubrel
         {
-            broker.receivers.sessions.change_inbound(slot, |inbound| inbound.outcomes.refuse(packet_id));
+            broker
+                .receivers
+                .sessions
+                .change_inbound(self.session, |inbound| inbound.outcomes.refuse(packet_id));
         }
     }
 
     /// Marks the packet identifier of a QoS 2 message as in use until its PUBREL, so that a resent PUBLISH is recognised as a duplicate.
-    fn hold(&self, broker: &mut Broker, session: SessionSlot, memory: Memory) {
+    fn hold(&self, broker: &mut Broker, memory: Memory) {
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id) {
-            broker.receivers.sessions.change_inbound(session, |inbound| match memory {
+            broker.receivers.sessions.change_inbound(self.session, |inbound| match memory {
                 Memory::Nothing => inbound.take(packet_id, None),
                 Memory::OfOldRules(content) => inbound.take(packet_id, Some(content)),
                 Memory::Message(message) => {
