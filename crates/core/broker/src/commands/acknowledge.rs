@@ -7,9 +7,11 @@ use core::num::NonZeroU16;
 use quartet_packet::{PacketId, ReasonCode};
 
 use crate::broker::Broker;
+use crate::receivers::groups::table::Groups;
 use crate::receivers::session::Session;
 use crate::receivers::session::outbound::acknowledgements::{AckOutcome, Released};
 use crate::receivers::session::outbound::window::ClosedTo;
+use crate::stores::references::Messages;
 use crate::values::ack::{Ack, AckKind};
 use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
@@ -41,103 +43,98 @@ impl Acknowledge {
             return;
         }
         broker.guess_ids_if_pubrel_ignored(&self, effects);
-        let (to, now) = (self.connection, broker.cluster.time);
-        let rules = Rules {
-            mutants: broker.cluster.mutants,
-            may_guess: broker.cluster.has(Capability::GuessedIds),
-            closes_to: (self.acks.iter().any(|ack| ack.kind == AckKind::CloseWindow)
-                && broker.cluster.has(Capability::WindDown))
-            .then(|| broker.receivers.what_a_stop_holds_back(self.session)),
-            keeps_habits: broker.cluster.has(Capability::Habits),
-            passes_on: broker.cluster.has(Capability::PassingOn),
-            confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
-        };
-        let worker = broker.receivers.sessions.get(self.session).filter(|_| {
-            broker
-                .receivers
-                .collectors
-                .queues_of(self.session)
-                .any(|(_, queue)| queue.has_jobs_at(self.session))
-        });
-        let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
-        let latest_job = worker.and_then(|session| self.latest_job(session));
-        let returns_denied = broker.cluster.has(Capability::Grants);
-        let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
-        let awaits_letters = broker.receivers.collectors.sums().with_letters > 0;
-        let mut ends = MessageOutcomes { taken: awaits_letters.then(Vec::new), ..MessageOutcomes::default() };
-        let freed = broker.receivers.sessions.change(self.session, |session| {
-            let was_wound_down = session.outbound.is_wound_down();
-            let mut freed = self.reader_window.is_some_and(|max| session.outbound.follow_reader(max));
-            for ack in &self.acks {
-                let is_counted = !session.outbound.has_job(ack.packet_id);
-                let returning = (returns_denied && ack.leaves_out_denied())
-                    .then(|| session.outbound.for_its_group(ack.packet_id))
-                    .flatten();
-                match ack.step(session, rules, now) {
-                    Step::Answer(packet) => effects.push(send(to, packet)),
-                    Step::Received(packet, handle) => {
-                        // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in
-                        // bytes, as it is for links and for the clients of tenants.
-                        freed |=
-                            session.link.is_some() || session.outbound.window_limits.byte_units.is_some();
-                        effects.push(send(to, packet));
-                        let waits_again = match returning {
-                            Some((group, delivery)) => groups.give_back(group, delivery, messages, effects),
-                            None => {
-                                messages.release(handle, effects);
-                                false
-                            }
-                        };
-                        ends.count((is_counted && !waits_again).then_some(*ack));
-                        ends.note_taken(*ack, handle);
-                    }
-                    Step::Done(handle) => {
-                        freed = true;
-                        if let Some(handle) = handle {
-                            messages.release(handle, effects);
-                            ends.count(is_counted.then_some(*ack));
-                            ends.note_taken(*ack, handle);
-                        }
-                    }
-                    Step::Back(group, delivery) => {
-                        freed = true;
-                        if ack.kind == AckKind::Discard {
-                            ends.too_large.push((group, delivery));
-                        } else if !groups.give_back(group, delivery, messages, effects) {
-                            ends.count(Some(*ack));
-                        }
-                    }
-                    Step::Nothing => {}
-                    Step::WrongType => return Err(WrongType),
-                }
-            }
-            if !was_wound_down && session.outbound.is_wound_down() {
-                effects.push(send(to, ServerPacket::WindowEmpty));
-            }
-            Ok(freed)
-        });
-        broker.queues().count_delivered(ends.delivered);
-        if is_worker {
-            broker.work_queues().jobs_answered(self.session, &self.acks, earliest, effects);
-            broker.work_queues().note_answered(self.session, latest_job);
-        }
-        if let Some(taken) = ends.taken {
-            broker.work_queues().letters_taken(&taken, effects);
-        }
-        for reason in ends.undelivered {
-            broker.queues().count_undelivered(QueueName::Session(self.session), reason, 1, effects);
-        }
-        for (group, delivery) in ends.too_large {
-            broker.shared_groups().pass_on(self.session, group, delivery, effects);
-        }
-        match freed {
-            Some(Ok(true)) => {
+        let jobs = self.answered_jobs(broker);
+        let outcomes = self.advance_handshakes(broker, effects);
+        let next = outcomes.next;
+        self.settle(outcomes, jobs, broker, effects);
+        match next {
+            Next::Wait => {}
+            Next::SendMore => {
                 broker.work_queues().serve_before_backlog(self.session, effects);
                 broker.pump(self.session, effects);
             }
-            Some(Ok(false)) | None => {}
-            Some(Err(WrongType)) => _ = broker.close(to, CloseReason::ProtocolError, effects),
+            Next::Close => _ = broker.close(self.connection, CloseReason::ProtocolError, effects),
         }
+    }
+
+    /// Takes each acknowledgement in turn, and sends the PUBREL or PUBCOMP that answers it.
+    fn advance_handshakes(&self, broker: &mut Broker, effects: &mut Effects) -> MessageOutcomes {
+        let awaits_letters = broker.receivers.collectors.sums().with_letters > 0;
+        let mut outcomes =
+            MessageOutcomes { taken: awaits_letters.then(Vec::new), ..MessageOutcomes::default() };
+        let mut handshakes = Handshakes {
+            client: self.connection,
+            rules: self.rules(broker),
+            now: broker.cluster.time,
+            messages: &mut broker.store.messages,
+            groups: &mut broker.receivers.groups,
+            effects,
+            outcomes: &mut outcomes,
+        };
+        broker.receivers.sessions.change(self.session, |session| {
+            let was_wound_down = session.outbound.is_wound_down();
+            if self.reader_window.is_some_and(|max| session.outbound.follow_reader(max)) {
+                handshakes.outcomes.next = Next::SendMore;
+            }
+            for ack in &self.acks {
+                handshakes.advance(*ack, session);
+                if handshakes.outcomes.next == Next::Close {
+                    return;
+                }
+            }
+            if !was_wound_down && session.outbound.is_wound_down() {
+                handshakes.send(ServerPacket::WindowEmpty);
+            }
+        });
+        outcomes
+    }
+
+    /// Tells the accounts, the work queues and the shared subscriptions what has become of their messages.
+    fn settle(
+        &self,
+        outcomes: MessageOutcomes,
+        jobs: Option<AnsweredJobs>,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) {
+        broker.queues().count_delivered(outcomes.delivered);
+        if let Some(AnsweredJobs { earliest, latest }) = jobs {
+            broker.work_queues().jobs_answered(self.session, &self.acks, earliest, effects);
+            broker.work_queues().note_answered(self.session, latest);
+        }
+        if let Some(taken) = outcomes.taken {
+            broker.work_queues().letters_taken(&taken, effects);
+        }
+        for reason in outcomes.undelivered {
+            broker.queues().count_undelivered(QueueName::Session(self.session), reason, 1, effects);
+        }
+        for (group, delivery) in outcomes.too_large {
+            broker.shared_groups().pass_on(self.session, group, delivery, effects);
+        }
+    }
+
+    fn rules(&self, broker: &Broker) -> Rules {
+        let closes_window = self.acks.iter().any(|ack| ack.kind == AckKind::CloseWindow)
+            && broker.cluster.has(Capability::WindDown);
+        Rules {
+            mutants: broker.cluster.mutants,
+            may_guess: broker.cluster.has(Capability::GuessedIds),
+            closes_to: closes_window.then(|| broker.receivers.what_a_stop_holds_back(self.session)),
+            keeps_habits: broker.cluster.has(Capability::Habits),
+            passes_on: broker.cluster.has(Capability::PassingOn),
+            returns_denied: broker.cluster.has(Capability::Grants),
+            confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
+        }
+    }
+
+    /// `None` unless the client is a worker with open jobs. Call this before the handshakes end, which forgets their order.
+    fn answered_jobs(&self, broker: &Broker) -> Option<AnsweredJobs> {
+        let mut queues = broker.receivers.collectors.queues_of(self.session);
+        if !queues.any(|(_, queue)| queue.has_jobs_at(self.session)) {
+            return None;
+        }
+        let worker = broker.receivers.sessions.get(self.session)?;
+        Some(AnsweredJobs { earliest: self.earliest(worker), latest: self.latest_job(worker) })
     }
 
     /// Finds the most recently sent work-queue job that this command answers with PUBACK or PUBREC, and returns its position in the
@@ -158,10 +155,98 @@ impl Acknowledge {
     }
 }
 
+/// Where a worker's acknowledgements stand in the order in which it was sent its messages.
+struct AnsweredJobs {
+    earliest: Option<(PacketId, u64)>,
+    latest: Option<u64>,
+}
+
+/// What a session's handshakes need beside the session, while it is borrowed.
+struct Handshakes<'a> {
+    client: ConnectionId,
+    rules: Rules,
+    now: Timestamp,
+    messages: &'a mut Messages,
+    groups: &'a mut Groups,
+    effects: &'a mut Effects,
+    outcomes: &'a mut MessageOutcomes,
+}
+
+impl Handshakes<'_> {
+    fn advance(&mut self, ack: Ack, session: &mut Session) {
+        // A work queue counts its own jobs.
+        let counted = (!session.outbound.has_job(ack.packet_id)).then_some(ack);
+        let returning = match self.rules.returns_denied && ack.leaves_out_denied() {
+            true => session.outbound.for_its_group(ack.packet_id),
+            false => None,
+        };
+        match ack.step(session, self.rules, self.now) {
+            Step::Answer(packet) => self.send(packet),
+            Step::Received(pubrel, handle) => {
+                self.send(pubrel);
+                match returning {
+                    Some((group, delivery)) => self.give_back(group, delivery, counted),
+                    None => self.release(handle, counted),
+                }
+                self.outcomes.note_taken(ack, handle);
+                // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in bytes, as it
+                // is for links and for the clients of tenants.
+                if session.link.is_some() || session.outbound.window_limits.byte_units.is_some() {
+                    self.outcomes.next = Next::SendMore;
+                }
+            }
+            Step::Done(handle) => {
+                if let Some(handle) = handle {
+                    self.release(handle, counted);
+                    self.outcomes.note_taken(ack, handle);
+                }
+                self.outcomes.next = Next::SendMore;
+            }
+            Step::Back(group, delivery) => {
+                match ack.kind {
+                    AckKind::Discard => self.outcomes.too_large.push((group, delivery)),
+                    _ => self.give_back(group, delivery, Some(ack)),
+                }
+                self.outcomes.next = Next::SendMore;
+            }
+            Step::Nothing => {}
+            Step::WrongType => self.outcomes.next = Next::Close,
+        }
+    }
+
+    fn send(&mut self, packet: ServerPacket) {
+        self.effects.push(send(self.client, packet));
+    }
+
+    fn release(&mut self, handle: MessageHandle, counted: Option<Ack>) {
+        self.messages.release(handle, self.effects);
+        self.outcomes.count(counted);
+    }
+
+    /// Returns a message to its shared subscription. It ends here if that has no consumer left.
+    fn give_back(&mut self, group: GroupId, delivery: Delivery, counted: Option<Ack>) {
+        if !self.groups.give_back(group, delivery, self.messages, self.effects) {
+            self.outcomes.count(counted);
+        }
+    }
+}
+
+/// What follows the acknowledgements of one command.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Next {
+    #[default]
+    Wait,
+    /// The send window has room again.
+    SendMore,
+    /// An acknowledgement had the wrong type for its message, which is a protocol error.
+    Close,
+}
+
 /// What became of the in-flight messages that one `Acknowledge` command finishes. It is collected while the session is borrowed, and acted
 /// on afterwards.
 #[derive(Default)]
 struct MessageOutcomes {
+    next: Next,
     delivered: u64,
     undelivered: Vec<Undelivered>,
     /// Messages of shared subscriptions that are too large for this client. Another consumer may take them.
@@ -196,14 +281,12 @@ impl MessageOutcomes {
 struct Rules {
     mutants: Mutants,
     passes_on: bool,
+    returns_denied: bool,
     may_guess: bool,
     closes_to: Option<ClosedTo>,
     keeps_habits: bool,
     confirms_repeated_pubrel: bool,
 }
-
-/// An acknowledgement of the wrong type for its message.
-struct WrongType;
 
 /// The result of one acknowledgement.
 enum Step {
@@ -231,8 +314,9 @@ impl Ack {
 
     /// Advances the handshake that this acknowledgement belongs to.
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
-        let Rules { mutants, passes_on, may_guess, closes_to, keeps_habits, confirms_repeated_pubrel } =
-            rules;
+        let Rules {
+            mutants, passes_on, may_guess, closes_to, keeps_habits, confirms_repeated_pubrel, ..
+        } = rules;
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
             outbound.freeing_answers.closes = 0;
