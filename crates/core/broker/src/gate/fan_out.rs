@@ -293,24 +293,12 @@ impl FanOut {
 
     /// Sends the message to connected receivers, queues it for the others, and retains it if requested.
     pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
-        broker.counts.copies += u64::from(self.width());
+        self.count(broker);
         let is_spread = self.is_spread(broker);
-        let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
-        let (handle, unstored, is_new) = match self.bytes {
-            MessageBytes::Unstored(mut message) => {
-                let handle = broker.store.messages.next();
-                message.id = message.id.or(broker.cluster.message_id(handle));
-                (handle, Some(message), true)
-            }
-            MessageBytes::Stored(handle) => (handle, None, false),
-        };
+        let (handle, unstored) = self.bytes.identify(broker);
         self.retention.note_date(unstored.as_ref(), broker);
-        if !self.matched.faults.is_empty() {
-            broker.counts.faults.add(&self.matched.faults);
-        }
-        if let Some(skipped) = self.matched.skipped.take().filter(|_| !self.system) {
-            skipped.count(self.qos, broker);
-        }
+        let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
+        let is_new = unstored.is_some();
         let mut run = FanOutRun {
             broker: &mut *broker,
             effects: &mut *effects,
@@ -334,49 +322,8 @@ impl FanOut {
             holds_reference: !is_new,
             custody: Custody::Nobody,
         };
-        if !self.matched.full_links.is_empty() {
-            run.leave_out_full_links(&mut self.matched);
-        }
-        // With very many receivers, leave the copies for offline sessions to background work. Then give the other receivers any earlier
-        // messages left that way, to keep their order. Both come before any delivery, because queueing may evict messages, which is safe
-        // only while the store's reference counts are up to date.
-        if is_spread {
-            self.matched
-                .sessions
-                .retain(|(slot, copy, kind)| !(matches!(kind, CopyKind::Plain) && run.postpone(*slot, copy)));
-        }
-        if run.broker.is_broadcasting() {
-            self.matched.sessions.iter().for_each(|(slot, ..)| run.broker.catch_up(*slot, run.effects));
-        }
-        for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
-            run.broker.queues().count_matched(1);
-            run.drop_copy(receiver, Undelivered::ReceiverDenied);
-        }
-        let unfit = Vec::from_iter(
-            self.matched
-                .streams
-                .into_iter()
-                .filter_map(|(slot, signature)| (!run.append(slot, signature)).then_some(slot)),
-        );
-        let mut receivers = self.matched.sessions.into_iter();
-        while let Some((slot, merged, kind)) = receivers.next() {
-            if let Some((near, ..)) = receivers.as_slice().get(PREFETCH_DISTANCE) {
-                run.broker.receivers.prefetch_window(*near);
-            }
-            if let Some((far, ..)) = receivers.as_slice().get(2 * PREFETCH_DISTANCE) {
-                run.broker.receivers.prefetch_session(*far);
-            }
-            match kind {
-                CopyKind::Plain => run.give(slot, merged, Mark::None),
-                CopyKind::Job(key) => run.give(slot, merged, key.map_or(Mark::None, Mark::Key)),
-                // The message has no position, but those who read now need not miss it.
-                CopyKind::Read(stream) if unfit.contains(&stream) => run.give(slot, merged, Mark::None),
-                CopyKind::Read(stream) => run.deliver_to_reader(slot, merged, stream),
-            }
-        }
-        for group in self.matched.groups {
-            run.share(group);
-        }
+        run.prepare(&mut self.matched, is_spread);
+        run.give_to_all(self.matched);
         run.take_sample();
         let replaced = run.retain(self.retention);
         let custody = run.custody;
@@ -388,6 +335,33 @@ impl FanOut {
             certificate.publish(broker, effects);
         }
         custody
+    }
+
+    /// Counts the copies, and what the matching has found beside them.
+    fn count(&mut self, broker: &mut Broker) {
+        broker.counts.copies += u64::from(self.width());
+        if !self.matched.faults.is_empty() {
+            broker.counts.faults.add(&self.matched.faults);
+        }
+        if let Some(skipped) = self.matched.skipped.take()
+            && !self.system
+        {
+            skipped.count(self.qos, broker);
+        }
+    }
+}
+
+impl MessageBytes {
+    /// The handle that the message has or will get, and the message with its id if it is not stored yet.
+    fn identify(self, broker: &Broker) -> (MessageHandle, Option<Message>) {
+        match self {
+            Self::Unstored(mut message) => {
+                let handle = broker.store.messages.next();
+                message.id = message.id.or(broker.cluster.message_id(handle));
+                (handle, Some(message))
+            }
+            Self::Stored(handle) => (handle, None),
+        }
     }
 }
 
@@ -423,4 +397,65 @@ struct FanOutRun<'a> {
     /// Whether the fan-out itself holds a reference to the message, which `finish` releases.
     holds_reference: bool,
     custody: Custody,
+}
+
+impl FanOutRun<'_> {
+    /// Takes out the receivers that get no copy now, and gives the others their earlier messages. This comes before any delivery, because
+    /// queueing may evict messages, which is safe only while the store's reference counts are up to date.
+    fn prepare(&mut self, matched: &mut Matched, is_spread: bool) {
+        if !matched.full_links.is_empty() {
+            self.leave_out_full_links(matched);
+        }
+        // With very many receivers, background work queues the copies of offline sessions.
+        if is_spread {
+            matched.sessions.retain(|(slot, copy, kind)| {
+                !(matches!(kind, CopyKind::Plain) && self.postpone(*slot, copy))
+            });
+        }
+        // What an earlier message has left to background work must not be overtaken.
+        if self.broker.is_broadcasting() {
+            for (slot, ..) in &matched.sessions {
+                self.broker.catch_up(*slot, self.effects);
+            }
+        }
+    }
+
+    /// Gives each receiver its copy. Streams come before sessions, since their readers need the message's position.
+    fn give_to_all(&mut self, matched: Matched) {
+        if !self.system {
+            for receiver in matched.denied {
+                self.broker.queues().count_matched(1);
+                self.drop_copy(receiver, Undelivered::ReceiverDenied);
+            }
+        }
+        let mut unfit = Vec::new();
+        for (stream, signature) in matched.streams {
+            if !self.append(stream, signature) {
+                unfit.push(stream);
+            }
+        }
+        let mut sessions = matched.sessions.into_iter();
+        while let Some((slot, copy, kind)) = sessions.next() {
+            self.prefetch(sessions.as_slice());
+            match kind {
+                CopyKind::Plain => self.give(slot, copy, Mark::None),
+                CopyKind::Job(key) => self.give(slot, copy, key.map_or(Mark::None, Mark::Key)),
+                // The message has no position, but those who read now need not miss it.
+                CopyKind::Read(stream) if unfit.contains(&stream) => self.give(slot, copy, Mark::None),
+                CopyKind::Read(stream) => self.deliver_to_reader(slot, copy, stream),
+            }
+        }
+        for group in matched.groups {
+            self.share(group);
+        }
+    }
+
+    fn prefetch(&self, later: &[(SessionSlot, MessageCopy, CopyKind)]) {
+        if let Some((near, ..)) = later.get(PREFETCH_DISTANCE) {
+            self.broker.receivers.prefetch_window(*near);
+        }
+        if let Some((far, ..)) = later.get(2 * PREFETCH_DISTANCE) {
+            self.broker.receivers.prefetch_session(*far);
+        }
+    }
 }
