@@ -5,7 +5,6 @@ use crate::stores::budget::basis::BudgetBasis;
 use crate::stores::budget::{BacklogMeasure, BudgetState, NodeCapacity};
 use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
-use crate::values::timestamp::LogIndex;
 
 /// The minimum initial budget of a restored or imported cluster, as a percentage of the bytes that it stores. 100 would drop messages,
 /// because a single queue may use only eight ninths of the budget.
@@ -30,12 +29,6 @@ impl Ledger<'_> {
     #[must_use]
     pub fn capacity_of(&self, node: NodeId) -> Option<NodeCapacity> {
         self.store.budget.nodes.get(&node).copied()
-    }
-
-    /// The index of the log entry at which the size of the on-disk queues was last measured.
-    #[must_use]
-    pub fn backlog_measured_at(&self) -> LogIndex {
-        self.store.budget.measure.index
     }
 
     /// Whether `measure` is newer than the stored measurement and would change the estimated disk usage by more than 1%.

@@ -245,7 +245,7 @@ impl Ledger<'_> {
 
     /// The limits that apply to the queue of a single session.
     #[must_use]
-    pub fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
+    pub(crate) fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
         self.limits(QueueName::Session(slot))
     }
 
