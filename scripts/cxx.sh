@@ -12,6 +12,8 @@ if [[ ${PROFILE:-} == debug ]]; then files_in_unit=60; else files_in_unit=30; fi
 list=rocksdb_lib_sources.txt
 # arm64.sh names the cross compiler.
 cxx=${QUARTET_CXX:-c++}
+# A `make` under cargo passes this script on as the user's compiler. It would then call itself for ever.
+[[ $cxx != *scripts/cxx.sh ]] || cxx=c++
 
 # The rest needs bash 4, flock and GNU's tools. For macOS, RocksDB is compiled file by file, as its crate intends.
 [[ ${TARGET:-} != *-apple-* ]] || exec "$cxx" "$@"
