@@ -1,9 +1,9 @@
-//! Tests which arguments `make run` passes to `quartet dev`.
+//! Tests which arguments `make run` passes to `quartet dev`, and the scripts behind `make release`.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{LIMIT, story};
 
-use crate::deploy::tools::{content, deploy};
+use crate::deploy::tools::{content, deploy, here};
 
 /// Runs `make run` without building, with `echo` in place of `quartet`, and returns the arguments that it passes. The environment has a
 /// `PORT`, which must be ignored.
@@ -28,6 +28,24 @@ fn make_run_forwards_its_flags_to_quartet_dev() -> Result<()> {
         }
         let said = run("-- --dir help").await;
         ensure!(said.as_ref().is_err_and(|error| error.to_string().contains("is also a target")), "{said:?}");
+        Ok(())
+    })
+}
+
+/// Cargo sets `CXX` to our wrapper, and conda sets it to another compiler.
+#[test]
+fn scripts_and_compiler_wrappers_of_the_release_build_a_small_project() -> Result<()> {
+    story(LIMIT, async {
+        for (compiler, pgo, expected) in
+            [("scripts/cxx.sh", "PGO=yes", "7 profile-guided\n"), ("c++", "PGO=no", "7 plain\n")]
+        {
+            let directory = tempfile::tempdir()?;
+            let compiler =
+                format!("CXX={}", compiler.replace("scripts", &deploy("../scripts").display().to_string()));
+            let script = here().join("small-release.sh").display().to_string();
+            let said = content("env", &[&compiler, &script, ".", pgo], directory.path()).await?;
+            ensure!(said == expected, "{pgo}: {said}");
+        }
         Ok(())
     })
 }
