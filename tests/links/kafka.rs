@@ -122,7 +122,7 @@ fn random_text(length: usize) -> String {
     (0..length).map(|_| rand::random_range('a'..='z')).collect()
 }
 
-/// Tests links to and from Kafka with only the Kafka permissions that docs/links.md lists. Long runs cover all listed Kafka releases and
+/// Tests links to and from Kafka with only the permissions that docs/links-kafka.md lists. Long runs cover all listed Kafka releases and
 /// transaction versions.
 #[test]
 fn every_kind_of_kafka_takes_and_gives_records() -> Result<()> {

@@ -95,7 +95,7 @@ fn two_clusters_have_every_message_once_through_all_faults() -> Result<()> {
 #[test]
 fn mosquitto_takes_and_gives_every_message_once_through_all_faults() -> Result<()> {
     on_stage(async |mut stage| {
-        // Raise `max_inflight_messages` as docs/links.md recommends, because two faults can occur in quick succession here.
+        // Raise `max_inflight_messages` as docs/links-mqtt.md recommends, because two faults can occur in quick succession here.
         let mut server = mosquitto(&stage, "max_inflight_messages 1024\nmessage_size_limit 1000").await?;
         let network = Network::start(stage.port(2883), vec![stage.port(1883)]).await?;
         stage

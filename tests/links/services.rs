@@ -52,7 +52,7 @@ fn influxdb_link_writes_line_protocol_and_dead_letters_a_field_type_conflict() -
                 == json!([[1, 71.5, "press 7,line=9"], [3, 72, "press 7,line=9"]]),
             "{found}"
         );
-        let example = include_str!("../../docs/links.md")
+        let example = include_str!("../../docs/links-http.md")
             .split('\'')
             .find(|quoted| quoted.starts_with("influx("))
             .unwrap_or_default();

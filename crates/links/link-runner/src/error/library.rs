@@ -103,7 +103,7 @@ impl Cause {
             }
             Self::NoPassword => "name it with --password-secret",
             Self::SaslLogin => "check the user, the password and ?sasl= in the URL",
-            Self::KafkaAuthorization => "docs/links.md lists the rights that the user needs",
+            Self::KafkaAuthorization => "docs/links-kafka.md lists the rights that the user needs",
         }
     }
 }
