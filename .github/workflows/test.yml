@@ -1,7 +1,7 @@
 # On each push and pull request: the README's test command on Linux, a local cluster on macOS, and the rules for dependencies.
 #
 # NOT RUN: this file has only been checked with actionlint. Of its commands, these have not run anywhere either:
-#   macos          nothing has run on a Mac. scripts/try-dev.sh has run on Linux; docs/install.md lists what else was checked.
+#   macos          nothing has run on a Mac. scripts/try-dev.sh has run on Linux; scripts/check-mac.sh checks that the Rust code compiles.
 #   dependencies   the check of advisories. Those of licences, bans and sources have run, with cargo-deny on Linux.
 name: test
 
