@@ -2,6 +2,7 @@
 //!
 //! On disk, messages are summarized in *runs* (ranges of consecutive items). Only some shared messages, the *samples*, have a reference
 //! count. A sample represents the shared bytes that were queued before it (see `stores/samples.rs`).
+//! Failed jobs, and jobs that wait behind their key, count as held by one queue until the next checkpoint corrects that.
 
 use alloc::boxed::Box;
 use core::ops::Range;
