@@ -86,7 +86,7 @@ fn tenant_that_holds_all_open_requests_or_bodies_does_not_shut_out_another() -> 
                 stalled.push(stall(&hosting, bytes).await?);
                 // All at once would overflow the checks of one login.
                 if stalled.len() % 64 == 0 {
-                    plant.cluster.metric_becomes(0, OPEN_REQUESTS, stalled.len() as u64).await?;
+                    plant.cluster.metric_becomes(0, OPEN_REQUESTS, stalled.len() as u32).await?;
                 }
             }
             until("the first tenant has filled the node", || async {
