@@ -105,16 +105,20 @@ def rate_under_full_load(cluster, flags, seconds):
     return (show(cluster, "bulk")["position"] - before) / (time.monotonic() - begun)
 
 
-def catch_up(cluster, flags, seconds):
-    """Messages a second out of a long queue, and the delivery time of other clients before and meanwhile."""
+def catch_up(cluster, flags, seconds, others_seconds=2):
+    """Messages a second out of a long queue, and the delivery time of other clients before and meanwhile, if they get any seconds."""
+
+    def others():
+        return others_seconds and measure.load(cluster.program, cluster, ORDINARY_LOAD, others_seconds)["delivery_ms"]
+
     quartet(cluster, "link pause bulk")
     measure.load(cluster.program, cluster, FULL_LOAD, seconds)
     quartet(cluster, f"link add bulk --replace --filter nothing {flags}")
-    before = measure.load(cluster.program, cluster, ORDINARY_LOAD, 2)["delivery_ms"]
+    before = others()
     waiting, begun = show(cluster, "bulk")["waiting_messages"], time.monotonic()
     quartet(cluster, "link resume bulk")
-    meanwhile = measure.load(cluster.program, cluster, ORDINARY_LOAD, 2)["delivery_ms"]
-    if not show(cluster, "bulk")["waiting_messages"]:
+    meanwhile = others()
+    if others_seconds and not show(cluster, "bulk")["waiting_messages"]:
         raise BenchError("the link had caught up before the other clients were measured; give more --seconds")
     wait(cluster, "bulk")
     return waiting / (time.monotonic() - begun), before, meanwhile
@@ -144,6 +148,28 @@ def end_to_end(cluster, flags, payloads, seconds):
     return statistics.median(times), statistics.quantiles(times, n=100)[98]
 
 
+def compare(name, target, arguments):
+    """Prints the rates beside those of an earlier program. The two clusters take turns at one target, since the machine's speed drifts."""
+    with (
+        Quartet("Quartet", arguments.program).running(None) as cluster,
+        Quartet("the baseline", arguments.baseline).running(None) as earlier,
+        target(earlier) as (flags, _),
+    ):
+
+        def rates(one):
+            return rate_under_full_load(one, flags, arguments.seconds), catch_up(one, flags, arguments.seconds, 0)[0]
+
+        turns = []
+        for turn in range(arguments.turns):
+            order = -1 if turn % 2 else 1
+            turns.append([rates(one) for one in [cluster, earlier][::order]][::order])
+    cells = []
+    for kind in 0, 1:
+        ratios = sorted(new[kind] / old[kind] for new, old in turns)
+        cells.append(f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})")
+    print(f"| {name} | {' | '.join(cells)} |", flush=True)
+
+
 def main():
     targets = {"PostgreSQL": postgresql, "Kafka": kafka, "Quartet": second_cluster}
     parser = argparse.ArgumentParser(description=__doc__)
@@ -151,10 +177,17 @@ def main():
     parser.add_argument("--only", choices=targets, help="measure one target")
     parser.add_argument("--seconds", type=int, default=8, help="duration of each load")
     parser.add_argument("--turns", type=int, default=3, help="rates are the medians of so many turns")
+    parser.add_argument("--baseline", type=Path, metavar="PROGRAM", help="print the rates as ratios to those of this earlier binary")
     arguments = parser.parse_args()
+    names = [arguments.only] if arguments.only else targets
+    if arguments.baseline:
+        print("| target | full load: median ratio (range) | catching up |\n| --- | --- | --- |")
+        for name in names:
+            compare(name, targets[name], arguments)
+        return
     print("| target | full load, /s | catching up, /s | other clients before, meanwhile, ms | end to end: median, 99 %, ms |")
     print("| --- | --- | --- | --- | --- |")
-    for name in [arguments.only] if arguments.only else targets:
+    for name in names:
         with Quartet("Quartet", arguments.program).running(None) as cluster, targets[name](cluster) as (flags, payloads):
             seconds = arguments.seconds
             median, slowest = end_to_end(cluster, flags, payloads, seconds)
