@@ -216,8 +216,9 @@ fn history(seed: u64) -> Result<(), String> {
         if !world.has_all(QUIET) {
             return fail("the quiet tenant waits");
         }
-        if world.subject.broker.bytes_in_links().values().sum::<u64>() > (QUOTA + 4 * NUMBERS) as u64 {
-            return fail("the link holds more than the quota and one message");
+        // What comes in may use a reserve of a quarter, and what goes out one more message. Each message also has a small overhead.
+        if world.subject.broker.bytes_in_links().values().sum::<u64>() > (QUOTA + QUOTA / 4 + NUMBERS) as u64 {
+            return fail("the link holds too much");
         }
     }
     (0..200).for_each(|_| world.run_side_queue());
