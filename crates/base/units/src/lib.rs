@@ -61,6 +61,10 @@ const SPANS: [(&[&str], u64); 5] = [
     (&["ms", "millisecond", "milliseconds"], 1),
 ];
 
+/// Units that are only read, since a span in days is clearer. A year is 365 days.
+const LONG_SPANS: [(&[&str], u64); 2] =
+    [(&["w", "week", "weeks"], 7 * 86_400_000), (&["y", "year", "years"], 365 * 86_400_000)];
+
 /// Reads a size. The error says what is wrong.
 pub fn parse_size(text: &str) -> Result<ByteSize, String> {
     let (count, unit) = split(text)?;
@@ -83,6 +87,7 @@ pub fn parse_span(text: &str) -> Result<Span, String> {
     }
     let (_, factor) = SPANS
         .iter()
+        .chain(&LONG_SPANS)
         .find(|(names, _)| names.contains(&unit))
         .ok_or_else(|| format!("unknown unit {unit:?}"))?;
     count
@@ -198,6 +203,8 @@ mod tests {
             ("2 min", 120_000),
             ("1h", 3_600_000),
             ("0s", 0),
+            ("2w", 14 * 86_400_000),
+            ("1y", 365 * 86_400_000),
         ] {
             assert_eq!(parse_span(text), Ok(Span::milliseconds(milliseconds)), "{text}");
         }
