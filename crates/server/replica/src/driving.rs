@@ -224,10 +224,15 @@ impl Driver {
             }
             Output::Fail(Failure::Removed) => return Err(Error::Removed { node: formed.identity.node_id }),
             Output::Fail(Failure::StaleBoot { own, known }) => return Err(Error::StaleBoot { own, known }),
-            Output::Serving(Serving::AccessList) if !self.gates.awaits_own_file() => tracing::info!(
-                "another node of this new cluster names an ACL: start that node, or load a list with quartet acl load FILE, or \
+            // The wait may have been for this node's own file, and be over by now. The advice would then open a cluster that has an ACL.
+            Output::Serving(Serving::AccessList)
+                if self.gates.awaits_another_node(&formed.view.access.borrow()) =>
+            {
+                tracing::info!(
+                    "another node of this new cluster names an ACL: start that node, or load a list with quartet acl load FILE, or \
                  continue without a list with quartet acl clear"
-            ),
+                )
+            }
             // The state machine stops a node that has diverged.
             Output::Fail(Failure::Diverged(_)) => {}
             // `MemberHandle` has already performed these outputs while holding its lock.

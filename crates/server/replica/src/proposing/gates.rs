@@ -85,6 +85,11 @@ impl Gates {
         self.own.load(Ordering::Acquire)
     }
 
+    /// Whether the cluster has no ACL yet, and only another node can bring it.
+    pub(crate) fn awaits_another_node(&self, access: &AccessState) -> bool {
+        !self.awaits_own_file() && self.awaited(access) == Some(Serving::AccessList)
+    }
+
     pub(crate) fn own_file_is_processed(&self) {
         self.own.store(false, Ordering::Release);
     }
@@ -119,6 +124,7 @@ mod tests {
         assert!(gate.awaited(&none).is_none(), "nobody names a list");
         gate.await_first();
         assert!(gate.awaited(&none).is_some() && gate.awaited(&some).is_none());
+        assert!(gate.awaits_another_node(&none) && !gate.awaits_another_node(&some));
         let gate = Gates::new(true);
         gate.has_asked_members.store(true, Ordering::Release);
         assert!(
