@@ -200,6 +200,7 @@ class Loud:
             with ThreadPoolExecutor(len(loads)) as threads:
                 results = threads.map(run, loads)
                 try:
+                    wait_until(lambda: not short_of_quotas(self.use()), "the loud tenant does not reach its quotas")
                     yield
                 finally:
                     has_ended.set()
@@ -235,12 +236,14 @@ def enrol(cluster: Quartet, name: str) -> str:
     return quartet(cluster, f"user add {name} --tenant {name}")
 
 
-def print_traffic(alone: dict[int, Traffic], beside: dict[int, Traffic]) -> None:
-    print("| the quiet tenant | alone | beside the loud one | ratio |\n| --- | --- | --- | --- |")
+def print_traffic(alone: dict[int, Traffic], apart: dict[int, Traffic], beside: dict[int, Traffic]) -> None:
+    print("| the quiet tenant | alone | beside the loud one | ratio | the loud one in another cluster | ratio to that |")
+    print("| --- | --- | --- | --- | --- | --- |")
     for qos in RATES:
-        for (what, one), other in zip(alone[qos].figures().items(), beside[qos].figures().values(), strict=True):
-            digits = 2 * ("delay" in what)
-            print(f"| QoS {qos}: {what} | {one:,.{digits}f} | {other:,.{digits}f} | {other / one:.2f} |")
+        for what, figure in beside[qos].figures().items():
+            digits, one, other = 2 * ("delay" in what), alone[qos].figures()[what], apart[qos].figures()[what]
+            cells = f"{one:,.{digits}f} | {figure:,.{digits}f} | {figure / one:.2f} | {other:,.{digits}f} | {figure / other:.2f}"
+            print(f"| QoS {qos}: {what} | {cells} |")
 
 
 def print_quotas(used: dict[str, float], counts: Counter[str], notices: list[str]) -> None:
@@ -265,14 +268,16 @@ def compare(program: Path, seconds: float) -> None:
         loud = Loud(cluster, enrol(cluster, "loud"))
         # The first seconds only warm the nodes up.
         _, alone = process.map(talk, [2, seconds])
+        # This shows how much of the delay comes from sharing the machine's cores and disk, and not the cluster.
+        with Quartet("another cluster", program).running(None) as other, Loud(other, enrol(other, "loud")).running():
+            apart = process.submit(talk, seconds).result()
         with loud.running():
-            wait_until(lambda: not short_of_quotas(loud.use()), "the loud tenant does not reach its quotas")
             before, begun = loud.counts(), time.monotonic()
             beside = process.submit(talk, seconds).result()
             counts, elapsed = loud.counts() - before, time.monotonic() - begun
             used = loud.use() | {"publishes_per_second": counts["publishes"] / elapsed / 3}
             notices = json.loads(quartet(cluster, "status --json"))["notices"]
-    print_traffic(alone, beside)
+    print_traffic(alone, apart, beside)
     print_quotas(used, counts, [notice["cause"] for notice in notices if notice["kind"] == "tenant-quota"])
     if short := short_of_quotas(used) + ["publishes_per_second over HTTP"] * (not counts["refused"]):
         raise BenchError(f"the loud tenant is not at its quota of {', '.join(short)}")
@@ -283,7 +288,7 @@ def compare(program: Path, seconds: float) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the binary quartet")
-    parser.add_argument("--seconds", type=float, default=30, help="of each of the two measurements")
+    parser.add_argument("--seconds", type=float, default=30, help="of each of the three measurements")
     arguments = parser.parse_args()
     compare(arguments.program, arguments.seconds)
 
