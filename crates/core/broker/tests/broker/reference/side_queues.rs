@@ -217,7 +217,8 @@ fn history(seed: u64) -> Result<(), String> {
             return fail("the quiet tenant waits");
         }
         // What comes in may use a reserve of a quarter, and what goes out one more message. Each message also has a small overhead.
-        if world.subject.broker.bytes_in_links().values().sum::<u64>() > (QUOTA + QUOTA / 4 + NUMBERS) as u64 {
+        if world.subject.broker.bytes_in_links().values().sum::<u64>() > (QUOTA + QUOTA / 4 + NUMBERS) as u64
+        {
             return fail("the link holds too much");
         }
     }
