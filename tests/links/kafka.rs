@@ -113,6 +113,11 @@ fn kafka_link_logs_in_maps_topics_keys_and_headers_and_rejects_oversized_records
         stage.link_where("records", |link| link["position"] == 6).await?;
         let found = records(&stage, "plant.ids", "--max-messages 1 --property print.key=true").await?;
         ensure!(found == format!("{id}\tone"), "{found}");
+
+        // A batch whose messages are all filtered out has a position, but no record.
+        stage.add("records", &format!("--where false {right}")).await?;
+        stage.send("plant/ids", ["two"]).await?;
+        stage.link_where("records", |link| link["position"] == 7 && link["waiting_messages"] == 0).await?;
         Ok(())
     })
 }

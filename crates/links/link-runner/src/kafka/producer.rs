@@ -224,12 +224,18 @@ impl Producer {
         self.abort().map(|()| Some(code))
     }
 
-    /// Sends the records, beginning a transaction if none is open, and waits until Kafka has confirmed all of them.
-    fn send(&mut self, records: &[&KafkaRecord]) -> KafkaResult<()> {
-        if !std::mem::replace(&mut self.is_open, true) {
-            std::thread::sleep(COMPLETION.saturating_sub(self.committed_at.elapsed()));
-            self.producer.begin_transaction()?;
+    /// Begins a transaction, unless one is open.
+    fn begin(&mut self) -> KafkaResult<()> {
+        if std::mem::replace(&mut self.is_open, true) {
+            return Ok(());
         }
+        std::thread::sleep(COMPLETION.saturating_sub(self.committed_at.elapsed()));
+        self.producer.begin_transaction()
+    }
+
+    /// Sends the records in the transaction, and waits until Kafka has confirmed all of them.
+    fn send(&mut self, records: &[&KafkaRecord]) -> KafkaResult<()> {
+        self.begin()?;
         let sent = records.iter().try_for_each(|record| {
             let add = |headers: OwnedHeaders, (key, value): &(String, bytes::Bytes)| {
                 headers.insert(Header { key, value: Some(&value[..]) })
@@ -295,6 +301,8 @@ impl Producer {
         notes: &[KafkaRecord],
         at_once: &NotesAtOnce,
     ) -> Result<(), Failure> {
+        // A batch may have no record at all, if its messages were filtered out, have expired or have moved aside.
+        self.begin().map_err(|error| self.failed("beginning a transaction", &error))?;
         let most = at_once.lock().unwrap_or(notes.len());
         // If a single note is too large, the link goes on without them. Its dead letters have the messages.
         for notes in notes.chunks(most.max(1)).filter(|_| most > 0) {
