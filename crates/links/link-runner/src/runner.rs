@@ -107,7 +107,6 @@ impl Runner {
         let mark = read_note(&session.note(SEARCH_NOTE)).unwrap_or_default();
         let mut batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
         batches.has_only_batch_keys = self.plan.has_only_batch_keys();
-        batches.has_own_urls = self.plan.has_own_urls();
         let (mut wait, mut worked_at, mut history) =
             (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
         let mut of_others = None;

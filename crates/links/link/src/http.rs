@@ -133,10 +133,6 @@ impl HttpPlan {
             .map(|(_, value)| value)
     }
 
-    pub(crate) fn has_fields_in_url(&self) -> bool {
-        self.path.constant().is_none()
-    }
-
     pub(crate) fn reads_tenant(&self) -> bool {
         self.path.reads_tenant() || self.headers.iter().any(|(_, value)| value.reads_tenant())
     }

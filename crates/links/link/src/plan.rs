@@ -184,12 +184,6 @@ impl LinkPlan {
         }
     }
 
-    /// Whether the link calls a webhook whose URL depends on the message.
-    #[must_use]
-    pub fn has_own_urls(&self) -> bool {
-        matches!(&self.target, TargetPlan::Http(plan) if plan.has_fields_in_url())
-    }
-
     /// Whether a server can know a message again only by the key of its whole batch. That holds for lines.
     #[must_use]
     pub fn has_only_batch_keys(&self) -> bool {

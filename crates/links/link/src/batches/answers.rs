@@ -102,13 +102,7 @@ impl Batches {
         if has_failed {
             history.search.step();
         }
-        if ends_search {
-            return self.ahead.clear();
-        }
-        history.size.passed(count, took);
-        if last_written.is_some() {
-            self.spare_others_a_slow_tenant(took);
-        }
+        if ends_search { self.ahead.clear() } else { history.size.passed(count, took) }
     }
 
     pub(super) fn list(&self) -> &VecDeque<Pending> {

@@ -1,6 +1,6 @@
 //! [`BatchHistory`]: what outlasts a failed attempt.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use quartet_broker::MessageId;
@@ -23,8 +23,6 @@ pub struct BatchHistory {
     pub(super) timeouts: u32,
     /// Whether the target would store the parts of a divided batch again. A batch that may have arrived then stays whole for the patience.
     pub has_only_batch_keys: bool,
-    /// Whether the URL depends on the message, so that the target may be slow for one tenant alone.
-    pub has_own_urls: bool,
     /// For a side queue: whether the link has carried a message of another tenant since the last attempt has failed.
     pub has_seen_success: bool,
     /// The last position of the batch that is being divided. Its parts are not repeated.
@@ -41,8 +39,6 @@ pub struct BatchHistory {
     pub(super) search: Search,
     pub(super) patience: Patience,
     pub(super) trouble: Trouble,
-    /// The tenants for which the target is slow, each with the time until which its records move aside.
-    pub(super) slow_tenants: BTreeMap<String, Duration>,
 }
 
 impl BatchHistory {

@@ -2,24 +2,19 @@
 //!
 //! That happens where the link would otherwise wait, or end a round of its search in vain. The link does not try to find out whether the
 //! tenant or the target is at fault: a needless move costs one more write, and the side queue has the same rules for retries.
+//! A tenant that is only slow does not move. Its quota would then refuse messages, and more requests at once can overload the target.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
-use super::{Answer, BatchHistory, BatchStep, Batches, Disposition, State};
+use super::{Answer, BatchStep, Batches, Disposition, State};
 use crate::Record;
 
 /// How long a tenant's records may hold up the others. It doubles with each tenant that moves before any record is written, since the
 /// target is then probably down for all.
 const HOLD: Duration = Duration::from_secs(1);
 const DOUBLINGS: u32 = 3;
-
-/// How long a tenant's records go through its side queue after one has taken longer than `HOLD`. Then the link tries one itself again.
-const SLOW_FOR: Duration = Duration::from_mins(10);
-
-/// The most tenants that move for being slow. A server that is slow for all gets that many requests at once.
-const MOST_SLOW: usize = 8;
 
 /// The side queues of the link.
 #[derive(Debug, Default)]
@@ -98,10 +93,8 @@ impl Batches {
     /// Says which tenants have a side queue, with how many messages, and how many side queues may have messages at once. Call this only
     /// while no `MoveAside` step is due, or a record could overtake the ones of that step.
     pub fn set_side_queues(&mut self, sides: Vec<(String, u64)>, most: usize) {
-        let BatchHistory { slow_tenants, patience, .. } = &mut self.history;
-        slow_tenants.retain(|_, until| *until > patience.now);
-        let used = sides.iter().filter(|(_, messages)| *messages > 0).map(|(name, _)| name);
-        let waiting = used.chain(slow_tenants.keys()).cloned().collect();
+        let waiting =
+            sides.iter().filter(|(_, messages)| *messages > 0).map(|(name, _)| name.clone()).collect();
         let with_side_queue = sides.into_iter().map(|(name, _)| name).collect();
         self.tenants = Tenants { most, with_side_queue, waiting, asked: Duration::ZERO };
     }
@@ -166,22 +159,6 @@ impl Batches {
         }
     }
 
-    /// Call this when the target has taken a batch. If it was slow at a tenant's own URL, that tenant's next records move.
-    pub(super) fn spare_others_a_slow_tenant(&mut self, took: Duration) {
-        let has_room =
-            self.history.slow_tenants.len() < MOST_SLOW && self.tenants.waiting.len() < self.tenants.most;
-        if took > HOLD
-            && self.history.has_own_urls
-            && has_room
-            && !self.has_suspects()
-            && let Some(name) = self.sent.first().and_then(|place| self.list().get(*place)?.record.tenant())
-        {
-            let name = name.to_owned();
-            self.history.slow_tenants.insert(name.clone(), self.history.patience.now + SLOW_FOR);
-            self.move_records_of(name);
-        }
-    }
-
     /// If `step` would hold up the other tenants for too long, returns a shorter wait in its place. After that wait the failing tenant's
     /// records move, or the batch is divided by tenant.
     pub(super) fn spare_other_tenants(&mut self, step: &BatchStep) -> Option<BatchStep> {
@@ -223,15 +200,11 @@ impl Batches {
         Some(BatchStep::Postpone(left, why.to_string()))
     }
 
-    fn move_records_of(&mut self, name: String) {
+    fn move_tenant(&mut self, name: String) {
         let own = self.pending.iter_mut().filter(|pending| pending.record.tenant() == Some(&name));
         own.filter(|pending| pending.state == State::Fresh).for_each(|pending| pending.state = State::Moving);
         self.ahead.clear();
         self.tenants.waiting.insert(name);
-    }
-
-    fn move_tenant(&mut self, name: String) {
-        self.move_records_of(name);
         self.history.patience.end_run();
         let Trouble { moves, divided, .. } = self.history.trouble;
         self.history.trouble = Trouble { moves: moves + 1, divided, ..Trouble::default() };

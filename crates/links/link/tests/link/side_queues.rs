@@ -321,34 +321,3 @@ fn lines_that_may_have_arrived_are_neither_divided_nor_moved_within_the_patience
         assert_eq!(now >= Duration::from_mins(14), stays_whole, "{status}");
     }
 }
-
-#[test]
-fn tenant_whose_own_url_is_slow_holds_up_the_others_once_in_ten_minutes() {
-    for has_own_urls in [true, false] {
-        let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
-        history.has_own_urls = has_own_urls;
-        let (mut batches, mut slow_requests) = (shared(history, 1, 0), 0);
-        for position in 1..=60 {
-            batches.set_side_queues(Vec::new(), 64);
-            batches.push(of_tenant(TENANTS[usize::from(position % 2)], position));
-            batches.set_time(Duration::from_secs(15 * u64::from(position)));
-            while !batches.is_empty() {
-                match batches.next_step() {
-                    BatchStep::Stage(records) => {
-                        let is_slow = tenant(&records[0]) == "acme";
-                        slow_requests += u64::from(is_slow);
-                        let took = Duration::from_millis(if is_slow { 5000 } else { 5 });
-                        batches.staged(Answer::Each(vec![Disposition::Written]), took);
-                    }
-                    BatchStep::MoveAside(records) => {
-                        assert_eq!(tenant(&records[0]), "acme");
-                        batches.moved();
-                    }
-                    BatchStep::Commit { .. } => _ = batches.committed(),
-                    other => panic!("{other:?}"),
-                }
-            }
-        }
-        assert_eq!(slow_requests, if has_own_urls { 2 } else { 30 });
-    }
-}
