@@ -125,13 +125,14 @@ impl Batches {
         self.history.trouble.is_harmless = rejection.is_timeout && count > 1;
         // The records after `last` were not tried, so they do not belong to the batch that is repeated.
         self.history.until = self.history.until.min(last);
-        if !rejection.is_timeout && self.history.size.falls_back(count) {
-            self.pause = rejection.hint.wait();
-            return self.history.next_batch();
-        }
-        let may_finish = self.history.has_only_batch_keys && rejection.is_timeout && count > 1;
+        // After a time-out the server may still store the batch, whatever it answers meanwhile.
+        let may_finish =
+            self.history.has_only_batch_keys && (rejection.is_timeout || self.history.timeouts > 0);
         if may_finish {
             (rejection.says_later, rejection.code) = (true, Some(GATEWAY_TIMEOUT));
+        } else if !rejection.is_timeout && self.history.size.falls_back(count) {
+            self.pause = rejection.hint.wait();
+            return self.history.next_batch();
         }
         let verdict = self.history.patience.rejected(positions, &topics, &rejection);
         let stays_whole = may_finish && matches!(verdict, Verdict::Wait(..));

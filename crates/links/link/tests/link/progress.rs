@@ -334,3 +334,22 @@ fn lines_that_always_time_out_are_divided_when_the_patience_is_over() {
     assert_eq!(stored[20..23], [1, 2, 3]);
     assert_eq!(BTreeSet::from_iter(stored).len(), 3000);
 }
+
+#[test]
+fn lines_keep_their_batch_after_a_time_out_if_they_are_alone_or_other_errors_follow() {
+    for (count, later_status) in [(1, NO_ANSWER), (20, 500), (20, 400)] {
+        let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
+        history.has_only_batch_keys = true;
+        let mut batches = Batches::new(None, Default::default(), history, 20);
+        (1..=count).for_each(|position| batches.push(record_on("a/b", position, "good")));
+        for nth in 0..20 {
+            let BatchStep::Stage(records) = batches.next_step() else { panic!("no try {nth}") };
+            assert_eq!((records[0].position(), records.len()), (1, count.into()));
+            let status = if nth == 0 { NO_ANSWER } else { later_status };
+            batches.set_time(Duration::from_secs(40 * nth));
+            batches.staged(Answer::Whole(records.len(), rejection(status)), Duration::from_secs(30));
+            assert!(matches!(batches.next_step(), BatchStep::Postpone(..)), "{count} lines, try {nth}");
+            batches.push(record_on("a/b", count + 1 + nth as u16, "good"));
+        }
+    }
+}
