@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Connect, LIMIT, Version, frame, story};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Hosting, TENANTS, gets};
 use crate::security::users::backends::publish;
@@ -137,6 +137,24 @@ fn identical_qos_2_handshakes_of_two_tenants_stay_separate_across_a_failover() -
             gets(&mut reader, "t", name).await?;
             reader.silence().await?;
         }
+        Ok(())
+    })
+}
+
+#[test]
+fn event_names_the_tenant_of_a_login_but_not_one_that_a_refused_client_claims() -> Result<()> {
+    story(LIMIT, async {
+        let hosting = Hosting::start(1).await?;
+        let plant = &hosting.plant;
+        plant.run("settings set events=true").await?;
+        let mut listener = plant.connect(0, &Connect::kept(Version::V5, "listener")).await?;
+        listener.subscribe(1, &[("$events/refused/#", 1), ("$events/connected/#", 1)]).await?;
+        let mut next = async || anyhow::Ok(serde_json::from_slice::<Value>(&listener.take().await?.payload)?);
+        let _client = hosting.connect(0, "plc").await?;
+        ensure!(next().await?["tenant"] == "acme");
+        plant.refuses(&Connect::clean(Version::V5, "bolt/plc").with_login("acme", "wrong"), 0x86).await?;
+        let event = next().await?;
+        ensure!(event["event"] == "refused" && event["tenant"].is_null(), "{event}");
         Ok(())
     })
 }

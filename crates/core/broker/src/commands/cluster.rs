@@ -383,7 +383,8 @@ pub struct ReportRefusal {
 impl ReportRefusal {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         if broker.cluster.has_events() {
-            let message = broker.event("refused", &self.client_id, &self.user, |json| {
+            let is_admitted = self.action.as_str() != "connect";
+            let message = broker.event("refused", &self.client_id, &self.user, is_admitted, |json| {
                 json.text("address", self.address.as_str());
                 json.text("action", self.action.as_str());
                 json.text("reason", self.reason.as_str());

@@ -100,8 +100,8 @@ impl Broker {
             .sessions
             .get(slot)
             .filter(|session| self.cluster.has_events() && session.kind().belongs_to_clients());
-        let message =
-            session.and_then(|session| self.event(kind, &session.client_id, &session.principal.0, fields));
+        let message = session
+            .and_then(|session| self.event(kind, &session.client_id, &session.principal.0, true, fields));
         self.publish_event(message, effects)
     }
 
@@ -121,12 +121,14 @@ impl Broker {
         }
     }
 
-    /// Builds the message for an event. `fields` adds JSON fields after the ones that all events have.
+    /// Builds the message for an event. `fields` adds JSON fields after the ones that all events have. A client that was not admitted
+    /// has no tenant, whatever id it has claimed.
     pub(crate) fn event(
         &self,
         kind: &str,
         client_id: &Utf8String,
         user: &Utf8String,
+        is_admitted: bool,
         fields: impl FnOnce(&mut JsonObject),
     ) -> Option<Message> {
         let mut json = JsonObject::default();
@@ -135,6 +137,7 @@ impl Broker {
         json.text("client_id", client_id.as_str());
         json.text("user", user.as_str());
         if let Some(tenant) = self.registry.tenants.of_client(client_id.as_str())
+            && is_admitted
             && self.cluster.has(Capability::TenantIsolation)
         {
             json.text("tenant", &tenant.name);
