@@ -159,6 +159,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "broker",
                 "connection",
                 "edge",
+                "egress",
                 "replica",
                 "text-file",
                 "units",

@@ -6,10 +6,13 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
+use hyper::http::response::Parts;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
+
+use crate::proxy::{Forwarding, ProxyError};
 
 /// The maximum size of a response body, in bytes. The longest body that a caller needs is the list of an MQTT client's topics.
 const LONGEST_ANSWER: usize = 64 << 10;
@@ -18,6 +21,7 @@ const LONGEST_ANSWER: usize = 64 << 10;
 #[derive(Debug)]
 pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
+    forwarding: Option<Box<Forwarding>>,
     _task: AbortOnDropHandle<hyper::Result<()>>,
 }
 
@@ -25,7 +29,26 @@ impl HttpConnection {
     /// Starts an HTTP/1 client on an open socket, with a background task that drives the connection.
     pub async fn new(socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Self> {
         let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-        Ok(Self { sender, _task: AbortOnDropHandle::new(tokio::spawn(connection)) })
+        Ok(Self { sender, forwarding: None, _task: AbortOnDropHandle::new(tokio::spawn(connection)) })
+    }
+
+    pub(crate) fn through(self, forwarding: Forwarding) -> Self {
+        Self { forwarding: Some(forwarding.into()), ..self }
+    }
+
+    /// Returns the error if `answer` comes from a proxy, and not from the server.
+    #[must_use]
+    pub fn proxy_refusal(&self, answer: &Parts) -> Option<ProxyError> {
+        self.forwarding.as_ref()?.refusal(answer)
+    }
+
+    /// Masks the credentials for the proxy in the text of an answer, since error pages may repeat the request.
+    #[must_use]
+    pub fn mask(&self, text: String) -> String {
+        match self.forwarding.as_ref().and_then(|forwarding| forwarding.secret()) {
+            Some(secret) => text.replace(secret, "***"),
+            None => text,
+        }
     }
 
     /// Waits until the connection can take another request; `false` if it is closed.
@@ -34,7 +57,10 @@ impl HttpConnection {
     }
 
     /// Sends a request, and waits for the head of the answer.
-    pub async fn send(&mut self, request: Request<Bytes>) -> hyper::Result<Response<Incoming>> {
+    pub async fn send(&mut self, mut request: Request<Bytes>) -> hyper::Result<Response<Incoming>> {
+        if let Some(forwarding) = &self.forwarding {
+            forwarding.address(&mut request);
+        }
         self.sender.send_request(request.map(Full::new)).await
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
@@ -12,6 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::http::HttpConnection;
+use crate::proxy::{Proxies, Proxy};
 use crate::{tls, trust};
 
 /// The maximum size of a response body, in bytes. A JSON Web Key Set with certificates takes some tens of kilobytes.
@@ -19,13 +21,16 @@ const LONGEST_ANSWER: usize = 1 << 20;
 
 /// An HTTP client for services that respond with JSON. Without a TLS connector it supports only `http://`.
 #[derive(Clone)]
-pub struct WebClient(Option<TlsConnector>);
+pub struct WebClient {
+    tls: Option<TlsConnector>,
+    proxies: Proxies,
+}
 
 impl WebClient {
     /// Creates a client without TLS, which supports only `http://` URLs.
     #[must_use]
     pub fn plain() -> Self {
-        Self(None)
+        Self { tls: None, proxies: Proxies::default() }
     }
 
     /// A client that trusts these CAs, or else those of the machine. It resumes TLS sessions.
@@ -34,7 +39,19 @@ impl WebClient {
         let config = builder
             .with_custom_certificate_verifier(trust::verifier(authorities, true).map_err(text)?)
             .with_no_client_auth();
-        Ok(Self(Some(Arc::new(config).into())))
+        Ok(Self { tls: Some(Arc::new(config).into()), proxies: Proxies::default() })
+    }
+
+    /// Makes the client use these proxies.
+    #[must_use]
+    pub fn through(self, proxies: Proxies) -> Self {
+        Self { proxies, ..self }
+    }
+
+    /// Describes a request of this client that has timed out.
+    #[must_use]
+    pub fn silence(&self, url: &Uri, limit: Duration) -> String {
+        silence(&self.proxies, url, limit)
     }
 
     /// Sends a POST with `json` as its body, or a GET if `json` is `None`. Returns the response, or a message that says why there is none.
@@ -81,7 +98,11 @@ impl WebClient {
             Some((kind, body)) => request.method(Method::POST).header(CONTENT_TYPE, kind).body(body),
             None => request.body(Bytes::new()),
         };
-        let (head, body) = connection.send(request.map_err(text)?).await.map_err(text)?.into_parts();
+        let answer = connection.send(request.map_err(text)?).await;
+        let (head, body) = answer.map_err(|error| format!("{error}{}", self.way(url)))?.into_parts();
+        if let Some(refusal) = connection.proxy_refusal(&head) {
+            return Err(refusal.to_string());
+        }
         let body = match head.status.is_success() || reads_refusal {
             true => Limited::new(body, LONGEST_ANSWER)
                 .collect()
@@ -94,18 +115,46 @@ impl WebClient {
     }
 
     async fn connect(&self, url: &Uri) -> Result<HttpConnection, String> {
-        let (host, is_https) =
-            (url.host().unwrap_or_default().trim_matches(['[', ']']), url.scheme_str() == Some("https"));
-        let port = url.port_u16().unwrap_or(if is_https { 443 } else { 80 });
-        let socket = TcpStream::connect((host, port)).await.map_err(text)?;
+        let (host, port, is_https) = server(url);
+        let socket = match self.proxies.to(host, port, is_https) {
+            Some(proxy) if is_https => proxy.tunnel(host, port).await.map_err(text)?,
+            Some(proxy) => return proxy.forwarding(host, port).await.map_err(text),
+            None => TcpStream::connect((host, port)).await.map_err(text)?,
+        };
         socket.set_nodelay(true).map_err(text)?;
         if !is_https {
             return HttpConnection::new(socket).await.map_err(text);
         }
-        let connector = self.0.as_ref().ok_or("it needs TLS")?;
+        let connector = self.tls.as_ref().ok_or("it needs TLS")?;
         let secured = connector.connect(ServerName::try_from(host.to_owned()).map_err(text)?, socket).await;
-        HttpConnection::new(secured.map_err(|error| explained(&error))?).await.map_err(text)
+        // Some proxies inspect TLS, and then present a certificate of their own.
+        HttpConnection::new(secured.map_err(|error| explained(&error) + &self.way(url))?).await.map_err(text)
     }
+
+    fn way(&self, url: &Uri) -> String {
+        proxy_for(&self.proxies, url).map(|proxy| format!(" (through {proxy})")).unwrap_or_default()
+    }
+}
+
+/// Describes a request to `url` that has timed out. It names the proxy if there is one, since the fault may be there.
+#[must_use]
+pub fn silence(proxies: &Proxies, url: &Uri, limit: Duration) -> String {
+    match proxy_for(proxies, url) {
+        Some(proxy) => format!("after {limit:?}, {}", proxy.silence()),
+        None => format!("no answer within {limit:?}"),
+    }
+}
+
+fn proxy_for<'a>(proxies: &'a Proxies, url: &Uri) -> Option<&'a Proxy> {
+    let (host, port, is_https) = server(url);
+    proxies.to(host, port, is_https)
+}
+
+/// The host and the port of a URL, and whether it asks for TLS.
+fn server(url: &Uri) -> (&str, u16, bool) {
+    let is_https = url.scheme_str() == Some("https");
+    let port = url.port_u16().unwrap_or(if is_https { 443 } else { 80 });
+    (url.host().unwrap_or_default().trim_matches(['[', ']']), port, is_https)
 }
 
 fn explained(tls_error: &std::io::Error) -> String {

@@ -7,6 +7,7 @@ mod targets;
 use std::error::Error;
 use std::time::Duration;
 
+use quartet_egress::proxy::ProxyError;
 use quartet_link::error::{BridgeError, ContentError, Stall};
 use quartet_link::mqtt::Awaited;
 use quartet_link::{Host, Rejection};
@@ -46,6 +47,8 @@ pub enum Failure {
     NoHost(Vec<(Host, Self)>),
     #[error(transparent)]
     Secret(#[from] SecretError),
+    #[error(transparent)]
+    Proxy(#[from] ProxyError),
     #[error(transparent)]
     Library(#[from] LibraryError),
     #[error(transparent)]

@@ -13,14 +13,17 @@ use hyper::http::response::Parts;
 use hyper::{HeaderMap, Request};
 use quartet_broker::text_digest;
 use quartet_egress::http::{HttpConnection, read_body};
+use quartet_egress::proxy::Proxy;
 use quartet_link::http::{Format, HttpPlan, HttpRequest};
-use quartet_link::{Answer, Disposition, Hint, Record, Refusal, Rejection, TargetUrl};
+use quartet_link::{Answer, Disposition, Hint, Host, Record, Refusal, Rejection, TargetUrl};
+use tokio::time::timeout;
 
 use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
 use crate::error::{Failure, SecretError, explained};
 use crate::hosts::first_open;
 use crate::socket::Dialer;
+use crate::timeouts::CONNECT_TIMEOUT;
 use masking::Masking;
 
 /// The cap on a server's `Retry-After`, so that a wrong value does not stop the link for days.
@@ -97,11 +100,10 @@ impl<'a> HttpTarget<'a> {
             }
         };
         // Read the body even on success, so that the connection can be reused.
-        let body = tokio::time::timeout(BODY_TIMEOUT, read_body(body))
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_default();
+        let body = timeout(BODY_TIMEOUT, read_body(body)).await.ok().and_then(Result::ok).unwrap_or_default();
+        if let Some(refusal) = self.connection.proxy_refusal(&head) {
+            return Ok(Some(Rejection { answer: refusal.to_string(), ..self.judge(&head, &Bytes::new()) }));
+        }
         Ok((!head.status.is_success()).then(|| self.judge(&head, &body)))
     }
 
@@ -145,7 +147,7 @@ impl<'a> HttpTarget<'a> {
 
     /// Prepares text from the server for an error message: masks the link's secrets, collapses whitespace, and truncates it.
     fn shown(&self, bytes: &[u8]) -> String {
-        let text = self.masking.apply(&String::from_utf8_lossy(bytes));
+        let text = self.masking.apply(&self.connection.mask(String::from_utf8_lossy(bytes).into_owned()));
         text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST_ANSWER).collect()
     }
 }
@@ -213,8 +215,31 @@ impl BatchTarget for HttpTarget<'_> {
 }
 
 async fn connect(runner: &Runner, dialer: &Dialer) -> Result<HttpConnection, Failure> {
+    let url = &runner.plan.url;
+    if let Some(host) = url.hosts.first()
+        && let Some(proxy) = runner.proxies.to(&host.name, host.port, url.tls)
+    {
+        return connect_through(proxy, host, url.tls, dialer).await;
+    }
     let socket = first_open(runner, |host, address| dialer.connect(host, address)).await?;
     HttpConnection::new(socket).await.map_err(|error| explained(&error))
+}
+
+/// The proxy looks up the host's name, since a node behind one often cannot.
+async fn connect_through(
+    proxy: &Proxy,
+    host: &Host,
+    has_tls: bool,
+    dialer: &Dialer,
+) -> Result<HttpConnection, Failure> {
+    let silence = |_| proxy.silence();
+    if !has_tls {
+        return Ok(timeout(CONNECT_TIMEOUT, proxy.forwarding(&host.name, host.port))
+            .await
+            .map_err(silence)??);
+    }
+    let socket = timeout(CONNECT_TIMEOUT, proxy.tunnel(&host.name, host.port)).await.map_err(silence)??;
+    HttpConnection::new(dialer.secure(host, socket).await?).await.map_err(|error| explained(&error))
 }
 
 fn secret_path(runner: &Runner) -> Result<Option<String>, SecretError> {

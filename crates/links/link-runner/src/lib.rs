@@ -29,6 +29,7 @@ mod trial;
 
 pub use hosts::HostOrder;
 pub use progress::{LinkProgress, ProgressReport, RunnerState, SourceLag};
+pub use quartet_egress::proxy::Proxies;
 pub use relay::{RetryError, retry};
 pub use runner::{Runner, Secrets};
 pub use session::{LinkLost, LinkSession};

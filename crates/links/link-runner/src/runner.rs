@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use quartet_broker::{
     Capability, Direction, ISOLATION_NOTE, LINK_WINDOW_BYTES, RelaySource, SEARCH_WINDOW, VERSION_NOTE,
 };
+use quartet_egress::proxy::Proxies;
 use quartet_link::mqtt::BridgeHistory;
 use quartet_link::{BatchHistory, LinkPlan, TargetPlan, note, read_note};
 
@@ -53,6 +54,8 @@ pub struct Runner {
     pub plan: LinkPlan,
     /// The node's secrets.
     pub secrets: Arc<dyn Secrets>,
+    /// The node's forward proxies. Only links to HTTP servers use them.
+    pub proxies: Proxies,
     /// The largest packet that the node takes from another broker.
     pub maximum_packet_size: u32,
     /// Where the runner reports its state and counts.

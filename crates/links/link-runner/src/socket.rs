@@ -40,6 +40,11 @@ impl Dialer {
         )
         .await?;
         socket.set_nodelay(true).map_err(|error| explained(&error))?;
+        self.secure(host, socket).await
+    }
+
+    /// Starts TLS on an open socket, if the target's URL asks for it.
+    pub(crate) async fn secure(&self, host: &Host, socket: TcpStream) -> Result<Socket, Failure> {
         let Some(connector) = &self.0 else { return Ok(Either::Left(socket)) };
         let name = ServerName::try_from(host.name.clone()).map_err(|error| explained(&error))?;
         Ok(Either::Right(Box::new(

@@ -21,6 +21,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::StatusCode;
 use quartet_connection::ClientIdentity;
+use quartet_egress::proxy::Proxies;
 use quartet_egress::web_client::WebClient;
 use quartet_packet::ReasonCode;
 use tokio::sync::Semaphore;
@@ -68,8 +69,9 @@ pub(super) struct HttpCheck {
 }
 
 impl HttpCheck {
-    pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
-        let client = config.url.client("authentication.http.authority", config.authority.as_deref())?;
+    pub(super) fn load(config: &Config, proxies: &Proxies) -> Result<Self, AuthFileError> {
+        let client =
+            config.url.client("authentication.http.authority", config.authority.as_deref(), proxies)?;
         let (places, cache) = (Semaphore::new(MOST_REQUESTS), AnswerCache::new(config.cache));
         Ok(Self { config: config.clone(), client, places, cache, is_down: AtomicBool::new(false) })
     }
@@ -84,7 +86,8 @@ impl HttpCheck {
             return CheckResult::Refused(reason);
         }
         let answer = tokio::time::timeout(self.config.timeout, self.request(login)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {:?}", self.config.timeout)));
+        let answer =
+            answer.unwrap_or_else(|_| Err(self.client.silence(&self.config.url.0, self.config.timeout)));
         self.tell_down(answer.as_ref().err());
         match answer {
             Ok(HttpAnswer::Yes(identity)) => {

@@ -29,6 +29,7 @@ use quartet_acl::AccessList;
 use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::ClientIdentity;
+use quartet_egress::proxy::Proxies;
 use quartet_packet::{ReasonCode, Utf8String};
 use quartet_replica::Replica;
 use serde_json::Value;
@@ -128,7 +129,7 @@ impl JwtCheck {
     ///
     /// # Errors
     /// Fails if the key file, or the key server's CA file, is unreadable or invalid.
-    pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
+    pub(super) fn load(config: &Config, proxies: &Proxies) -> Result<Self, AuthFileError> {
         let (keys, version, server) = match &config.key {
             KeySource::File(file) => {
                 let keys = keys::load(file, &config.algorithms)?;
@@ -136,7 +137,7 @@ impl JwtCheck {
                 (keys, Some(version), None)
             }
             KeySource::Server(server) => {
-                (Vec::new(), None, Some(Arc::new(KeyServer::load(server, &config.algorithms)?)))
+                (Vec::new(), None, Some(Arc::new(KeyServer::load(server, &config.algorithms, proxies)?)))
             }
         };
         let validations = config.algorithms.iter().map(|algorithm| {

@@ -44,6 +44,7 @@ pub use quartet_acl::OPERATOR_PREFIX;
 use quartet_admin::alarms::LoginFile;
 use quartet_broker::Principal;
 use quartet_connection::{AuthenticationResult, ClientCredentials, ClientIdentity};
+use quartet_egress::proxy::Proxies;
 use quartet_host::thread::spawn_blocking;
 use quartet_packet::{ReasonCode, Utf8String};
 use quartet_replica::Replica;
@@ -78,6 +79,8 @@ pub struct Config {
     pub scram: Option<PathBuf>,
     /// Number of distinct wrong passwords from one address before its clients are throttled. 0 means no limit.
     pub wrong_passwords_per_address: u32,
+    /// The proxies through which the key server and the login service are reached.
+    pub proxies: Proxies,
 }
 
 /// A way to check a user name and a password.
@@ -175,7 +178,9 @@ impl Authentication {
     /// # Errors
     /// Returns all errors found in the authentication files.
     pub fn read(&self, config: &Config) -> Result<AuthenticationRules, Vec<AuthFileError>> {
-        AuthenticationRules::load(config).inspect_err(|_| {
+        // The proxies change only at a restart, as those of links and of single sign-on do.
+        let config = Config { proxies: self.rules.load().config.proxies.clone(), ..config.clone() };
+        AuthenticationRules::load(&config).inspect_err(|_| {
             self.counters.files_refused.inc();
         })
     }

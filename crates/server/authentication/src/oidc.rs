@@ -13,7 +13,8 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quartet_egress::web_client::WebClient;
+use quartet_egress::proxy::Proxies;
+use quartet_egress::web_client::{self, WebClient};
 use quartet_host::thread::spawn_blocking;
 use quartet_text_file as text_file;
 use serde_json::Value;
@@ -55,6 +56,8 @@ pub struct Config {
     pub people: PersonRules,
     /// How long a person stays signed in.
     pub lifetime: Duration,
+    /// The proxies through which the provider is reached.
+    pub proxies: Proxies,
 }
 
 /// How the client secret is sent to the provider's token endpoint.
@@ -116,8 +119,17 @@ impl Config {
         self.secret().err().into_iter().chain(self.authority.as_ref().and_then(|_| self.client().err()))
     }
 
+    /// Describes a provider that has not answered within `limit`.
+    pub fn silence(&self, limit: Duration) -> String {
+        format!(
+            "this node cannot use {}: {}",
+            self.issuer,
+            web_client::silence(&self.proxies, &self.issuer.0, limit)
+        )
+    }
+
     fn client(&self) -> Result<WebClient, AuthFileError> {
-        self.issuer.client("http.oidc.authority", self.authority.as_deref())
+        self.issuer.client("http.oidc.authority", self.authority.as_deref(), &self.proxies)
     }
 }
 

@@ -171,7 +171,9 @@ impl Check {
     fn load(asked: IdentitySource, config: &Config) -> Result<Option<Self>, Vec<AuthFileError>> {
         Ok(match asked {
             IdentitySource::Jwt => match &config.jwt {
-                Some(jwt) => Some(Self::Jwt(Box::new(JwtCheck::load(jwt).map_err(|fault| vec![fault])?))),
+                Some(jwt) => Some(Self::Jwt(Box::new(
+                    JwtCheck::load(jwt, &config.proxies).map_err(|fault| vec![fault])?,
+                ))),
                 None => None,
             },
             IdentitySource::PasswordFile => match &config.password_file {
@@ -181,7 +183,7 @@ impl Check {
             IdentitySource::Http => config
                 .http
                 .as_ref()
-                .map(HttpCheck::load)
+                .map(|http| HttpCheck::load(http, &config.proxies))
                 .transpose()
                 .map_err(|fault| vec![fault])?
                 .map(Box::new)

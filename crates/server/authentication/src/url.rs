@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use hyper::Uri;
+use quartet_egress::proxy::Proxies;
 use quartet_egress::tls;
 use quartet_egress::web_client::WebClient;
 
@@ -66,9 +67,10 @@ impl Url {
         &self,
         setting: &'static str,
         authority: Option<&Path>,
+        proxies: &Proxies,
     ) -> Result<WebClient, AuthFileError> {
         if !self.is_https() {
-            return Ok(WebClient::plain());
+            return Ok(WebClient::plain().through(proxies.clone()));
         }
         let fault = |wrong: &str| AuthFileError::of_file(setting, authority.unwrap_or(Path::new("")), wrong);
         let read = |path| {
@@ -76,7 +78,8 @@ impl Url {
             tls::certificates(&pem)
                 .ok_or_else(|| fault("there is no certificate in it; it needs the CA's certificate in PEM"))
         };
-        WebClient::trusting(authority.map(read).transpose()?).map_err(|wrong| fault(&wrong))
+        let client = WebClient::trusting(authority.map(read).transpose()?).map_err(|wrong| fault(&wrong))?;
+        Ok(client.through(proxies.clone()))
     }
 }
 

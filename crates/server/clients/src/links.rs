@@ -18,7 +18,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quartet_broker::{LinkView, Origin, Timestamp, side_queue_name};
 use quartet_link::{LinkDefinition, LinkPlan, Losses};
-use quartet_link_runner::{LinkProgress, Runner, Secrets as _};
+use quartet_link_runner::{LinkProgress, Proxies, Runner, Secrets as _};
 use quartet_replica::Replica;
 
 use quartet_configuration::for_node::NodeConfig;
@@ -30,6 +30,7 @@ pub struct RunningLinks {
     /// The progress of each link, by the link's name.
     progress: Mutex<BTreeMap<String, Weak<LinkProgress>>>,
     secrets: Arc<NodeSecrets>,
+    proxies: Proxies,
     maximum_packet_size: u32,
 }
 
@@ -40,6 +41,7 @@ impl RunningLinks {
         Self {
             progress: Mutex::default(),
             secrets,
+            proxies: config.proxies.clone(),
             maximum_packet_size: config.connection.maximum_packet_size,
         }
     }
@@ -57,6 +59,7 @@ impl RunningLinks {
             stream,
             plan,
             secrets: Arc::<NodeSecrets>::clone(&self.secrets),
+            proxies: self.proxies.clone(),
             maximum_packet_size: self.maximum_packet_size,
             hosts: Default::default(),
             progress,

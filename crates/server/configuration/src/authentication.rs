@@ -115,7 +115,7 @@ pub(super) fn read(reader: &mut ConfigReader) -> Config {
     let scram = reader.section("authentication.scram").key("path", NextConnection,
         "File of the users who can authenticate by SCRAM-SHA-256, as `quartet passwd --scram` writes it. It may be the password file.")
         .file();
-    let config = Config { order, jwt, password_file, http, scram, wrong_passwords_per_address };
+    let config = Config { order, jwt, password_file, http, scram, wrong_passwords_per_address, proxies: Default::default() };
     let all = IdentitySource::NAMES.iter().map(|(_, asked)| *asked);
     let configured: Vec<IdentitySource> = all.filter(|asked| is_configured(&config, *asked)).collect();
     if config.order.is_empty() {

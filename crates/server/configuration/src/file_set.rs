@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use quartet_edge::file_watch::RefusedFile;
 use quartet_edge::tls::{self, TlsConfigs};
+use quartet_egress::proxy::check_credentials;
 
-use super::{Config, access_file, tokens};
+use super::{Config, access_file, forward_proxy, tokens};
 
 /// Files that are read together.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +16,7 @@ pub(crate) enum FileSet {
     Tokens(PathBuf),
     Acl(PathBuf),
     Oidc(Box<quartet_authentication::oidc::Config>),
+    ProxyCredentials(PathBuf),
 }
 
 impl Config {
@@ -25,6 +27,7 @@ impl Config {
             .chain(self.http.tokens.clone().map(FileSet::Tokens))
             .chain(self.access.file.clone().map(FileSet::Acl))
             .chain(self.http.oidc.clone().map(|files| FileSet::Oidc(files.into())))
+            .chain(self.forward_proxy.credentials.clone().map(FileSet::ProxyCredentials))
     }
 }
 
@@ -35,14 +38,14 @@ impl FileSet {
 
     /// Whether the node reads these files only on demand, so that errors in them go unnoticed without an explicit check.
     pub(crate) fn is_read_late(&self) -> bool {
-        matches!(self, Self::Tokens(_) | Self::Acl(_) | Self::Oidc(_))
+        matches!(self, Self::Tokens(_) | Self::Acl(_) | Self::Oidc(_) | Self::ProxyCredentials(_))
     }
 
     pub(crate) fn paths(&self) -> Vec<&Path> {
         match self {
             Self::Tls(config) => config.files().collect(),
             Self::Authentication(config) => config.files().collect(),
-            Self::Tokens(path) | Self::Acl(path) => vec![path],
+            Self::Tokens(path) | Self::Acl(path) | Self::ProxyCredentials(path) => vec![path],
             Self::Oidc(config) => {
                 config.authority.iter().chain([&config.client_secret]).map(PathBuf::as_path).collect()
             }
@@ -58,6 +61,9 @@ impl FileSet {
             }
             Self::Oidc(config) => config.faults().map(|fault| RefusedFile::from(&fault)).collect(),
             Self::Tokens(path) => refused(tokens::SETTING, path, tokens::read(path).err()),
+            Self::ProxyCredentials(path) => {
+                refused(forward_proxy::CREDENTIALS, path, check_credentials(path).err())
+            }
             Self::Acl(path) => {
                 refused(access_file::SETTING, path, access_file::read(path).err().unwrap_or_default())
             }

@@ -16,6 +16,7 @@ use quartet_authentication as authentication;
 use quartet_edge::limits::{Limits, connects, memory};
 use quartet_edge::listener::Listener;
 use quartet_edge::tls;
+use quartet_egress::proxy::Proxies;
 
 /// The validated configuration of a running node. The part that a reload replaces is copied into `ReloadableConfig` of the `clients` crate.
 #[derive(Clone, Debug)]
@@ -48,6 +49,8 @@ pub struct NodeConfig {
     pub access_file: Option<PathBuf>,
     /// The directory with the secrets of links.
     pub link_secrets: Option<PathBuf>,
+    /// The proxies through which links reach HTTP servers.
+    pub proxies: Proxies,
     /// The Raft member: identity, directories, seeds, timeouts.
     pub replica: quartet_replica::Config,
 }
@@ -150,6 +153,7 @@ impl Config {
             system: self.sys.interval.0,
             access_file: self.access.file.clone(),
             link_secrets: self.links.secrets.clone(),
+            proxies: self.forward_proxy.proxies.clone(),
             replica: self.replica(),
         }
     }

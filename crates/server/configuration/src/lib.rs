@@ -22,6 +22,7 @@ pub mod cluster;
 mod field;
 mod file_set;
 pub mod for_node;
+mod forward_proxy;
 pub(crate) mod http;
 mod key;
 mod layers;
@@ -79,6 +80,7 @@ pub struct Config {
     pub(crate) access: access::Config,
     pub(crate) sys: sys::Config,
     pub(crate) links: links::Config,
+    pub(crate) forward_proxy: forward_proxy::Config,
     pub log: log::Config,
     keys: Vec<Key>,
 }
@@ -209,7 +211,7 @@ impl Config {
             listener::read(reader, node.as_ref().is_some_and(|node| node.role == node::NodeRole::Witness));
         let authentication = authentication::read(reader);
         let cluster = cluster::Config::read(reader);
-        Some(Self {
+        let mut config = Self {
             listeners,
             authentication,
             http: http::Config::read(reader),
@@ -219,11 +221,17 @@ impl Config {
             access: access::Config::read(reader),
             sys: sys::Config::read(reader),
             links: links::Config::read(reader),
+            forward_proxy: forward_proxy::Config::read(reader),
             log: log::Config::read(reader),
             node: node?,
             cluster: cluster?,
             keys: Vec::new(),
-        })
+        };
+        config.authentication.proxies = config.forward_proxy.proxies.clone();
+        if let Some(oidc) = &mut config.http.oidc {
+            oidc.proxies = config.forward_proxy.proxies.clone();
+        }
+        Some(config)
     }
 }
 

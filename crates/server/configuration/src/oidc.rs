@@ -69,7 +69,8 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
     }
     let (client_id, client_secret, public_url) = (client_id?, client_secret?, public_url?);
     let people = PersonRules { name_claim, role_claim, accepts_unverified_email, roles };
-    Some(Config { issuer, authority, client_id, client_secret, client_authentication, public_url, scopes, people, lifetime })
+    Some(Config { issuer, authority, client_id, client_secret, client_authentication, public_url, scopes, people, lifetime,
+        proxies: Default::default() })
 }
 
 /// Rejects a URL that has a query or already ends with `end`, because the node appends paths to the URL itself.

@@ -90,7 +90,7 @@ fn unknown_key_or_section_is_reported_with_its_position_and_a_hint() {
         ("[limts]\nreceive_maximum = 3", "dir/q.toml:11:2: unknown section limts; did you mean limits?"),
         (
             "[bridge]",
-            "dir/q.toml:11:2: unknown section bridge; the sections are access, authentication, cluster, http, limits, links, listener, log, node, settings, storage, \
+            "dir/q.toml:11:2: unknown section bridge; the sections are access, authentication, cluster, forward_proxy, http, limits, links, listener, log, node, settings, storage, \
              sys",
         ),
         (
@@ -535,4 +535,22 @@ fn authentication_order_rejects_unconfigured_or_repeated_sources() {
     ] {
         assert_eq!(with(more), said);
     }
+}
+
+#[test]
+fn forward_proxy_is_off_by_default_and_a_login_in_its_url_is_not_repeated() {
+    assert_eq!(read(GOOD).expect("good").for_node().proxies, Default::default());
+    let section =
+        "[forward_proxy]\nurl = 'http://p.test:3128'\ndirect = ['plant.test']\ncredentials = 'login'\n";
+    let config = read(&format!("{GOOD}{section}")).expect("good");
+    for proxies in [&config.for_node().proxies, &config.authentication.proxies] {
+        assert!(
+            proxies.to("id.test", 443, true).is_some() && proxies.to("a.plant.test", 443, true).is_none()
+        );
+    }
+    let why = config.check_files().expect_err("no such file").to_string();
+    assert!(why.contains("forward_proxy.credentials dir/login"), "{why}");
+    let why = read_over(GOOD, &[], &["forward_proxy.url=http://ann:sesame@p.test"]).expect_err("a login");
+    assert!(why.contains("forward_proxy.credentials") && !why.contains("sesame"), "{why}");
+    assert!(with(&format!("{section}from_environment = true")).contains("excludes from_environment"));
 }

@@ -40,6 +40,7 @@ fn config(directory: &std::path::Path) -> NodeConfig {
         system: Duration::from_secs(1),
         access_file: None,
         link_secrets: None,
+        proxies: Default::default(),
         listeners: vec![Listener {
             tenant: None,
             address: listener,

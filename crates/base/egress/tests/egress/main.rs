@@ -1,5 +1,7 @@
 //! Tests the HTTP client, the certificate checks and the WebSocket client against in-process servers.
 
+mod proxy;
+
 use std::sync::Arc;
 
 use anyhow::Result;

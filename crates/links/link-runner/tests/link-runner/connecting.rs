@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, bail};
+use quartet_egress::proxy::{Proxies, Proxy};
 use quartet_link_runner::error::{Cause, Failure, MqttError, PostgresError, SecretError};
 use quartet_packet::ReasonCode;
 use serde_json::json;
@@ -85,5 +86,15 @@ async fn error_for_unusable_secret_shows_its_name_but_not_its_value() -> Result<
     let why = runner.try_out(None).await.target.expect_err("no CA");
     assert!(matches!(why, Failure::Secret(SecretError::NoCertificate { .. })), "{why}");
     assert_eq!(why.to_string(), "the secret password has no certificate in PEM");
+    Ok(())
+}
+
+#[tokio::test]
+async fn proxy_that_refuses_the_tunnel_is_named() -> Result<()> {
+    let proxy = answering(b"HTTP/1.1 403 Forbidden\r\n\r\n").await?;
+    let mut runner = runner("https://hook.test/in".to_owned(), json!({}))?;
+    runner.proxies = Proxies::one(Proxy::read(&proxy.to_string()).expect("a proxy"));
+    let why = runner.try_out(None).await.target.expect_err("refused").to_string();
+    assert!(why.starts_with(&format!("the proxy {proxy} answers 403 Forbidden for hook.test:443")), "{why}");
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use quartet_egress::proxy::{Proxies, Proxy};
 use quartet_link::{DeadLetter, Refusal, RefusalReason};
 use quartet_link_runner::{LinkLost, ProgressReport};
 use serde_json::{Value, json};
@@ -89,5 +90,20 @@ async fn filtered_and_unreadable_messages_are_not_sent() -> Result<()> {
     assert_eq!(keys, ["s:3.1-3.1"]);
     assert_eq!((report.carried, report.filtered, report.refused), (1, 1, 1));
     assert_eq!(dead_letters[0].refusal, Refusal::unreadable("--each: . is not one array"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn webhook_goes_through_the_proxy_and_waits_while_that_refuses() -> Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    // No name server knows this host, so only the proxy can take the requests.
+    let mut runner = runner("http://hook.test/in".to_owned(), json!({ "password_secret": "password" }))?;
+    runner.proxies = Proxies::one(Proxy::read(&listener.local_addr()?.to_string()).expect("a proxy"));
+    let (mut session, mut statuses) = (Session::with(&["a"])?, [407].into_iter());
+    tokio::select! {
+        ended = tokio::time::timeout(TIMEOUT, runner.run(&mut session)) => assert_eq!(ended?, Err(LinkLost)),
+        failed = serve(listener, |_| statuses.next().unwrap_or(200)) => match failed? {},
+    }
+    assert_eq!((runner.progress.report().carried, session.dead_letters.len()), (1, 0));
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use quartet_link::LinkPlan;
 use quartet_link_runner::error::SecretError;
-use quartet_link_runner::{HostOrder, LinkProgress, Runner, Secrets};
+use quartet_link_runner::{HostOrder, LinkProgress, Proxies, Runner, Secrets};
 use serde_json::{Value, json};
 
 struct TestSecrets;
@@ -31,6 +31,7 @@ fn runner(to: String, mut options: Value) -> Result<Runner> {
         stream: "s".to_owned(),
         plan: LinkPlan::new("test", serde_json::from_value(options)?)?,
         secrets: Arc::new(TestSecrets),
+        proxies: Proxies::default(),
         maximum_packet_size: 1024,
         progress: Arc::new(LinkProgress::new("test")),
         hosts: HostOrder::default(),

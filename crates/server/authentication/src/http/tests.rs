@@ -76,7 +76,8 @@ async fn ask(http: &HttpCheck, login: &LoginRequest) -> Result<ClientIdentity, O
 #[tokio::test]
 async fn login_service_status_and_body_decide_whether_a_client_is_accepted() {
     let (server, config) = Server::start().await;
-    let http = HttpCheck::load(&Config { cache: Duration::ZERO, ..config }).expect("a check");
+    let http =
+        HttpCheck::load(&Config { cache: Duration::ZERO, ..config }, &Proxies::default()).expect("a check");
     let ann = login("ann", b"secret");
     let user =
         |answer: Result<ClientIdentity, _>| answer.map(|identity| identity.principal.0.as_str().to_owned());
@@ -132,7 +133,7 @@ async fn login_service_status_and_body_decide_whether_a_client_is_accepted() {
 #[tokio::test]
 async fn only_accepted_logins_are_cached_and_an_outage_follows_the_when_down_setting() {
     let (server, config) = Server::start().await;
-    let http = HttpCheck::load(&config).expect("a check");
+    let http = HttpCheck::load(&config, &Proxies::default()).expect("a check");
     let ann = login("ann", b"secret");
     server.says("401 Unauthorized", "");
     assert_eq!(ask(&http, &ann).await, Err(Some(0x86)));
@@ -151,7 +152,8 @@ async fn only_accepted_logins_are_cached_and_an_outage_follows_the_when_down_set
     let url = Url::read(&format!("http://{gone}")).expect("a url");
     for (when_down, expected) in [(WhenDown::Deny, Err(Some(0x88))), (WhenDown::Next, Err(None))] {
         let down =
-            HttpCheck::load(&Config { url: url.clone(), when_down, ..config.clone() }).expect("a check");
+            HttpCheck::load(&Config { url: url.clone(), when_down, ..config.clone() }, &Proxies::default())
+                .expect("a check");
         assert_eq!(ask(&down, &ann).await, expected);
     }
 }
@@ -171,9 +173,11 @@ fn url_must_be_http_or_https_without_credentials_and_displays_no_path() {
 async fn approval_without_the_configured_tenant_key_rejects_the_client() {
     let (server, config) = Server::start().await;
     let tenant_key = Some("client_attrs.tns".to_owned());
-    let http =
-        HttpCheck::load(&Config { cache: Duration::ZERO, when_down: WhenDown::Next, tenant_key, ..config })
-            .expect("a check");
+    let http = HttpCheck::load(
+        &Config { cache: Duration::ZERO, when_down: WhenDown::Next, tenant_key, ..config },
+        &Proxies::default(),
+    )
+    .expect("a check");
     for (body, expected) in [
         (r#"{"result":"allow","client_attrs":{"tns":"acme"}}"#, Ok(Some("acme".into()))),
         (r#"{"result":"allow","client_attrs":{"tns":42}}"#, Ok(Some("42".into()))),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use hyper::header::LOCATION;
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
+use quartet_egress::proxy::Proxies;
 use quartet_egress::web_client::WebClient;
 use quartet_host::thread::spawn_blocking;
 use quartet_replica::Replica;
@@ -70,8 +71,13 @@ pub(crate) struct KeyServer {
 }
 
 impl KeyServer {
-    pub(super) fn load(config: &Config, algorithms: &[Algorithm]) -> Result<Self, AuthFileError> {
-        let client = config.url.client("authentication.jwt.authority", config.authority.as_deref())?;
+    pub(super) fn load(
+        config: &Config,
+        algorithms: &[Algorithm],
+        proxies: &Proxies,
+    ) -> Result<Self, AuthFileError> {
+        let client =
+            config.url.client("authentication.jwt.authority", config.authority.as_deref(), proxies)?;
         let (keys, fetched, failure, unstored) = Default::default();
         Ok(Self {
             config: config.clone(),
@@ -123,7 +129,7 @@ impl KeyServer {
             sleep_until(fetched.last_started.map_or(since, |at| at + PAUSE)).await;
             fetched.last_started = Some(Instant::now());
             let done = timeout(TIMEOUT, self.fetch(replica)).await;
-            self.note(done.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}"))).err());
+            self.note(done.unwrap_or_else(|_| Err(self.client.silence(&self.config.url.0, TIMEOUT))).err());
             fetched.last_completed = fetched.last_started;
         }
         self.failure.load().is_none()
@@ -257,8 +263,12 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url =
             Url::read(&format!("http://{}/keys", listener.local_addr().expect("an address"))).expect("a url");
-        let server = KeyServer::load(&Config { url, authority: None, refresh: PAUSE, token: None }, &[])
-            .expect("a client");
+        let server = KeyServer::load(
+            &Config { url, authority: None, refresh: PAUSE, token: None },
+            &[],
+            &Proxies::default(),
+        )
+        .expect("a client");
         let start = Instant::now();
         for since in [start - PAUSE, start] {
             tokio::select! {

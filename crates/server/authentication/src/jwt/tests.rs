@@ -63,7 +63,7 @@ fn token_with_an_invalid_claim_signature_or_algorithm_is_rejected() {
         audiences: vec!["broker".to_owned(), "mqtt".to_owned()],
         ..config(&path, &[Algorithm::HS256])
     };
-    let jwt = JwtCheck::load(&config).expect("a good key");
+    let jwt = JwtCheck::load(&config, &Proxies::default()).expect("a good key");
     let key = EncodingKey::from_secret(SECRET.as_bytes());
     let now = get_current_timestamp();
     let good = json!({"sub": "ann", "iss": "here", "aud": ["mqtt", "x"], "exp": now + 60});
@@ -103,9 +103,10 @@ fn token_with_an_audience_is_accepted_only_if_that_audience_is_configured() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = file(directory.path(), "secret", SECRET);
     let key = EncodingKey::from_secret(SECRET.as_bytes());
-    let nameless = JwtCheck::load(&config(&path, &[Algorithm::HS256])).expect("a good key");
+    let nameless =
+        JwtCheck::load(&config(&path, &[Algorithm::HS256]), &Proxies::default()).expect("a good key");
     let named = Config { audiences: vec!["mqtt".to_owned()], ..config(&path, &[Algorithm::HS256]) };
-    let named = JwtCheck::load(&named).expect("a good key");
+    let named = JwtCheck::load(&named, &Proxies::default()).expect("a good key");
     let exp = get_current_timestamp() + 60;
     let token =
         |audience: Value| signed(Algorithm::HS256, &key, &json!({"sub": "ann", "exp": exp, "aud": audience}));
@@ -134,7 +135,7 @@ fn rejection_message_names_the_invalid_claim() {
         audiences: vec!["mqtt".to_owned()],
         ..config(&path, &[Algorithm::HS256])
     };
-    let jwt = JwtCheck::load(&config).expect("a good key");
+    let jwt = JwtCheck::load(&config, &Proxies::default()).expect("a good key");
     let key = EncodingKey::from_secret(SECRET.as_bytes());
     let now = get_current_timestamp();
     let good = json!({"sub": "ann", "iss": "here", "aud": "mqtt", "exp": now + 60});
@@ -171,7 +172,7 @@ fn token_is_verified_by_a_pem_public_key_or_the_matching_key_of_a_jwks() {
     let pair = rcgen::KeyPair::generate().expect("a key");
     let public = pair.public_key_pem();
     let path = file(directory.path(), "public.pem", &public);
-    let jwt = JwtCheck::load(&config(&path, &[Algorithm::ES256])).expect("a good key");
+    let jwt = JwtCheck::load(&config(&path, &[Algorithm::ES256]), &Proxies::default()).expect("a good key");
     let key = EncodingKey::from_ec_der(pair.serialized_der());
     let claims = json!({"sub": "ann", "exp": get_current_timestamp() + 60});
     let token = signed(Algorithm::ES256, &key, &claims);
@@ -193,7 +194,7 @@ fn token_is_verified_by_a_pem_public_key_or_the_matching_key_of_a_jwks() {
     let path = file(directory.path(), "jwks.json", &set.to_string());
     let both = [Algorithm::ES256, Algorithm::HS256];
     let of_set = Config { key: KeySource::File(KeyFile::Set(path)), ..config(Path::new(""), &both) };
-    let jwt = JwtCheck::load(&of_set).expect("good keys");
+    let jwt = JwtCheck::load(&of_set, &Proxies::default()).expect("good keys");
     assert_eq!(jwt.keys.len(), 2);
     assert!(ask(&jwt, &token).is_ok(), "without a key's id");
     let with_id = |id: &str| {
@@ -211,7 +212,8 @@ fn topic_claims_grant_only_the_listed_topics() {
     let path = file(directory.path(), "secret", SECRET);
     let topic_claims = Some(TopicClaims { publish: "pub".to_owned(), subscribe: "sub_to".to_owned() });
     let jwt =
-        JwtCheck::load(&Config { topic_claims, ..config(&path, &[Algorithm::HS256]) }).expect("a good key");
+        JwtCheck::load(&Config { topic_claims, ..config(&path, &[Algorithm::HS256]) }, &Proxies::default())
+            .expect("a good key");
     let key = EncodingKey::from_secret(SECRET.as_bytes());
     let exp = get_current_timestamp() + 60;
     let claims = json!({"sub": "ann", "exp": exp, "pub": ["up/%u", "all"], "sub_to": "down/#"});
@@ -235,7 +237,7 @@ fn short_private_or_mismatched_key_fails_to_load_with_a_reason() {
     let pair = rcgen::KeyPair::generate().expect("a key");
     let said = |text: &str, algorithm| {
         let path = file(directory.path(), "key", text);
-        JwtCheck::load(&config(&path, &[algorithm])).err().expect("a fault").to_string()
+        JwtCheck::load(&config(&path, &[algorithm]), &Proxies::default()).err().expect("a fault").to_string()
     };
     for (text, algorithm, wrong) in [
         ("short", Algorithm::HS256, "a secret of 5 bytes can be guessed"),
@@ -263,10 +265,10 @@ fn token_is_rejected_for_wrong_issuer_non_signing_key_or_operator_name() {
         "set",
         &json!({"issuer": "ours", "keys": [key("a", "verify"), key("b", "encrypt")]}).to_string(),
     );
-    let jwt = JwtCheck::load(&Config {
-        key: KeySource::File(KeyFile::Set(path.clone())),
-        ..config(&path, &[Algorithm::HS256])
-    })
+    let jwt = JwtCheck::load(
+        &Config { key: KeySource::File(KeyFile::Set(path.clone())), ..config(&path, &[Algorithm::HS256]) },
+        &Proxies::default(),
+    )
     .expect("keys");
     for (id, issuer, user, gets_in) in [
         ("a", "ours", "ann", true),

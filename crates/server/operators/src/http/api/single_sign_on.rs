@@ -136,9 +136,9 @@ impl SingleSignOn {
     async fn answer(&self, step: impl Future<Output = Result<Answer, LoginError>>) -> Answer {
         let unavailable = |why| Err(LoginError::Unavailable(why));
         let done = match self.waiting.try_acquire() {
-            Ok(_place) => tokio::time::timeout(TIMEOUT, step).await.unwrap_or_else(|_| {
-                unavailable(format!("{} does not answer within {TIMEOUT:?}", self.config.issuer))
-            }),
+            Ok(_place) => tokio::time::timeout(TIMEOUT, step)
+                .await
+                .unwrap_or_else(|_| unavailable(self.config.silence(TIMEOUT))),
             Err(_) => unavailable("too many logins wait for the provider; try again".to_owned()),
         };
         let (status, why) = match done {
