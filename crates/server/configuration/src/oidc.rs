@@ -24,6 +24,15 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
         "The issuer of an OpenID Connect provider. With it, people can sign in to the console there.")
         .optional_if(|url| without(url, "/.well-known/openid-configuration"));
     let is_on = (issuer.is_some(), "is for single sign-on; write issuer beside it");
+    let discovery_url = section.key("discovery_url", Restart,
+        "The address of the provider's OpenID configuration, if it is not the usual one below `issuer`. It may have a query.")
+        .only_if(is_on).optional_if(|url: &Url| match issuer.as_ref().is_some_and(|issuer| issuer.is_https() == url.is_https()) {
+            true => Ok(()),
+            false => Err("write it with the scheme of http.oidc.issuer".to_owned()),
+        });
+    let entra_tenants = section.key("entra_tenants", Restart,
+        "With Entra ID's issuer for `common` or `organizations`: the ids of the tenants whose people may sign in.").or(Vec::<String>::new());
+    let entra_tenants = Vec::from_iter(entra_tenants.iter().map(|id| id.to_ascii_lowercase()));
     let authority = section.key("authority", Restart,
         "PEM file with the CA of the provider's certificate. By default, the system's CAs are trusted.")
         .only_if((issuer.as_ref().is_some_and(Url::is_https), "is for a provider with TLS; write issuer = \"https://…\"")).file();
@@ -69,8 +78,8 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
     }
     let (client_id, client_secret, public_url) = (client_id?, client_secret?, public_url?);
     let people = PersonRules { name_claim, role_claim, accepts_unverified_email, roles };
-    Some(Config { issuer, authority, client_id, client_secret, client_authentication, public_url, scopes, people, lifetime,
-        proxies: Default::default() })
+    Some(Config { issuer, discovery_url, entra_tenants, authority, client_id, client_secret, client_authentication, public_url, scopes,
+        people, lifetime, proxies: Default::default() })
 }
 
 /// Rejects a URL that has a query or already ends with `end`, because the node appends paths to the URL itself.
@@ -84,7 +93,10 @@ fn without(url: &Url, end: &str) -> Result<(), String> {
 
 /// Reports single sign-on URLs that cross the network without TLS. Anyone who can read or change that traffic could sign in.
 pub(super) fn check_exposure(reader: &mut ConfigReader, config: &Config) {
-    for (key, url) in [("http.oidc.issuer", &config.issuer), ("http.oidc.public_url", &config.public_url)] {
+    let urls = [("http.oidc.issuer", &config.issuer), ("http.oidc.public_url", &config.public_url)];
+    for (key, url) in
+        urls.into_iter().chain(config.discovery_url.iter().map(|url| ("http.oidc.discovery_url", url)))
+    {
         if url.is_exposed() {
             let advice = "write https://, or allow it with --insecure or insecure = true under [node]";
             reader.problem(

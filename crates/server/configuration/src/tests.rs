@@ -554,3 +554,15 @@ fn forward_proxy_is_off_by_default_and_a_login_in_its_url_is_not_repeated() {
     assert!(why.contains("forward_proxy.credentials") && !why.contains("sesame"), "{why}");
     assert!(with(&format!("{section}from_environment = true")).contains("excludes from_environment"));
 }
+
+const OIDC: &str = "[http]\naddress = '127.0.0.1:9884'\n[http.oidc]\nclient_id = 'q'\nclient_secret = 's'\n\
+                    public_url = 'https://q.test'\nread = ['staff']\n";
+
+#[test]
+fn discovery_url_is_protected_like_the_issuer() {
+    let urls =
+        |issuer: &str, discovery: &str| format!("{OIDC}issuer = '{issuer}'\ndiscovery_url = '{discovery}'");
+    assert!(read(&format!("{GOOD}{}", urls("https://a.test", "https://a.test/x?appid=q"))).is_ok());
+    assert!(with(&urls("https://a.test", "http://localhost/x")).contains("the scheme of"));
+    assert!(with(&urls("http://localhost", "http://a.test/x")).contains("discovery_url has no TLS"));
+}

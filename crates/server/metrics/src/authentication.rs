@@ -28,6 +28,8 @@ pub struct AuthenticationMetrics {
     pub verified: CountGauge,
     /// How often a changed authentication file was rejected as unusable.
     pub files_refused: Counter,
+    /// Single sign-ons that failed because the provider refuses the cluster's client id or secret.
+    pub oidc_client_refusals: Counter,
     /// The duration of checks of user name, password or token.
     pub lasted: Arc<DurationHistogram>,
 }
@@ -142,6 +144,11 @@ impl AuthenticationMetrics {
             "authentication_files_refused",
             "Changed files of [authentication] that cannot be used; the previous ones stay in force",
             self.files_refused.clone(),
+        );
+        registry.register(
+            "oidc_client_refusals",
+            "Single sign-ons that failed because the provider refuses the client secret, which may have expired",
+            self.oidc_client_refusals.clone(),
         );
     }
 }

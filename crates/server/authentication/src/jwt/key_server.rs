@@ -32,7 +32,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 
 /// Maximum number of URLs requested in one fetch, including redirects and the OpenID configuration.
-const MOST_HOPS: usize = 4;
+pub(crate) const MOST_HOPS: usize = 4;
 
 /// Maximum length of a bearer token, in bytes. Servers would reject a longer header.
 const LONGEST_TOKEN: u64 = 64 << 10;

@@ -3,8 +3,10 @@
 use std::path::Path;
 
 use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, DecodingKey};
 use quartet_admin::alarms::LoginFile;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
@@ -125,14 +127,51 @@ fn set(path: &Path, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, AuthFileE
         .map_err(|wrong| AuthFileError::of_file(KEY_SET, path, wrong))
 }
 
-/// The keys of a set that can be used with these algorithms.
-pub(super) fn of_set(set: &Value, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, String> {
+/// The entries of a set that may verify signatures, each with its issuer. Sets may also have keys for other purposes.
+fn entries(set: &Value) -> Result<impl Iterator<Item = (&Value, Option<&str>)>, String> {
     let all = set["keys"].as_array().ok_or("it is no JSON Web Key Set: it has no list \"keys\"")?;
-    // Sets may contain keys for other purposes and of unknown kinds; these are ignored.
-    let verifies =
-        |key: &&Value| key["key_ops"].as_array().is_none_or(|uses| uses.contains(&"verify".into()));
-    let keys = all.iter().filter(verifies).filter_map(|key| {
-        of_jwk(&serde_json::from_value(key.clone()).ok()?, set["issuer"].as_str().or(key["issuer"].as_str()))
+    let verifies = |key: &&Value| {
+        key["use"] != "enc" && key["key_ops"].as_array().is_none_or(|uses| uses.contains(&"verify".into()))
+    };
+    Ok(all.iter().filter(verifies).map(|key| (key, set["issuer"].as_str().or(key["issuer"].as_str()))))
+}
+
+/// Reads a number of a key, without leading zeros. Against RFC 7518, some providers write it with padding, in the other alphabet of
+/// Base64, or with the sign byte of Java's integers.
+fn number(text: &Value) -> Option<Vec<u8>> {
+    let text = text.as_str()?.trim_end_matches('=').replace('+', "-").replace('/', "_");
+    Some(URL_SAFE_NO_PAD.decode(text).ok()?.into_iter().skip_while(|byte| *byte == 0).collect())
+}
+
+/// The points of a set's keys for ES512, which the JWT library lacks. Each comes with its issuer.
+pub(super) fn for_es512(set: &Value, key_id: Option<&str>) -> Result<Vec<(Vec<u8>, Option<String>)>, String> {
+    const COORDINATE: usize = 66;
+    let coordinate = |text: &Value| {
+        let number = number(text)?;
+        Some([vec![0; COORDINATE.checked_sub(number.len())?], number].concat())
+    };
+    let fits = |key: &Value| {
+        key["crv"] == "P-521"
+            && key.get("alg").is_none_or(|own| own == "ES512")
+            && key_id.zip(key["kid"].as_str()).is_none_or(|(named, own)| named == own)
+    };
+    let points = entries(set)?.filter(|(key, _)| fits(key)).filter_map(|(key, issuer)| {
+        // 4 marks a point that is not compressed.
+        Some(([vec![4], coordinate(&key["x"])?, coordinate(&key["y"])?].concat(), issuer.map(str::to_owned)))
+    });
+    Ok(points.collect())
+}
+
+/// The keys of a set that can be used with these algorithms. Keys of unknown kinds are ignored.
+pub(super) fn of_set(set: &Value, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, String> {
+    let keys = entries(set)?.filter_map(|(key, issuer)| {
+        let mut key = key.clone();
+        for name in ["n", "e"] {
+            if let Some(number) = number(&key[name]) {
+                key[name] = URL_SAFE_NO_PAD.encode(number).into();
+            }
+        }
+        of_jwk(&serde_json::from_value(key).ok()?, issuer)
     });
     let usable = |key: &TokenKey| algorithms.iter().any(|algorithm| key.fits(*algorithm, None));
     Ok(keys.filter(usable).collect())
@@ -149,13 +188,30 @@ pub(super) fn require_one(keys: &[TokenKey]) -> Result<(), String> {
 }
 
 fn of_jwk(jwk: &Jwk, issuer: Option<&str>) -> Option<TokenKey> {
-    if matches!(jwk.common.public_key_use, Some(PublicKeyUse::Encryption)) {
-        return None;
-    }
     let key = DecodingKey::from_jwk(jwk).ok()?;
     let algorithm = match jwk.common.key_algorithm {
         Some(algorithm) => Some(Algorithm::try_from(algorithm).ok()?),
         None => None,
     };
     Some(TokenKey { key, issuer: issuer.map(str::to_owned), id: jwk.common.key_id.clone(), algorithm })
+}
+
+#[cfg(test)]
+mod tests {
+    use jsonwebtoken::DecodingKeyKind;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn rsa_modulus_may_be_padded_or_begin_with_a_zero() {
+        for modulus in ["-_8", "-_8=", "+/8=", "APv_"] {
+            let set = json!({ "keys": [{ "kty": "RSA", "n": modulus, "e": "AAEAAQ==" }] });
+            let keys = of_set(&set, &[Algorithm::RS256]).expect("a set");
+            let DecodingKeyKind::RsaModulusExponent { n, e } = keys[0].key.kind() else {
+                panic!("no RSA key")
+            };
+            assert_eq!((&n[..], &e[..]), (&[0xfb, 0xff][..], &[1, 0, 1][..]), "{modulus}");
+        }
+    }
 }

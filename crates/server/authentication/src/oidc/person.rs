@@ -1,5 +1,6 @@
 //! Derives a person's name and role from the claims of an ID token.
 
+use percent_encoding::percent_decode_str;
 use quartet_broker::TokenRole;
 use serde_json::Value;
 
@@ -43,6 +44,10 @@ impl PersonRules {
             || self.cannot_judge_email(claims)
     }
 
+    pub(super) fn misses_role_claim(&self, claims: &Value) -> bool {
+        find(claims, &self.role_claim).is_none()
+    }
+
     /// Whether only the user info can tell if the e-mail address may be used.
     pub(super) fn cannot_judge_email(&self, claims: &Value) -> bool {
         self.rests_on_email() && (claims["email"].is_null() || claims[VERIFIED].is_null())
@@ -63,11 +68,14 @@ impl PersonRules {
         let (name, claim) =
             (text(&self.name_claim).or_else(|| text("email")).unwrap_or(subject), &self.role_claim);
         let is_unverified = !claims["email"].is_null() && is_false(&claims[VERIFIED]);
+        let is_cognito = claims["cognito:username"].is_string() && claim != "email";
+        let grants =
+            |values: &Value, one: &str| has(values, one) || (is_cognito && is_in_flat_list(values, one));
         let why = match find(claims, claim) {
             Some(_) if is_unverified && self.rests_on_email() => UNVERIFIED.to_owned(),
             Some(values)
                 if let Some((role, _)) =
-                    self.roles.iter().find(|(_, all)| all.iter().any(|one| has(values, one))) =>
+                    self.roles.iter().find(|(_, all)| all.iter().any(|one| grants(values, one))) =>
             {
                 return Ok(Person { name: name.to_owned(), subject: subject.to_owned(), role: *role });
             }
@@ -79,7 +87,8 @@ impl PersonRules {
                 "the provider leaves out the claim {claim} since it is too long; use app roles, or send only the groups of this application"
             ),
             None => format!(
-                "the provider sends no claim {claim}; give the person a role, and have it put into the ID token"
+                "the provider sends no claim {claim}; give the person a role, and have it put into the ID token. Or name another claim as \
+                 http.oidc.role_claim"
             ),
         };
         Err(format!("{name:?} has no role: {why}"))
@@ -98,6 +107,15 @@ fn has(claim: &Value, wanted: &str) -> bool {
         Value::Object(all) => all.get(wanted).is_some_and(Value::is_object),
         one => one == wanted,
     }
+}
+
+/// Cognito writes several values from a federated provider as one text, `[a, b]`, and encodes each as in a form. Other providers' texts
+/// are not split, since a person may be able to choose a part of one.
+fn is_in_flat_list(claim: &Value, wanted: &str) -> bool {
+    let list = claim.as_str().and_then(|text| text.strip_prefix('[')?.strip_suffix(']'));
+    list.is_some_and(|list| {
+        list.split(',').any(|one| percent_decode_str(&one.trim().replace('+', " ")).eq(wanted.bytes()))
+    })
 }
 
 /// Adds the UserInfo claims in `more` that the ID token lacks, provided that both have the same `sub` (OpenID Connect Core 1.0, section
@@ -220,5 +238,15 @@ mod tests {
             add_user_info(&mut claims, json!({ "sub": subject, "groups": group }));
         }
         assert_eq!(role(&claims), Ok(TokenRole::Read));
+    }
+
+    #[test]
+    fn list_in_one_text_is_read_only_from_cognito() {
+        let of_cognito =
+            |groups: &str| role(&json!({ "sub": "1", "cognito:username": "ann", "groups": groups })).ok();
+        assert_eq!(of_cognito("[staff, admins]"), Some(TokenRole::Write));
+        assert_eq!(of_cognito("[former+admins,x%2Cadmins,st%61ff]"), Some(TokenRole::Read));
+        assert_eq!(of_cognito("staff, admins"), None);
+        assert!(role(&json!({ "sub": "1", "groups": "[staff, admins]" })).is_err());
     }
 }

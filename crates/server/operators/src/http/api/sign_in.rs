@@ -70,7 +70,9 @@ pub(super) struct SignIns {
 
 impl SignIns {
     pub(super) fn new(config: &ApiConfig, admin: Arc<Service>) -> Self {
-        let people = config.oidc.clone().map(|oidc| SingleSignOn::new(oidc, admin.handle.replica.clone()));
+        let people = config.oidc.clone().map(|oidc| {
+            SingleSignOn::new(oidc, admin.handle.replica.clone(), admin.handle.metrics.authentication.clone())
+        });
         Self { file: config.tokens.clone().map(Tokens::new), people, admin, ended: Mutex::default() }
     }
 

@@ -20,6 +20,7 @@ use quartet_authentication::oidc::{Config, LoginError, LoginValues, Person, Pers
 use quartet_broker::{Broker, TokenRole};
 use quartet_configuration::tokens::Operator;
 use quartet_host::thread::spawn_blocking;
+use quartet_metrics::authentication::AuthenticationMetrics;
 use quartet_replica::Replica;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -46,6 +47,7 @@ const LONGEST_VIEW: usize = 1000;
 pub(super) struct SingleSignOn {
     config: Config,
     replica: Replica,
+    metrics: AuthenticationMetrics,
     /// The origin of `public_url`. `path` holds the rest of that URL, without a trailing slash.
     origin: String,
     path: String,
@@ -55,13 +57,14 @@ pub(super) struct SingleSignOn {
 }
 
 impl SingleSignOn {
-    pub(super) fn new(config: Config, replica: Replica) -> Self {
+    pub(super) fn new(config: Config, replica: Replica, metrics: AuthenticationMetrics) -> Self {
         let (origin, url) = (config.public_url.to_string(), config.public_url.whole());
         let path = url.trim_start_matches(&origin).trim_end_matches('/').to_owned();
         Self {
             last_secret: Mutex::new(config.secret().ok()),
             config,
             replica,
+            metrics,
             origin,
             path,
             waiting: Semaphore::new(MOST_WAITING),
@@ -105,7 +108,7 @@ impl SingleSignOn {
             }
             let (login, provider) = (self.login(&secret, sealed), Provider::discover(&self.config).await?);
             // Check the `iss` parameter, against mix-up attacks (RFC 9207).
-            if !iss.is_empty() && iss != provider.issuer() {
+            if !iss.is_empty() && !provider.is_issuer(&iss) {
                 return Err(refused(format!("the browser comes from another issuer than {:?}", provider.issuer())));
             }
             let Person { name, subject, role } = provider.person(&code, &login, &secret).await?;
@@ -144,6 +147,10 @@ impl SingleSignOn {
         let (status, why) = match done {
             Ok(answer) => return answer,
             Err(LoginError::Refused(why)) => (StatusCode::FORBIDDEN, why),
+            Err(LoginError::ClientRefused(why)) => {
+                self.metrics.oidc_client_refusals.inc();
+                (StatusCode::SERVICE_UNAVAILABLE, why)
+            }
             Err(LoginError::Unavailable(why)) => (StatusCode::SERVICE_UNAVAILABLE, why),
         };
         tracing::warn!("single sign-on has failed: {why}");
@@ -170,8 +177,12 @@ impl SingleSignOn {
     fn key(&self, secret: &str, purpose: &str) -> String {
         let PersonRules { role_claim, roles, .. } = &self.config.people;
         let roles = Vec::from_iter(roles.iter().map(|(_, values)| values));
-        let all =
+        let mut all =
             json!([purpose, self.replica.read(Broker::seed), self.config.issuer.whole(), role_claim, roles]);
+        // Without tenants the key stays that of 0.6.0, so that sign-ins outlast the upgrade.
+        if !self.config.entra_tenants.is_empty() {
+            all = json!([all, self.config.entra_tenants]);
+        }
         URL_SAFE_NO_PAD.encode(hmac::sign(
             &hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()),
             all.to_string().as_bytes(),
