@@ -169,7 +169,23 @@ impl Field for SocketAddr {
     }
 }
 
-/// A list is written as a TOML array, or as comma-separated text in an environment variable or a flag.
+/// Splits the list in an environment variable or a flag at its commas. Entries with a comma, such as names in LDAP, need the form of a
+/// TOML array of strings. Only a quotation mark after the bracket selects that form, since an IPv6 address begins with a bracket too.
+fn untyped_list(text: &str) -> Result<Vec<Value>, FieldError> {
+    let text = text.trim();
+    if !text.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['"', '\''])) {
+        let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+        return Ok(items.map(|item| Value::Untyped(item.to_owned())).collect());
+    }
+    let strings = |array: toml::Value| -> Option<Vec<Value>> {
+        array.as_array()?.iter().map(|item| Some(Value::Untyped(item.as_str()?.to_owned()))).collect()
+    };
+    text.parse().ok().and_then(strings).ok_or_else(|| {
+        FieldError::Invalid("it begins as a list in TOML, but is none of texts in quotes".to_owned())
+    })
+}
+
+/// A list is written as a TOML array, or as text in an environment variable or a flag.
 impl<T: Field> Field for Vec<T> {
     const EXPECTED: &'static str = T::EXPECTED;
 
@@ -178,10 +194,7 @@ impl<T: Field> Field for Vec<T> {
     fn read(value: &Value) -> Result<Self, FieldError> {
         let items = match value {
             Value::List(items) => items.clone(),
-            Value::Untyped(text) => {
-                let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
-                items.map(|item| Value::Untyped(item.to_owned())).collect()
-            }
+            Value::Untyped(text) => untyped_list(text)?,
             Value::Text(_) | Value::Integer(_) | Value::Boolean(_) | Value::Other(_) => {
                 return Err(FieldError::WrongKind);
             }

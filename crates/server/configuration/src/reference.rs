@@ -59,7 +59,8 @@ Made by `quartet config reference --markdown` from the program itself; a test ho
 
 A node reads the file of `--config` (TOML), then the environment, then its `--set section.key=value` flags. A later value replaces an earlier one.
 The environment variable of a key is `QUARTET__SECTION__KEY`: `QUARTET__LIMITS__RECEIVE_MAXIMUM`, or `QUARTET__LISTENER__0__ADDRESS` for the
-first listener. `quartet config check` lists all faults, and `quartet config print` shows each value in force and where it was written.";
+first listener. There and in a flag, a list is `a,b`, or `[\"a,b\", \"c\"]` if an entry has a comma.
+`quartet config check` lists all faults, and `quartet config print` shows each value in force and where it was written.";
 
 #[cfg(test)]
 mod tests {

@@ -566,3 +566,15 @@ fn discovery_url_is_protected_like_the_issuer() {
     assert!(with(&urls("https://a.test", "http://localhost/x")).contains("the scheme of"));
     assert!(with(&urls("http://localhost", "http://a.test/x")).contains("discovery_url has no TLS"));
 }
+
+#[test]
+fn variable_gives_entries_with_commas_as_a_toml_list() {
+    let write = |text: &str| {
+        let file = format!("{GOOD}{OIDC}issuer = 'https://a.test'");
+        let config = read_over(&file, &[("QUARTET__HTTP__OIDC__WRITE", text)], &[])?;
+        Ok::<_, String>(config.http.oidc.expect("it is on").people.roles.remove(0).1)
+    };
+    assert_eq!(write(r#"["cn=admins,dc=org", 'b']"#).expect("good"), ["cn=admins,dc=org", "b"]);
+    assert_eq!(write("[a], b").expect("good"), ["[a]", "b"]);
+    assert!(write(r#"["cn=admins,dc=org"#).is_err());
+}
