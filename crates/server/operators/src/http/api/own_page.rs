@@ -29,7 +29,15 @@ pub(super) fn is_sender(headers: &HeaderMap, signed_in_at: Option<&str>) -> bool
     // then a page on another port.
     let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     let is_host = Some(host) == text(headers, HOST) && (has_port || headers.contains_key(ORIGIN));
-    is_host || signed_in_at.and_then(|origin| origin.split_once("://")) == Some((scheme, host))
+    is_host || signed_in_at.is_some_and(|origin| is_origin(origin, scheme, host))
+}
+
+/// Browsers write an origin in small letters and without the default port. `public_url` may be written otherwise.
+fn is_origin(origin: &str, scheme: &str, host: &str) -> bool {
+    let default_port = if scheme == "https" { ":443" } else { ":80" };
+    let [own, other] = [origin, &format!("{scheme}://{host}")]
+        .map(|origin| origin.strip_suffix(default_port).unwrap_or(origin).to_ascii_lowercase());
+    own == other
 }
 
 pub(super) fn text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
@@ -75,6 +83,15 @@ mod tests {
                 assert!(!counts(&[host, ("referer", &format!("{page}/http://q.example:81/"))]), "{page}");
             }
             assert!(!counts(&[host, ("referer", "http://q.example/")]));
+        }
+    }
+
+    #[test]
+    fn public_url_may_have_capitals_and_the_default_port() {
+        let headers = HeaderMap::from_iter([(ORIGIN, "https://q.example".parse().expect("a header"))]);
+        assert!(is_sender(&headers, Some("https://Q.Example:443")));
+        for other in ["https://q.example:80", "https://q.example:4430", "http://q.example:443"] {
+            assert!(!is_sender(&headers, Some(other)), "{other}");
         }
     }
 }
