@@ -4,6 +4,8 @@ use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, http, quartet, story};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 use super::{NEW, REPEATED, asking, publish_with, values};
 use crate::security::users::Plant;
@@ -194,6 +196,39 @@ fn http_key_repeat_compares_topic_and_payload_and_a_recreated_user_starts_afresh
         plant.run("settings set idempotency_key_memory=1B").await?;
         ensure!(post(cluster, &login, Some("b"), order.clone()).await? == "429");
         ensure!(post(cluster, &login, None, order).await? == POSTED, "a request without a key needs no room");
+        Ok(())
+    })
+}
+
+#[test]
+fn http_payload_keeps_its_line_ends_and_a_retry_of_a_rewritten_one_is_a_repeat() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        let login = BASE64_STANDARD.encode(format!("shop:{}", plant.run("user add shop").await?));
+        let mut reader = plant.connect(0, &Connect::clean(Version::V5, "reader")).await?;
+        reader.subscribe(1, &[("orders/#", 2)]).await?;
+        // The first request stores what 0.6.0 has made of the second.
+        for (key, payload, answer) in [
+            ("a", "[1,\n2]", POSTED),
+            ("a", "[1,\r\n2]", POSTED_BEFORE),
+            ("a", "[1,\r\n3]", "HTTP/1.1 422"),
+            ("b", "[1,\r\n4]", POSTED),
+        ] {
+            let body = format!(r#"{{"topic": "orders/1", "key": "{key}", "payload": {payload}}}"#);
+            let head = format!(
+                "POST /api/v1/publish HTTP/1.1\r\nHost: q\r\nConnection: close\r\nAuthorization: Basic {login}\r\n"
+            );
+            let (mut socket, mut told) =
+                (TcpStream::connect(plant.cluster.http_address(0)).await?, String::new());
+            socket
+                .write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
+                .await?;
+            socket.read_to_string(&mut told).await?;
+            ensure!(told.contains(answer), "{payload:?}: {told}");
+        }
+        for payload in ["[1,\n2]", "[1,\r\n4]"] {
+            ensure!(reader.take().await?.payload == payload.as_bytes());
+        }
         Ok(())
     })
 }

@@ -155,6 +155,14 @@ fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
 /// # Errors
 /// Fails if the bytes are not plain text in UTF-8 or UTF-16.
 pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
+    decode(bytes).map(|text| plain_line_ends(&text))
+}
+
+/// Like [`text`], but keeps the line ends.
+///
+/// # Errors
+/// Fails if the bytes are not plain text in UTF-8 or UTF-16.
+pub fn decode(bytes: Vec<u8>) -> Result<String, TextFileError> {
     let text = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             return Err(TextFileError::whole("it is saved as UTF-32; save it as UTF-8"));
@@ -176,7 +184,7 @@ pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
     if text.starts_with(r"{\rtf") {
         return Err(TextFileError::whole("it is a formatted document (RTF); save it as plain text"));
     }
-    Ok(plain_line_ends(text))
+    Ok(text.to_owned())
 }
 
 fn utf8(mut bytes: Vec<u8>) -> Result<String, TextFileError> {
@@ -245,7 +253,7 @@ fn line_of(bytes: &[u8], at: usize) -> usize {
 }
 
 /// Converts these line ends to `\n`: `\r\n` (Windows), `\r` (old Macs) and `\r\r\n` (Windows, converted twice).
-fn plain_line_ends(text: &str) -> String {
+pub fn plain_line_ends(text: &str) -> String {
     if !text.contains('\r') {
         return text.to_owned();
     }

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http_body_util::{BodyExt, Limited};
+use hyper::HeaderMap;
+use hyper::header::CONTENT_TYPE;
+use quartet_text_file::{self as text_file, TextFileError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tonic::Status;
@@ -32,8 +35,28 @@ impl Default for BodyRoom {
 }
 
 impl BodyRoom {
-    /// Reads a body as text. Its bytes are charged to the budget as they arrive, and released when the returned permit is dropped.
+    /// Reads a body as text whose lines end with `\n`.
     pub(super) async fn text(&self, body: &mut Body) -> Result<(String, SemaphorePermit<'_>), Status> {
+        let (bytes, room) = self.bytes(body).await?;
+        Ok((text_file::text(bytes).map_err(unreadable)?, room))
+    }
+
+    /// Reads a body with messages. It keeps its line ends, since they may be part of a payload.
+    pub(super) async fn messages(
+        &self,
+        headers: &HeaderMap,
+        body: &mut Body,
+    ) -> Result<(String, SemaphorePermit<'_>), Status> {
+        let (mut bytes, room) = self.bytes(body).await?;
+        // Some libraries declare Latin-1 whatever they send. So UTF-8 comes first, and UTF-16, which has NUL bytes.
+        if declares_latin_1(headers) && str::from_utf8(&bytes).is_err() && !bytes.contains(&0) {
+            bytes = String::from_iter(bytes.into_iter().map(char::from)).into_bytes();
+        }
+        Ok((text_file::decode(bytes).map_err(unreadable)?, room))
+    }
+
+    /// Reads a body. Its bytes are charged to the budget as they arrive, and released when the returned permit is dropped.
+    async fn bytes(&self, body: &mut Body) -> Result<(Vec<u8>, SemaphorePermit<'_>), Status> {
         let take = |bytes: usize| {
             self.0.try_acquire_many(bytes as u32).map_err(|_| Status::resource_exhausted(NO_ROOM))
         };
@@ -54,14 +77,43 @@ impl BodyRoom {
         timeout(LONGEST, read).await.map_err(|_| {
             Status::deadline_exceeded(format!("the body has not come within {LONGEST:?}; send less at once"))
         })??;
-        let text = quartet_text_file::text(bytes)
-            .map_err(|fault| Status::invalid_argument(format!("the body: {fault}")))?;
-        Ok((text, room))
+        Ok((bytes, room))
     }
+}
+
+fn unreadable(fault: TextFileError) -> Status {
+    Status::invalid_argument(format!("the body: {fault}"))
+}
+
+fn declares_latin_1(headers: &HeaderMap) -> bool {
+    let kind = super::own_page::text(headers, CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
+    let charset = kind.split(';').find_map(|part| part.trim().strip_prefix("charset="));
+    charset.is_some_and(|name| {
+        matches!(name.trim_matches('"'), "iso-8859-1" | "iso_8859-1" | "latin1" | "latin-1")
+    })
 }
 
 /// Reads and discards the rest of a body. Closing a socket with unread bytes would reset it, and the client would never see the response.
 pub(super) async fn discard(body: Body) {
     let mut body = Limited::new(body, DISCARDED.0);
     timeout(DISCARDED.1, async { while let Some(Ok(_)) = body.frame().await {} }).await.ok();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn read(kind: &str, bytes: &'static [u8]) -> Option<String> {
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, kind.parse().expect("a header"))]);
+        BodyRoom::default().messages(&headers, &mut Body::from(bytes)).await.ok().map(|(text, _)| text)
+    }
+
+    #[tokio::test]
+    async fn body_keeps_its_line_ends_and_is_latin_1_only_if_declared_and_not_unicode() {
+        let latin = "application/json; charset=\"ISO-8859-1\"";
+        for bytes in [&b"\xe4\r\n"[..], "ä\r\n".as_bytes(), b"\xff\xfe\xe4\0\r\0\n\0"] {
+            assert_eq!(read(latin, bytes).await.as_deref(), Some("ä\r\n"), "{bytes:?}");
+        }
+        assert_eq!(read("application/json", b"\xe4").await, None);
+    }
 }

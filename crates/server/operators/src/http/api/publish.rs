@@ -9,23 +9,25 @@ mod reserve;
 mod results;
 
 use axum::body::Body;
+use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_ENCODING, ORIGIN, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::MAXIMUM_BATCH;
 use quartet_authentication::OPERATOR_PREFIX;
-use quartet_broker::{IDEMPOTENCY_KEY, Message, TenantState, TokenRole};
+use quartet_broker::{IDEMPOTENCY_KEY, Message, PublishOutcome, TenantState, TokenRole};
 use quartet_clients::http_publishers::{HttpRefusal, HttpSender};
 use quartet_link::message_json::request;
 use quartet_metrics::CountGauge;
 use quartet_packet::PublishProperty;
+use quartet_text_file::plain_line_ends;
 use tokio::sync::Mutex;
 use tonic::{Code, Status};
 
 use super::body::{self, BodyRoom};
 use super::user_login::{self, UserLogins};
 use super::{Api, HttpPeer, refusal};
-use crate::admin::publish::HttpPublisher;
+use crate::admin::publish::{HttpPublisher, PublishResult};
 use crate::http::answer::Answer;
 use reserve::Reserve;
 use results::{Refused, Verdict};
@@ -38,8 +40,17 @@ const FROM_A_PAGE: HttpRefusal = HttpRefusal::Login(
     "Basic authentication is refused together with an Origin header, against CSRF; leave that header out, or send a JWT or a token (Bearer)",
 );
 
+/// The cluster version from which a payload with a key keeps its line ends. Nodes of 0.6.0 turn them into `\n`, so they would take a
+/// retry for another message.
+const KEEPS_LINE_ENDS: u16 = 7;
+
 /// A message with its idempotency key.
-type Keyed = (Option<Vec<u8>>, Message);
+struct Keyed {
+    key: Option<Vec<u8>>,
+    message: Message,
+    /// The payload that an earlier try may have had, on the other side of `KEEPS_LINE_ENDS`. `None` if there is no difference.
+    other_payload: Option<Bytes>,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::http) enum PublishRoute {
@@ -102,7 +113,7 @@ impl Api {
             if !has_room && counted.bodies.is_none() {
                 return Err(HttpRefusal::Busy(body::NO_ROOM).into());
             }
-            let read = counted.bodies.unwrap_or(bodies).text(&mut body).await;
+            let read = counted.bodies.unwrap_or(bodies).messages(&head.headers, &mut body).await;
             let (text, _room) = read.map_err(|status| match head.headers.get(CONTENT_ENCODING) {
                 Some(_) if status.code() == Code::InvalidArgument => {
                     Status::invalid_argument("the body cannot be read; send it without Content-Encoding")
@@ -213,8 +224,10 @@ impl Api {
             return Err(Status::invalid_argument("the header Idempotency-Key is empty"));
         }
         let uses_property = self.admin.handle.replica.uses_keys();
+        let version = self.admin.handle.replica.cluster_version();
+        let read = |json: &str| keyed(json, route, header, uses_property, version);
         if route == PublishRoute::One {
-            return Ok(vec![keyed(&text, route, header, uses_property)]);
+            return Ok(vec![read(&text)]);
         }
         let _turn = self.publishers.reading_turn.lock().await;
         tokio::task::yield_now().await;
@@ -225,7 +238,27 @@ impl Api {
                 "a batch has at most {MAXIMUM_BATCH} messages; send the rest in another"
             )));
         }
-        Ok(messages.into_iter().map(|json| keyed(json, route, header, uses_property)).collect())
+        Ok(messages.into_iter().map(read).collect())
+    }
+
+    /// Publishes the messages. If a key is in use, the message may be a retry across the upgrade, so it is tried with its other payload.
+    async fn results(&self, publisher: &HttpPublisher, messages: Vec<&Keyed>) -> Vec<PublishResult> {
+        let all = messages.iter().map(|one| (one.key.as_deref(), one.message.clone())).collect();
+        let mut results = self.admin.publish_all(publisher, all).await;
+        let (mut places, mut again) = (Vec::new(), Vec::new());
+        for (result, one) in results.iter_mut().zip(messages) {
+            if let (Ok(Some(PublishOutcome::KeyInUse)), Some(payload)) = (&*result, one.other_payload.clone())
+            {
+                again.push((one.key.as_deref(), Message { payload, ..one.message.clone() }));
+                places.push(result);
+            }
+        }
+        if !again.is_empty() {
+            // Box this rare step, so that the task of each request stays small.
+            let second = Box::pin(self.admin.publish_all(publisher, again)).await;
+            places.into_iter().zip(second).for_each(|(place, result)| *place = result);
+        }
+        results
     }
 
     /// Publishes the valid messages, and reports what became of each.
@@ -235,15 +268,15 @@ impl Api {
         messages: Vec<Result<Keyed, String>>,
         sender: &HttpSender<'_>,
     ) -> Vec<Verdict> {
-        let valid =
-            messages.iter().flatten().map(|(key, message)| (key.as_deref(), message.clone())).collect();
-        let (mut results, mut verdicts) =
-            (self.admin.publish_all(publisher, valid).await.into_iter(), Vec::new());
+        let results = self.results(publisher, messages.iter().flatten().collect()).await;
+        let (mut results, mut verdicts) = (results.into_iter(), Vec::new());
         let is_disabled =
             publisher.tenancy().is_some_and(|tenancy| tenancy.tenant.state == TenantState::Disabled);
         for read in messages {
             let (verdict, message) = match read {
-                Ok((_, message)) => (results::verdict(results.next().unwrap_or(Ok(None))), Some(message)),
+                Ok(Keyed { message, .. }) => {
+                    (results::verdict(results.next().unwrap_or(Ok(None))), Some(message))
+                }
                 Err(why) => (Err(Status::invalid_argument(why).into()), None),
             };
             let verdict =
@@ -270,8 +303,9 @@ fn keyed(
     route: PublishRoute,
     header: Option<&[u8]>,
     uses_property: bool,
+    cluster_version: u16,
 ) -> Result<Keyed, String> {
-    let (own, message) = request::read(json).map_err(|why| why.to_string())?;
+    let (own, mut message) = request::read(json).map_err(|why| why.to_string())?;
     if route == PublishRoute::Batch && own.is_none() && header.is_some() {
         return Err(
             "the header Idempotency-Key does not protect a batch; give each message the field key".to_owned()
@@ -287,5 +321,34 @@ fn keyed(
             _ => None,
         })
     };
-    Ok((own.map(String::into_bytes).or_else(|| header.map(<[u8]>::to_vec)).or_else(property), message))
+    let key = own.map(String::into_bytes).or_else(|| header.map(<[u8]>::to_vec)).or_else(property);
+    let mut other_payload = None;
+    if key.is_some() && message.payload.contains(&b'\r') && json.contains('\r') {
+        let plain = request::read(&plain_line_ends(json)).ok().map(|(_, plain)| plain.payload);
+        other_payload = plain.filter(|plain| *plain != message.payload);
+    }
+    if let Some(plain) = other_payload.as_mut().filter(|_| cluster_version < KEEPS_LINE_ENDS) {
+        std::mem::swap(plain, &mut message.payload);
+    }
+    Ok(Keyed { key, message, other_payload })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn payload_with_a_key_keeps_its_line_ends_once_no_node_of_0_6_can_get_the_retry() {
+        let payloads = |payload: &str, key: Option<&[u8]>, version| {
+            let json = format!("{{\r\n\"topic\": \"t\", \"payload\": {payload}}}");
+            let Keyed { message, other_payload, .. } =
+                keyed(&json, PublishRoute::One, key, false, version).expect("valid");
+            (message.payload, other_payload)
+        };
+        let (written, plain) = (Bytes::from("[\r\n]"), Bytes::from("[\n]"));
+        assert_eq!(payloads("[\r\n]", Some(b"k"), 7), (written.clone(), Some(plain.clone())));
+        assert_eq!(payloads("[\r\n]", Some(b"k"), 6), (plain, Some(written.clone())));
+        assert_eq!(payloads("[\r\n]", None, 6), (written, None));
+        assert_eq!(payloads(r#""\r\n""#, Some(b"k"), 6), ("\r\n".into(), None));
+    }
 }
