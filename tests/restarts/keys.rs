@@ -215,14 +215,15 @@ fn http_payload_keeps_its_line_ends_and_a_retry_of_a_rewritten_one_is_a_repeat()
             ("b", "[1,\r\n4]", POSTED),
         ] {
             let body = format!(r#"{{"topic": "orders/1", "key": "{key}", "payload": {payload}}}"#);
-            let head = format!(
-                "POST /api/v1/publish HTTP/1.1\r\nHost: q\r\nConnection: close\r\nAuthorization: Basic {login}\r\n"
-            );
+            let head =
+                format!("POST /api/v1/publish HTTP/1.1\r\nHost: q\r\nAuthorization: Basic {login}\r\n");
             let (mut socket, mut told) =
                 (TcpStream::connect(plant.cluster.http_address(0)).await?, String::new());
             socket
                 .write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
                 .await?;
+            // A client may close its side after the request, as `nc` does.
+            socket.shutdown().await?;
             socket.read_to_string(&mut told).await?;
             ensure!(told.contains(answer), "{payload:?}: {told}");
         }

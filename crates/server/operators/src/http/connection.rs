@@ -22,6 +22,7 @@ use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use quartet_admin::exchanges::BACKUP;
 use quartet_edge::limits::half_open::HalfOpenSocket;
+use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
@@ -124,16 +125,22 @@ impl Connection {
 
     /// Serves HTTP, or HTTPS if `is_tls`. The port accepts both, so that probes and scrapers keep working when it gets a certificate.
     async fn serve(self: &Arc<Self>, socket: TcpStream, is_tls: bool) -> io::Result<()> {
-        let stream = match &self.port.sources.identity {
+        let (is_long, stream) = match &self.port.sources.identity {
             Some(identity) if is_tls => {
-                Either::Right(Box::new(TlsAcceptor::from(identity.server()).accept(socket).await?))
+                let mut secured = Box::new(TlsAcceptor::from(identity.server()).accept(socket).await?);
+                (waits_long(secured.fill_buf().await?), Either::Right(secured))
             }
-            _ => Either::Left(socket),
+            _ => {
+                let mut first = [0; 32];
+                let length = socket.peek(&mut first).await?;
+                (waits_long(&first[..length]), Either::Left(socket))
+            }
         };
         let peer = HttpPeer { address: self.address, tls: matches!(stream, Either::Right(_)) };
         let service = service_fn(|request| Arc::clone(self).answer(peer, request));
         let connection = http1::Builder::new()
             .header_read_timeout(None)
+            .half_close(!is_long)
             .max_buf_size(MAXIMUM_HEADER)
             .max_header_size(MAXIMUM_HEADER)
             .serve_connection(TokioIo::new(stream), service);
@@ -226,6 +233,13 @@ impl Connection {
     }
 }
 
+/// Whether a request that begins with these bytes may be silent for long while it holds a scarce place. It ends as soon as its client
+/// closes its side. All others are still answered then, since `nc` and small devices close their side after the request.
+fn waits_long(first: &[u8]) -> bool {
+    let path = first.strip_prefix(b"GET ").unwrap_or_default();
+    [BACKUP, "/api/v1/trace"].iter().any(|long| path.starts_with(long.as_bytes()))
+}
+
 /// A deadline that can be changed. If it is moved earlier, a waiter notices that only at the previous deadline.
 struct Deadline(Mutex<Instant>);
 
@@ -262,5 +276,11 @@ mod tests {
         let passed = pin!(deadline.passed());
         deadline.set(PART_TIMEOUT);
         assert!(timeout(20 * soon, passed).await.is_err());
+    }
+
+    #[test]
+    fn only_traces_and_backups_end_when_the_client_closes_its_side() {
+        assert!(waits_long(b"GET /api/v1/trace?client_id=a") && waits_long(b"GET /api/v1/backup HTTP/1.1"));
+        assert!(!waits_long(b"GET /readyz HTTP/1.1") && !waits_long(b"POST /api/v1/publish"));
     }
 }
