@@ -142,5 +142,8 @@ fn topic(field: &'static str, text: &str) -> Result<Topic, MessageError> {
 }
 
 fn binary(field: &'static str, text: &str) -> Result<Bytes, MessageError> {
+    // MIME encoders and `base64` wrap their lines. Line ends alone stay an error, since an empty payload can delete a retained message.
+    let joined = text.contains(['\r', '\n']).then(|| text.replace(['\r', '\n'], ""));
+    let text = joined.as_deref().filter(|joined| !joined.is_empty()).unwrap_or(text);
     STANDARD.decode(text).map(Bytes::from).map_err(|error| MessageError::NotBase64 { field, error })
 }

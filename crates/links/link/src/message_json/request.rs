@@ -129,4 +129,11 @@ mod tests {
         // A `null` payload must not default to empty, because an empty retained payload would delete the topic's retained message.
         assert!(read(r#"{"topic": "t", "payload": null}"#).is_err());
     }
+
+    #[test]
+    fn base64_may_be_wrapped() {
+        let payload = |text: &str| read(&format!(r#"{{"topic": "t", "payload_base64": "{text}"}}"#)).ok();
+        assert_eq!(payload(r"YWJj\r\nZA==\n").expect("valid").1.payload, "abcd");
+        assert!(payload(r"\n").is_none() && payload("YWJj ZA==").is_none());
+    }
 }
