@@ -15,6 +15,7 @@ fn trace_shows_when_a_message_is_denied_or_dropped() -> Result<()> {
         let rules = cluster.directory().join("rules");
         fs::write(&rules, "default allow\ndeny everyone publish shut\n")?;
         cluster.run(0, &["acl", "load", &rules.display().to_string()]).await?.expect_code(0)?;
+        cluster.run(0, &["stream", "add", "history", "--filter", "kept"]).await?.expect_code(0)?;
         let mut trace = Command::new(quartet_binary()?);
         trace.args(["trace", "old", "--address", &cluster.any_peer()?]).kill_on_drop(true);
         let mut trace = trace.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
@@ -30,6 +31,8 @@ fn trace_shows_when_a_message_is_denied_or_dropped() -> Result<()> {
             ("shut", None, &["← PUBLISH QoS 0 \"shut\", 3 B", denied][..]),
             ("shut", Some(1), &["← PUBLISH 1 QoS 1 \"shut\", 3 B", denied, "→ PUBACK 1"]),
             ("$SYS/own", None, &["· a message is dropped: clients may not publish to its topic"]),
+            // A stream takes this one, so it goes through the log. It is still one packet.
+            ("kept", None, &["← PUBLISH QoS 0 \"kept\", 3 B", "· its QoS 0 message is routed"]),
             ("free", Some(2), &["← PUBLISH 2 QoS 1 \"free\", 3 B", "→ PUBACK 2"]),
         ] {
             client.send(&frame::publish(Version::V311, topic, "abc", id.is_some().into(), id, false)).await?;

@@ -581,6 +581,12 @@ impl Task {
         }
         // Trace the command before the ACL check, which strips the payload from a denied PUBLISH.
         self.trace(|| packet_text::of_command(&command));
+        self.submit(command, permit);
+        None
+    }
+
+    /// Checks a command whose packet has been traced, and hands it to the Raft log.
+    fn submit(&mut self, mut command: ConnectionCommand, permit: Option<&mut ProposalPermit>) {
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
             self.count_proposed(publish);
@@ -607,7 +613,6 @@ impl Task {
         let urgency = self.urgency(&command);
         let permit = permit.unwrap_or(&mut self.end_permit);
         self.context.replica.propose_as(urgency, permit, &command, self.will_topic.as_ref());
-        None
     }
 
     /// Counts a command in the client's windows, and returns how long it may wait for others.

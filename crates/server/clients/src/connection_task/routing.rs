@@ -41,7 +41,7 @@ impl Task {
         };
         if let Some(message) = logged {
             let command = self.connection.through_log(session, message);
-            self.propose(command, permit);
+            self.submit(command, permit);
         }
     }
 
