@@ -110,6 +110,7 @@ pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
 pub use inspect::listing::subscriptions::SubscriptionSummary;
 pub use inspect::listing::{Page, SessionSummary};
 pub use inspect::look_ahead::QueuedAhead;
+pub use inspect::queue::QueuePage;
 pub use inspect::reader_rights::ReaderRights;
 pub use inspect::statistics::Statistics;
 pub use inspect::tenant_usage::TenantUse;

@@ -1,18 +1,22 @@
-//! Pages of a session's queue, for operators.
+//! Pages of the queue of a session or shared subscription, for operators.
 
 use alloc::vec::Vec;
+use core::iter::successors;
+
+use quartet_packet::TopicFilter;
 
 use crate::receivers::disk_reads::refills::RefillRequest;
 use crate::receivers::inspector::Inspector;
+use crate::receivers::queue::Queue;
 use crate::values::backlog::BacklogRun;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
-use crate::values::receiver::{QueueName, ReceiverKind};
+use crate::values::receiver::{GroupId, QueueName, ReceiverKind};
 
-/// A part of a session's queue, in the order of delivery.
+/// A part of a queue, in the order of delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueuePage {
-    /// The kind of receiver that owns the session.
+    /// The kind of receiver that owns the queue.
     pub kind: ReceiverKind,
     /// The number of messages in the whole queue.
     pub total: u64,
@@ -33,30 +37,59 @@ impl Inspector<'_> {
         let slot = self.receivers.sessions.find(client_id.as_bytes())?;
         let session =
             self.receivers.sessions.get(slot).filter(|session| !session.expired(self.cluster.time))?;
-        let queue = session.outbound.queue();
-        let mut items =
-            queue.items_at(from).filter_map(|(index, item)| Some((index, item.delivery()?.clone())));
-        let in_memory = Vec::from_iter(items.by_ref().take(limit));
-        let (free_slots, next) = (length(limit - in_memory.len()), items.next().map(|(index, _)| index));
-        let mut page = QueuePage {
-            kind: session.kind(),
-            total: queue.len(),
-            replays: length(session.outbound.replays().len()),
+        let page = page_of(session.outbound.queue(), QueueName::Session(slot), session.kind(), from, limit);
+        Some(QueuePage { replays: length(session.outbound.replays().len()), ..page })
+    }
+
+    /// Like `queue_page`, for a shared subscription.
+    #[must_use]
+    pub fn shared_page(self, filter: &TopicFilter, from: u64, limit: usize) -> Option<QueuePage> {
+        let id = self.receivers.groups.find(filter)?;
+        let queue = self.receivers.groups.get(id)?.queue();
+        Some(page_of(queue, QueueName::Group(id), ReceiverKind::SharedGroup, from, limit))
+    }
+
+    /// Like `shared_page`, for the messages that consumers have returned. They are sent before the queue, and are numbered from 0.
+    #[must_use]
+    pub fn returned_page(self, filter: &TopicFilter, from: u64, limit: usize) -> Option<QueuePage> {
+        let group = self.receivers.groups.get(self.receivers.groups.find(filter)?)?;
+        let mut items = (0..).zip(group.returned()).skip_while(|(index, _)| *index < from);
+        let in_memory = Vec::from_iter(items.by_ref().take(limit).map(|(index, one)| (index, one.clone())));
+        Some(QueuePage {
+            kind: ReceiverKind::SharedGroup,
+            total: length(group.returned.len()),
+            replays: 0,
             in_memory,
             on_disk: None,
-            next,
-        };
-        let Some(backlog) = queue.backlog().filter(|_| next.is_none()) else { return Some(page) };
-        let runs = || backlog.runs().iter().map(BacklogRun::positions);
-        let first_from = |index: u64| runs().find(|run| run.end > index).map(|run| run.start.max(index));
-        if let Some(from) = first_from(from) {
-            // Dropped messages leave gaps in the queue's indexes on disk. One read covers only consecutive indexes, so the page ends at the
-            // first gap.
-            let gap = runs().fold(from, |end, run| if run.contains(&end) { run.end } else { end });
-            let (queue, count) = (QueueName::Session(slot), free_slots.min(gap - from));
-            page.on_disk = (count > 0).then_some(RefillRequest { queue, backlog: backlog.id, from, count });
-            page.next = first_from(from + count);
-        }
-        Some(page)
+            next: items.next().map(|(index, _)| index),
+        })
     }
+
+    /// The shared subscriptions from the id `from` on, each with the bytes that wait in it.
+    pub fn shared_sizes(self, from: GroupId) -> impl Iterator<Item = (GroupId, u64)> {
+        let groups = &self.receivers.groups;
+        successors(groups.first_from(from), move |(id, _)| groups.first_from(GroupId(id.0.checked_add(1)?)))
+            .map(move |(id, waits)| {
+                (id, groups.get(id).filter(|_| waits).map_or(0, |group| group.waiting().1))
+            })
+    }
+}
+
+fn page_of(queue: &Queue, name: QueueName, kind: ReceiverKind, from: u64, limit: usize) -> QueuePage {
+    let mut items = queue.items_at(from).filter_map(|(index, item)| Some((index, item.delivery()?.clone())));
+    let in_memory = Vec::from_iter(items.by_ref().take(limit));
+    let (free_slots, next) = (length(limit - in_memory.len()), items.next().map(|(index, _)| index));
+    let mut page = QueuePage { kind, total: queue.len(), replays: 0, in_memory, on_disk: None, next };
+    let Some(backlog) = queue.backlog().filter(|_| next.is_none()) else { return page };
+    let runs = || backlog.runs().iter().map(BacklogRun::positions);
+    let first_from = |index: u64| runs().find(|run| run.end > index).map(|run| run.start.max(index));
+    if let Some(from) = first_from(from) {
+        // Dropped messages leave gaps in the queue's indexes on disk. One read covers only consecutive indexes, so the page ends at the
+        // first gap.
+        let gap = runs().fold(from, |end, run| if run.contains(&end) { run.end } else { end });
+        let count = free_slots.min(gap - from);
+        page.on_disk = (count > 0).then_some(RefillRequest { queue: name, backlog: backlog.id, from, count });
+        page.next = first_from(from + count);
+    }
+    page
 }
