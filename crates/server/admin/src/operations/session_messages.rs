@@ -1,4 +1,4 @@
-//! Admin operations that list the queued messages and the open handshakes of one session.
+//! Admin operations that list the queued messages and the open handshakes of one session, and the queue of a shared subscription.
 
 use serde_json::Value;
 
@@ -9,6 +9,8 @@ use crate::described::Message as MessageJson;
 operations! {
     ListQueued => QueuedMessages: route(GET, "/sessions/{client_id}/queue", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404).refuses(409);
     ListHandshakes => OpenHandshakes: route(GET, "/sessions/{client_id}/handshakes", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404);
+    GetInFlight => InFlight: route(GET, "/sessions/{client_id}/in-flight", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404);
+    ListSharedQueue => QueuedMessages: route(GET, "/subscriptions/queue", Reads).within(ALL_TIMEOUT).refuses(404).refuses(409);
     ConnectionReportHere => ConnectionReport: between_nodes("connectionReportHere", Reads);
 }
 
@@ -24,6 +26,22 @@ pub struct ListQueued {
     pub limit: u32,
     /// Whether to return whole payloads, instead of their first 512 bytes
     #[serde(default)]
+    pub whole: bool,
+}
+
+/// The messages that wait for a free member of a shared subscription, in the order of delivery. Listing them does not remove them
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListSharedQueue {
+    /// The whole filter, as `$share/workers/plant/#`
+    pub filter: String,
+    /// Whether to list the messages that members have left unacknowledged, instead of the queue. They are sent first
+    pub returned: bool,
+    /// `next` of the page before, or the position of a message; without it, the first page
+    pub from: u64,
+    /// The number of items, 1000 at most. A page ends early after 1 MiB of messages, or after a second
+    pub limit: u32,
+    /// Whether to return whole payloads, instead of their first 512 bytes
     pub whole: bool,
 }
 
@@ -104,6 +122,27 @@ pub struct OpenHandshake {
     pub age_milliseconds: Option<u64>,
     /// Whether the handshake may be older than its age says, because it was repeated or resumed
     pub age_is_minimum: bool,
+    /// A message to the client with the first 512 bytes of its payload, until PUBACK or PUBREC. Left out above 32 KiB
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "MessageJson")]
+    pub message: Option<Value>,
+}
+
+/// A message that was sent to a client, and still awaits its PUBACK or PUBREC
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GetInFlight {
+    pub client_id: String,
+    #[serde(default)]
+    pub packet_id: u32,
+}
+
+/// The message
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct InFlight {
+    /// The whole message as it was published, unless it is omitted
+    #[schemars(with = "Option<MessageJson>")]
+    pub message: Option<Value>,
+    pub omitted: Option<Omitted>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]

@@ -1,4 +1,4 @@
-//! Lists the messages of one session: its queue, and its open handshakes.
+//! Lists the messages of one session: its queue, and its open handshakes. Also lists the queue of a shared subscription.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,24 +6,27 @@ use std::time::Instant;
 
 use quartet_admin::Perform;
 use quartet_admin::session_messages::{
-    ConnectionReport, ConnectionReportHere, Direction, ListHandshakes, ListQueued, Omitted, OpenHandshake,
-    OpenHandshakes, QueuedMessage, QueuedMessages,
+    ConnectionReport, ConnectionReportHere, Direction, GetInFlight, InFlight, ListHandshakes, ListQueued,
+    ListSharedQueue, Omitted, OpenHandshake, OpenHandshakes, QueuedMessage, QueuedMessages,
 };
 use quartet_admin::sessions::{Step, page_size};
-use quartet_broker::{ConnectionId, Delivery, Message, ReceiverKind};
+use quartet_broker::{ConnectionId, Delivery, Message, QueuePage, ReceiverKind};
 use quartet_link::message_json::MessageJson;
 use serde_json::{Value, json};
 use tonic::Status;
 
 use super::retained::LISTED_BYTES;
 use super::scan::{LONGEST, in_turn};
-use super::service::{Service, refused};
+use super::service::{Service, refused, topic_filter};
 use super::session::step;
 use super::viewer::Viewer;
 
 /// A page ends after reading this many bytes, and a larger message is not read. As JSON the bytes may grow sixfold, and must fit a gRPC
 /// message.
 const PAGE_BYTES: u32 = 1 << 20;
+
+/// A list of handshakes shows the payloads of messages up to this size. So the console's 20 rows fit one page.
+const LARGEST_IN_HANDSHAKES: u32 = 32 << 10;
 
 /// Reads the messages of one result page, within the page's limits of bytes and time.
 struct PageReader {
@@ -72,6 +75,56 @@ impl Perform<ListQueued> for Service {
                 page.kind.name()
             )));
         }
+        self.read_page(page, whole).await
+    }
+}
+
+impl Perform<ListSharedQueue> for Service {
+    async fn perform(&self, request: ListSharedQueue) -> Result<QueuedMessages, Status> {
+        let ListSharedQueue { filter, returned, from, limit, whole } = request;
+        let (asked, most) = (topic_filter(&filter)?, page_size(limit));
+        let page = self.replica().read(|broker| match returned {
+            true => broker.inspect().returned_page(&asked, from, most),
+            false => broker.inspect().shared_page(&asked, from, most),
+        });
+        let missing = || {
+            Status::not_found(format!(
+                "there is no shared subscription {filter:?}; see quartet subscription list"
+            ))
+        };
+        self.read_page(page.ok_or_else(missing)?, whole).await
+    }
+}
+
+impl Perform<GetInFlight> for Service {
+    async fn perform(&self, GetInFlight { client_id, packet_id }: GetInFlight) -> Result<InFlight, Status> {
+        let missing = no_session(&client_id);
+        let view = self
+            .replica()
+            .inspect(move |broker| broker.inspect().session(&client_id))
+            .await
+            .ok_or(missing)?;
+        let sent = view.inflight.iter().find(|(id, _)| u32::from(id.get()) == packet_id);
+        let delivery = sent.and_then(|(_, sent)| sent.step.delivery()).cloned().ok_or_else(|| {
+            Status::not_found(format!(
+                "no message with the id {packet_id} awaits a PUBACK or PUBREC; the client may have answered"
+            ))
+        })?;
+        let mut reader = PageReader::new(self);
+        in_turn(move || {
+            let message = reader.read(&delivery);
+            InFlight {
+                message: message.as_ref().ok().map(|message| as_json(message, true)),
+                omitted: message.err(),
+            }
+        })
+        .await
+    }
+}
+
+impl Service {
+    /// Loads the messages of a page of a queue, as far as the operator may see them.
+    async fn read_page(&self, page: QueuePage, whole: bool) -> Result<QueuedMessages, Status> {
         let (total, replays, mut items, mut next) = (page.total, page.replays, page.in_memory, page.next);
         let in_memory = items.len();
         if let Some(request) = page.on_disk {
@@ -148,16 +201,15 @@ impl Perform<ListHandshakes> for Service {
                 let resumed = connection.filter(|_| sent.is_some_and(|sent| sent.is_resumed));
                 let age = reported.as_ref().map(|one| (one.age_milliseconds, one.age_is_minimum));
                 let age = age.or(resumed.map(|connection| (connection.age_milliseconds, true)));
-                let topic =
-                    match (reported.and_then(|one| one.topic), sent.and_then(|sent| sent.step.delivery())) {
-                        (Some(topic), _) => {
-                            reader.viewer.may_see(&topic).then_some(topic).ok_or(Omitted::Denied)
-                        }
-                        (None, Some(delivery)) => {
-                            reader.read(delivery).map(|message| message.topic.to_string())
-                        }
-                        (None, None) => Err(Omitted::Unavailable),
-                    };
+                let delivery = sent.and_then(|sent| sent.step.delivery());
+                let small = delivery.filter(|delivery| delivery.size <= LARGEST_IN_HANDSHAKES);
+                let message = small.and_then(|delivery| reader.read(delivery).ok());
+                let known = message.as_ref().map(|message| message.topic.to_string());
+                let topic = match (reported.and_then(|one| one.topic).or(known), delivery) {
+                    (Some(topic), _) => reader.viewer.may_see(&topic).then_some(topic).ok_or(Omitted::Denied),
+                    (None, Some(delivery)) => reader.read(delivery).map(|message| message.topic.to_string()),
+                    (None, None) => Err(Omitted::Unavailable),
+                };
                 handshakes.push(OpenHandshake {
                     packet_id,
                     direction,
@@ -166,6 +218,7 @@ impl Perform<ListHandshakes> for Service {
                     topic: topic.ok(),
                     age_milliseconds: age.map(|(milliseconds, _)| milliseconds),
                     age_is_minimum: matches!(age, Some((_, true))),
+                    message: message.map(|message| as_json(&message, false)),
                 });
             }
             let total = (view.unreleased.len() + view.inflight.len()) as u64;
