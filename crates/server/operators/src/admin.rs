@@ -32,6 +32,7 @@ mod session;
 mod session_messages;
 mod sessions;
 mod settings;
+mod short_queues;
 mod sites;
 mod sparkplug;
 mod status;

@@ -3,6 +3,7 @@
 
 mod forecast;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,7 +11,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quartet_admin::backlog::{Backlog, BudgetDisk, LongQueue, QueueLimits, ReceiverKind};
 use quartet_broker::{
-    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, Receiver, WhenQueueFull, dead_letter_queue_name,
+    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, QueueName, Receiver, WhenQueueFull,
+    dead_letter_queue_name,
 };
 use quartet_replica::{MemberStatus, Replica, tick};
 
@@ -29,6 +31,8 @@ const LONGEST_NAME: usize = 100;
 pub struct BacklogHistory {
     began: Instant,
     trends: Mutex<Trends>,
+    /// The queues that an operator's last search has found. They are sampled too, so that the next report has their growth.
+    searched: Mutex<Vec<QueueName>>,
 }
 
 #[derive(Default)]
@@ -45,7 +49,7 @@ struct QueueTrends {
 
 impl Default for BacklogHistory {
     fn default() -> Self {
-        Self { began: Instant::now(), trends: Mutex::default() }
+        Self { began: Instant::now(), trends: Mutex::default(), searched: Mutex::default() }
     }
 }
 
@@ -60,8 +64,9 @@ impl BacklogHistory {
                 *self.trends.lock() = Trends::default();
                 continue;
             }
+            let searched = self.searched.lock().clone();
             let (all, longest) =
-                replica.inspect(|broker| (broker.ledger().usage(), broker.ledger().largest(LONGEST))).await;
+                replica.inspect(move |broker| (broker.ledger().usage(), holdings(broker, &searched))).await;
             let (at, mut trends) = (self.began.elapsed(), self.trends.lock());
             trends.used.add(at, all.used);
             let mut before = std::mem::take(&mut trends.queues);
@@ -75,8 +80,43 @@ impl BacklogHistory {
         }
     }
 
-    /// Reports the current size and forecast of all queued messages, and lists up to `most` of the longest queues.
+    /// Reports the current size and forecast of all queued messages, and lists up to `most` of the longest queues. It needs no search, and
+    /// so lacks short queues that are being read.
     pub(crate) fn report(&self, replica: &Replica, members: &[MemberStatus], most: usize) -> Backlog {
+        let (backlog, queues) = self.measure(replica, members, &[]);
+        listing(backlog, queues, most)
+    }
+
+    /// Like `report`, with the queues that a search has found, and with all links. A link counts what its target has not acknowledged too,
+    /// as in `quartet link show`: the messages of a failing link may all be in flight.
+    pub(crate) fn full_report(
+        &self,
+        replica: &Replica,
+        members: &[MemberStatus],
+        mut searched: Vec<QueueName>,
+    ) -> Backlog {
+        let links =
+            replica.read(|broker| Vec::from_iter(broker.inspect().links().filter(|link| link.inflight > 0)));
+        searched.extend(links.iter().map(|link| QueueName::Session(link.slot)));
+        let (backlog, mut queues) = self.measure(replica, members, &searched);
+        *self.searched.lock() = searched;
+        for queue in queues.iter_mut().filter(|queue| queue.kind() == ReceiverKind::Link) {
+            if let Some(link) = links.iter().find(|link| link.name.as_str() == queue.name) {
+                (queue.messages, queue.bytes) = (link.queued + link.inflight, link.waiting_bytes);
+            }
+        }
+        queues.retain(|queue| queue.messages > 0);
+        queues.sort_by_key(|queue| Reverse(queue.bytes));
+        listing(backlog, queues, LONGEST)
+    }
+
+    /// The totals, and the outlook of each of the [`holdings`].
+    fn measure(
+        &self,
+        replica: &Replica,
+        members: &[MemberStatus],
+        searched: &[QueueName],
+    ) -> (Backlog, Vec<LongQueue>) {
         let (all, longest, messages, budget_disk) = replica.read(|broker| {
             let all = broker.ledger().usage();
             let disk = all.basis.map(|basis| BudgetDisk {
@@ -84,7 +124,7 @@ impl BacklogHistory {
                 room_bytes: basis.disk,
                 percent: broker.settings().backlog_disk_percent.into(),
             });
-            (all, broker.ledger().largest(LONGEST), Broker::statistics(broker).queued_messages, disk)
+            (all, holdings(broker, searched), Broker::statistics(broker).queued_messages, disk)
         });
         let trends = self.trends.lock();
         let budget = Budget {
@@ -95,13 +135,9 @@ impl BacklogHistory {
             let of_queue = trends.queues.get(&key(&queue.owner));
             outlook(queue, of_queue.map_or((0.0, 0.0), |of| (of.messages.rate(), of.bytes.rate())), budget)
         });
-        let (mut queues, ends): (Vec<_>, Vec<_>) = outlooks.unzip();
-        queues.truncate(most);
-        let (others, queues) = queues
-            .into_iter()
-            .partition(|one| matches!(one.kind(), ReceiverKind::Stream | ReceiverKind::Delayed));
+        let (queues, ends): (Vec<_>, Vec<_>) = outlooks.unzip();
         let end = ends.into_iter().chain([budget.lasts(0, 0.0).filter(|_| all.used > 0)]).flatten().min();
-        Backlog {
+        let backlog = Backlog {
             used_bytes: all.used,
             budget_bytes: all.budget,
             budget_disk,
@@ -109,10 +145,31 @@ impl BacklogHistory {
             messages_on_disk: all.messages_on_disk,
             bytes_per_second: budget.rate.round() as i64,
             lasts_milliseconds: end.map(milliseconds),
-            queues,
-            others,
+            queues: Vec::new(),
+            others: Vec::new(),
+        };
+        (backlog, queues)
+    }
+}
+
+/// The longest queues of the index by size, followed by the others among `searched`.
+fn holdings(broker: &Broker, searched: &[QueueName]) -> Vec<Holding> {
+    let mut all = broker.ledger().largest(LONGEST);
+    for holding in searched.iter().filter_map(|name| broker.ledger().holding(*name)) {
+        if all.iter().all(|known| known.owner != holding.owner) {
+            all.push(holding);
         }
     }
+    all
+}
+
+/// Puts the first `most` of `queues` into the report.
+fn listing(backlog: Backlog, queues: Vec<LongQueue>, most: usize) -> Backlog {
+    let (others, queues) = queues
+        .into_iter()
+        .take(most)
+        .partition(|one| matches!(one.kind(), ReceiverKind::Stream | ReceiverKind::Delayed));
+    Backlog { queues, others, ..backlog }
 }
 
 /// The free bytes of the disk budget (`None` without a budget), and the bytes per second at which it fills.

@@ -7,7 +7,7 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    GetBacklog => Backlog: route(GET, "/backlog", Reads);
+    GetBacklog => Backlog: route(GET, "/backlog", Reads).within(ALL_TIMEOUT);
     ListQueueRules => QueueRules: route(GET, "/backlog/limits", Reads);
 
     @planned

@@ -20,7 +20,8 @@ use super::links::no_such_link;
 use super::plan::{Prepared, differences};
 use super::resources::limits::spelled;
 use super::service::{Service, check_cluster_version, refused};
-use crate::backlog::{LONGEST, rule_name};
+use super::short_queues;
+use crate::backlog::rule_name;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
 
 const UNLIMITED: &str = "unlimited";
@@ -31,7 +32,8 @@ const LONGEST_NAME: usize = 1024;
 
 impl Perform<GetBacklog> for Service {
     async fn perform(&self, _: GetBacklog) -> Result<Backlog, Status> {
-        Ok(self.handle.backlog.report(self.replica(), &self.replica().status().members, LONGEST))
+        let searched = short_queues::find(self.replica()).await?;
+        Ok(self.handle.backlog.full_report(self.replica(), &self.replica().status().members, searched))
     }
 }
 
