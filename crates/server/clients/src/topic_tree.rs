@@ -13,15 +13,22 @@ use quartet_connection::MonotonicTime;
 
 use sampler::Sample;
 
-/// Maximum number of branches (topics and topic prefixes) in the tree. Each takes at most 570 bytes, and typically a third of that.
+/// Maximum number of branches (topics and topic prefixes) in the tree. Without a long value, each takes at most 570 bytes, and typically a
+/// third of that.
 const MOST_BRANCHES: usize = 12_000;
 
 /// Maximum levels and bytes of a tracked topic. A deeper or longer topic is counted only for its prefixes within these limits.
 const DEEPEST: usize = 12;
 const LONGEST_PATH: usize = 256;
 
-/// Number of bytes stored from the start of each topic's last payload.
+/// Number of bytes stored from the start of each topic's last payload in any case, and shown in lists.
 const VALUE: usize = 120;
+
+/// Up to this many bytes of a payload are stored while there is room. They are copied under the tree's lock, which must stay short.
+const LONG_VALUE: usize = 4096;
+
+/// The room for the bytes beyond `VALUE` of all topics together. It gives each topic of a full tree about 470 bytes.
+const ROOM_FOR_LONG_VALUES: usize = 4 << 20;
 
 /// Time constant of the rates' exponential decay, in milliseconds: a message this old has about a third of its weight left.
 const MEMORY: f32 = 30_000.0;
@@ -73,6 +80,11 @@ struct TreeBranch {
 }
 
 impl TreeBranch {
+    /// What its value takes of `ROOM_FOR_LONG_VALUES`.
+    fn long_bytes(&self) -> usize {
+        self.last.as_ref().map_or(0, |last| last.payload_start.len().saturating_sub(VALUE))
+    }
+
     fn view(&self, path: &str, now: u64) -> Branch {
         let (traffic, seconds) = (self.traffic.at(now), period_seconds(now));
         Branch {
@@ -83,7 +95,10 @@ impl TreeBranch {
             last: self.last.as_ref().map(|last| LastValue {
                 milliseconds_ago: now.saturating_sub(last.at),
                 payload_bytes: last.payload_bytes as u64,
-                text: text_of(&last.payload_start, last.payload_bytes),
+                text: text_of(
+                    last.payload_start.get(..VALUE).unwrap_or(&last.payload_start),
+                    last.payload_bytes,
+                ),
                 not_published: last.not_published,
                 retain: last.retain,
             }),
@@ -106,6 +121,8 @@ pub struct TopicTree {
     last_update: UpdateId,
     /// Whether a busy client was sampled, or a topic was too deep or too long, so that topics and last values may be missing.
     has_gap: bool,
+    /// The used part of `ROOM_FOR_LONG_VALUES`.
+    long_bytes: usize,
 }
 
 impl TopicTree {
@@ -141,18 +158,22 @@ impl TopicTree {
             // A new tenant does not inherit the value of a removed one with the same name.
             if std::mem::replace(&mut branch.tenant, tenant).zip(tenant).is_some_and(|(old, new)| old != new)
             {
+                self.long_bytes -= branch.long_bytes();
                 branch.last = None;
             }
             branch.traffic.add(traffic);
             if path.len() == topic.len() {
+                self.long_bytes -= branch.long_bytes();
+                let kept = LONG_VALUE.min(VALUE + ROOM_FOR_LONG_VALUES - self.long_bytes);
                 branch.last = Some(LastMessage {
                     update: self.last_update,
                     at: now,
                     payload_bytes: payload.len(),
                     retain,
-                    payload_start: payload.get(..VALUE).unwrap_or(payload).into(),
+                    payload_start: payload.get(..kept).unwrap_or(payload).into(),
                     not_published: None,
                 });
+                self.long_bytes += branch.long_bytes();
             }
         }
         self.last_update
@@ -175,6 +196,17 @@ impl TopicTree {
     /// Deletes the branches of `tenants`, with their values.
     pub(crate) fn forget(&mut self, tenants: &HashSet<TenantId>) {
         self.branches.retain(|_, branch| branch.tenant.is_none_or(|tenant| !tenants.contains(&tenant)));
+        self.count_long_bytes();
+    }
+
+    fn count_long_bytes(&mut self) {
+        self.long_bytes = self.branches.values().map(TreeBranch::long_bytes).sum();
+    }
+
+    /// The last message on `topic`, and all that is stored of its payload.
+    pub fn value(&self, topic: &str, MonotonicTime(now): MonotonicTime) -> Option<(LastValue, &[u8])> {
+        let branch = self.branches.get(topic)?;
+        Some((branch.view(topic, now).last?, branch.last.as_ref()?.payload_start.as_ref()))
     }
 
     /// Evicts the quietest quarter of the branches. A branch has at least the traffic of its children, so children go before their parent.
@@ -192,6 +224,7 @@ impl TopicTree {
             }
             rank => rank >= border,
         });
+        self.count_long_bytes();
         self.pruned_at = now;
     }
 
@@ -297,6 +330,18 @@ mod tests {
                 retain: false
             })
         );
+    }
+
+    #[test]
+    fn long_values_are_kept_while_there_is_room() {
+        let (mut tree, now) = (TopicTree::default(), MonotonicTime(0));
+        let mut kept = |topic: &str, size| {
+            tree.add(topic, &vec![b'x'; size], false, None, Sample::of_one(now, size));
+            tree.value(topic, now).map(|(_, start)| start.len())
+        };
+        assert_eq!(kept("first", 5000), Some(LONG_VALUE));
+        assert_eq!((0..1100).map(|number| kept(&number.to_string(), 5000)).min(), Some(Some(VALUE)));
+        assert_eq!([kept("first", 1), kept("late", 5000)], [Some(1), Some(LONG_VALUE)]);
     }
 
     #[test]

@@ -39,6 +39,7 @@ mod status;
 mod streams;
 mod tenants;
 mod tokens;
+mod topic_details;
 mod topic_tree;
 mod trace;
 mod traffic;

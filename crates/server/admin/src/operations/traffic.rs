@@ -7,9 +7,13 @@ use crate::grammar;
 operations! {
     ListTopics => Topics: route(GET, "/topics", Reads).within(ALL_TIMEOUT);
     ListTopicTree => TopicTree: route(GET, "/topics/tree", Reads).within(ALL_TIMEOUT);
+    CountTopics => TopicCounts: route(GET, "/topics/counts", Reads).within(ALL_TIMEOUT);
+    GetLastMessage => LastMessage: route(GET, "/topics/last", Reads).within(ALL_TIMEOUT).refuses(404);
     GetRates => Rates: route(GET, "/rates", Reads).within(ALL_TIMEOUT);
     TopicsHere => Topics: between_nodes("topicsHere", Reads);
     TopicTreeHere => TopicTree: between_nodes("topicTreeHere", Reads);
+    TopicNamesHere => TopicNames: between_nodes("topicNamesHere", Reads);
+    LastMessageHere => Option<LastMessage>: between_nodes("lastMessageHere", Reads);
     RatesHere => Rates: between_nodes("ratesHere", Reads);
 }
 
@@ -130,6 +134,68 @@ pub struct TreeEntry {
     pub branch: Branch,
     /// The retained message of this very topic
     pub retained: Option<RetainedSummary>,
+}
+
+/// The number of topics below each branch of one level of the topic tree. Topics that the ACL denies to `console:NAME` do not count
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct CountTopics {
+    /// The levels above, with their last slash, as `plant/hall-2/`. Empty: the first level
+    #[schemars(pattern(grammar::PREFIX))]
+    pub prefix: String,
+}
+
+/// The counts
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TopicCounts {
+    /// The first 1000 branches that have topics below them
+    pub branches: Vec<TopicCount>,
+    /// Whether there may be more topics. The count ends after 20,000 retained ones, or after a second
+    pub is_partial: bool,
+    /// Whether the ACL hides topics below the prefix, other than those that begin with `$`
+    pub has_denied: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct TopicCount {
+    pub path: String,
+    pub topics: u64,
+}
+
+/// The topics below a prefix that the clients of this node have published to
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TopicNamesHere {
+    pub prefix: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TopicNames {
+    pub topics: Vec<String>,
+    pub is_partial: bool,
+}
+
+/// The last message that a client has published to a topic, if the ACL allows it to `console:NAME`
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct GetLastMessage {
+    pub topic: String,
+}
+
+/// Like `GetLastMessage`, for the clients of this node
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LastMessageHere {
+    pub topic: String,
+}
+
+/// The message
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LastMessage {
+    pub last: LastValue,
+    /// Up to 4 KiB of the payload; only 120 bytes once a node's 4 MiB for such values are full
+    pub start_base64: String,
+    /// Nodes that may have a later message: they do not answer, or run 0.6.0
+    pub silent_nodes: Vec<String>,
 }
 
 /// The messages of the cluster in the last hour
