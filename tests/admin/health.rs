@@ -49,6 +49,8 @@ fn drops_from_a_full_queue_raise_an_alarm_but_the_node_stays_ready() -> Result<(
         let status = cluster.command(&["status"]).await?.expect_code(1)?;
         status
             .says(&["messages dropped by full queues: 3 (shown for ", "degraded: messages are dropped; "])?;
+        let history = cluster.command(&["status", "--history", "--json"]).await?.expect_code(1)?.json()?;
+        ensure!(history["history"]["active"][0]["kind"] == "messages-dropped", "{history}");
         cluster.command(&["wait"]).await?.expect_code(0)?;
         until("it is ready", || async {
             Ok(http::get(cluster.http_address(0), "/readyz").await?.status == 200)
@@ -58,7 +60,11 @@ fn drops_from_a_full_queue_raise_an_alarm_but_the_node_stays_ready() -> Result<(
         // After a restart the node replays the drops from its log. They must not raise the alarm again.
         cluster.kill(0)?;
         cluster.restart_all().await?;
-        cluster.command(&["status"]).await?.expect_code(0).map(drop)
+        cluster.command(&["status"]).await?.expect_code(0)?;
+        // The history of a single node ends with its process, and says so.
+        let history = cluster.command(&["status", "--history"]).await?.expect_code(0)?;
+        history.says(&["node-1 has restarted", "nothing is known before"])?;
+        Ok(())
     })
 }
 

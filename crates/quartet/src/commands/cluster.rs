@@ -1,6 +1,7 @@
 //! `quartet cluster …`: the state of a cluster, and changes of its members.
 
 mod add;
+mod alarm_history;
 pub(crate) mod change;
 mod cluster_version;
 mod recover;

@@ -8,6 +8,7 @@ mod health;
 mod majority;
 mod old_releases;
 mod overview;
+pub mod records;
 mod sites;
 
 use anyhow::{anyhow, bail};
@@ -17,7 +18,7 @@ use crate::client::{Address, Error};
 use crate::nodes::{GetNode, KnownMember, Node, Role};
 use crate::table::Operation;
 
-pub use advice::advice;
+pub use advice::{advice, further_advice};
 pub use health::Health;
 pub use majority::{check_stop, drain};
 pub use overview::{backlog, committed, overview, verdict};

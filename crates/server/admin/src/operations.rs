@@ -34,7 +34,7 @@ pub mod users;
 pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes sessions session_messages why traffic retained links streams work_queues delayed backlog access users tenants bans tokens audit settings membership sites resources);
+crate::table::subjects!(nodes alarms sessions session_messages why traffic retained links streams work_queues delayed backlog access users tenants bans tokens audit settings membership sites resources);
 
 /// What the file of a subject needs.
 mod prelude {

@@ -50,7 +50,7 @@ use quartet_edge::listener::OpenListener;
 use quartet_edge::listener::tcp::{ListenError, TcpAcceptor};
 use quartet_edge::tls::{self, Certificates, ClientCertificate};
 use quartet_metrics::Metrics;
-use quartet_operators::admin::{Services, verified};
+use quartet_operators::admin::{Services, alarm_history, verified};
 use quartet_operators::alarms::{self, Alarms};
 pub use quartet_operators::handle::Handle;
 use quartet_operators::http::{self, Http};
@@ -222,6 +222,7 @@ pub async fn run(
     tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
     tasks.spawn(links.run());
     if let Some(admin) = admin {
+        tasks.spawn(alarm_history::keep(Arc::clone(&admin)));
         tasks.spawn(verified::tell(admin));
     }
     tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));

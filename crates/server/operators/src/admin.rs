@@ -3,6 +3,7 @@
 mod access;
 pub(crate) mod actor;
 pub mod address;
+pub mod alarm_history;
 mod audit;
 mod backlog;
 mod backup;

@@ -9,6 +9,7 @@
 
 mod conditions;
 pub(crate) mod files;
+mod history;
 mod notices;
 mod quotas;
 mod readings;
@@ -27,9 +28,10 @@ use quartet_broker::Settings;
 use quartet_configuration::access_file::AccessFileState;
 use quartet_edge::file_watch::FileWatch;
 use quartet_host::thread::spawn_blocking;
-use quartet_replica::{Status, tick};
+use quartet_replica::{Status, tick, wall_clock};
 
 use crate::handle::Handle;
+use history::History;
 use recent::{Reading, Recent};
 
 /// The interval at which the counters are sampled. It is the precision with which the time of a refusal or drop is known.
@@ -39,6 +41,8 @@ const LOOK: Duration = Duration::from_secs(1);
 pub struct Alarms {
     node: String,
     recent: Mutex<Recent>,
+    /// The alarms of the last days.
+    pub(crate) history: Mutex<History>,
     /// The `[settings]` section of the configuration that this node was started with.
     configured: Settings,
     /// The state of the ACL file that `access.file` names.
@@ -61,6 +65,7 @@ impl Alarms {
             access_file: Arc::default(),
             next_start: FileWatch::default(),
             recent: Mutex::default(),
+            history: Mutex::new(History::new(wall_clock().0)),
             stalls: Mutex::default(),
             missing_secrets: Mutex::default(),
         }

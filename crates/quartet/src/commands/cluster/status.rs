@@ -11,6 +11,7 @@ use quartet_admin::nodes::{Digests, Node, Role, Verdict};
 use quartet_units::words;
 use serde_json::json;
 
+use super::alarm_history;
 use super::cluster_version::ClusterVersion;
 use crate::commands::backlog::describe;
 use crate::commands::style::{self, FAINT, WARNING};
@@ -36,10 +37,15 @@ use crate::commands::target::Target;
 /// A notice does not make the cluster degraded. It reports a single client's mistake, a stored dead letter,
 /// or an early warning.
 ///
+/// With --history, a table says since when each alarm holds, and which have ended in the last 7 days. The
+/// nodes keep 200 of each severity in memory and copy them from each other. So the history outlives the
+/// restart of a node, and begins anew when all nodes stop together.
+///
 /// Exit codes: 0 healthy; 1 degraded; 2 the cluster cannot acknowledge messages, or no node answers.
 ///
 /// Examples:
 ///   quartet cluster status
+///   quartet cluster status --history
 ///   quartet cluster status --address 10.0.0.7:2884 --json
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
@@ -50,6 +56,10 @@ pub(crate) struct Arguments {
     /// Print JSON for programs
     #[arg(long)]
     json: bool,
+
+    /// Also list the alarms of the last days, with their times
+    #[arg(long)]
+    history: bool,
 }
 
 /// The legend of the status table. It has none of the words that scripts search the table for, such as "leader".
@@ -59,9 +69,14 @@ const LEGEND: &[(&str, &str)] =
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let members = arguments.target.members().await?;
     let health = Health::of(&members);
+    let history = if arguments.history { alarm_history::ask(&members).await } else { None };
     let mut out = anstream::stdout().lock();
     if arguments.json {
-        writeln!(out, "{:#}", json!(overview(&members, &health)))?;
+        let mut status = json!(overview(&members, &health));
+        if arguments.history {
+            status["history"] = json!(history);
+        }
+        writeln!(out, "{status:#}")?;
     } else {
         write!(out, "{}", table(&members).explaining(LEGEND))?;
         for member in &members {
@@ -96,6 +111,9 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         }
         if health == Health::Unreachable {
             writeln!(out, "{WARNING}{}{WARNING:#}", arguments.target.advice())?;
+        }
+        if arguments.history {
+            writeln!(out, "\n{}\n", alarm_history::text(history.as_ref()))?;
         }
         let style = match health.code() {
             0 => style::GOOD,

@@ -14,11 +14,22 @@ pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
     if !matches!(health, Health::Unreachable | Health::Forming) {
         lines.extend(members.iter().filter_map(|member| remedy(member, health)));
     }
+    lines.extend(general(members, health));
+    lines
+}
+
+/// Returns the lines of [`advice`] that belong to no alarm, notice or single member.
+pub fn further_advice(members: &[Member], health: &Health) -> Vec<String> {
+    let lines = poisoned(members).into_iter().chain(old_releases::refused(members));
+    lines.chain(general(members, health)).collect()
+}
+
+fn general(members: &[Member], health: &Health) -> Option<String> {
     let general = match health {
         _ if super::is_replaced(members) => {
             "this cluster has given way to another; if that one is lost: quartet site promote --help"
         }
-        Health::Healthy { .. } | Health::Degraded { .. } | Health::Unreachable => return lines,
+        Health::Healthy { .. } | Health::Degraded { .. } | Health::Unreachable => return None,
         Health::NoQuorum { .. } if super::roster(members).iter().any(|member| member.standby) => {
             "if the main site is lost: quartet site promote --help"
         }
@@ -27,15 +38,14 @@ pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
         Health::Forming if members.iter().any(is_loading) => "wait until the nodes have loaded their data",
         Health::Forming => "start every node that cluster.seeds names",
     };
-    lines.push(general.to_owned());
-    lines
+    Some(general.to_owned())
 }
 
 fn is_loading(member: &Member) -> bool {
     member.status.as_ref().is_ok_and(|node| node.is_loading)
 }
 
-fn remedy(member: &Member, health: &Health) -> Option<String> {
+pub(super) fn remedy(member: &Member, health: &Health) -> Option<String> {
     let name = &member.name;
     Some(match member.role() {
         None if matches!(member.status, Err(Error::OtherCluster(_))) => {
@@ -55,14 +65,7 @@ fn remedy(member: &Member, health: &Health) -> Option<String> {
 /// Returns warnings about rare past faults: commands that panicked when applied, and nodes whose state differed from the majority's.
 fn warnings(members: &[Member]) -> Vec<String> {
     let known = || members.iter().filter_map(|member| member.status.as_ref().ok());
-    let mut warnings = Vec::new();
-    let poisoned = known().map(|status| status.poisoned_commands).max().unwrap_or(0);
-    if poisoned > 0 {
-        let plural = if poisoned == 1 { "command was" } else { "commands were" };
-        warnings.push(format!(
-            "{poisoned} {plural} skipped since applying them panicked: report this, with the logs"
-        ));
-    }
+    let mut warnings = Vec::from_iter(poisoned(members));
     if let Some(digests) = verdict(members).filter(|digests| digests.verdict() == Verdict::Minority) {
         let name = |node: &u64| name_of(known().flat_map(|status| &status.members), *node);
         let names: Vec<String> = digests.differing.iter().map(name).collect();
@@ -72,6 +75,13 @@ fn warnings(members: &[Member]) -> Vec<String> {
         ));
     }
     warnings
+}
+
+fn poisoned(members: &[Member]) -> Option<String> {
+    let counts = members.iter().flat_map(|member| &member.status).map(|status| status.poisoned_commands);
+    let poisoned = counts.max().filter(|count| *count > 0)?;
+    let plural = if poisoned == 1 { "command was" } else { "commands were" };
+    Some(format!("{poisoned} {plural} skipped since applying them panicked: report this, with the logs"))
 }
 
 #[cfg(test)]

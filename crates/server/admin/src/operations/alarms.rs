@@ -5,6 +5,69 @@ use bytes::Bytes;
 
 use super::prelude::*;
 
+operations! {
+    ListAlarms => AlarmList: route(GET, "/alarms", Reads).within(ALL_TIMEOUT);
+    AlarmsHere => KeptAlarms: between_nodes("alarmsHere", Reads);
+}
+
+/// The alarms and notices of the cluster with their times: those that hold now, and those of the last 7 days
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ListAlarms {}
+
+/// The alarms. The nodes keep them in memory and copy them from each other, at most 200 of each severity
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AlarmList {
+    /// The worst first
+    pub active: Vec<AlarmRecord>,
+    /// The latest first. Repetitions less than a minute apart count as one
+    pub ended: Vec<AlarmRecord>,
+    /// What else to do, beside the remedies of the alarms
+    pub advice: Vec<String>,
+    /// Nothing is known of the time before this, in milliseconds since 1970. The history begins anew when all nodes stop together
+    pub kept_since_milliseconds: u64,
+    /// The clock of the node that answers, in milliseconds since 1970
+    pub now_milliseconds: u64,
+}
+
+/// One alarm or notice, and when it held
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AlarmRecord {
+    /// The kind of a trouble, or `node-down`, `not-serving` or `restarted`
+    pub kind: String,
+    pub severity: Severity,
+    /// The node that has it; null: the whole cluster
+    pub node: Option<String>,
+    /// The limit, link, key or reason that it is about. It may be empty
+    pub subject: String,
+    pub cause: String,
+    /// It may be empty
+    pub remedy: String,
+    /// When a node first saw it, in milliseconds since 1970
+    pub since_milliseconds: u64,
+    /// When a node last saw it, in milliseconds since 1970
+    pub until_milliseconds: u64,
+}
+
+/// Critical: a node is out, or messages or clients are lost or refused. Warning: any other trouble. A notice leaves the cluster healthy
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Severity {
+    Critical,
+    Warning,
+    Notice,
+}
+
+/// The history of alarms that this node keeps
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AlarmsHere {}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct KeptAlarms {
+    pub records: Vec<AlarmRecord>,
+    pub since_milliseconds: u64,
+}
+
 /// Something that refuses or drops messages, keeps clients out, or lets the wrong ones in
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 #[serde(rename = "Trouble")]

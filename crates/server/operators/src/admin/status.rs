@@ -39,7 +39,7 @@ impl Perform<GetMetrics> for Service {
     }
 }
 
-fn node(handle: &Handle, cluster_id: String) -> Node {
+pub(super) fn node(handle: &Handle, cluster_id: String) -> Node {
     let status = handle.replica.status();
     let role = match status.role {
         Role::Forming => nodes::Role::Forming,
