@@ -4,7 +4,7 @@ import { change, find } from "../api.js";
 import { h, nodes } from "../dom.js";
 import { button, checkbox, choice, dialog, field, form, state, submit, textArea } from "../parts.js";
 import { planned } from "../plan.js";
-import { escaped } from "../words.js";
+import { escaped, escapedName } from "../words.js";
 import { KINDS, SECTIONS, withLabels } from "./link_fields.js";
 
 /**
@@ -72,6 +72,17 @@ function edited(stored, initial, values) {
 }
 
 /**
+ * The new filters that begin or end with a space. MQTT allows them, but they are nearly always slips that match nothing.
+ * @param {Definition} definition
+ * @param {Definition} [stored]
+ * @returns {string[]}
+ */
+const spacedFilters = (definition, stored) =>
+  ["filters", "remote_filters"].flatMap((key) =>
+    (definition[key] ?? []).filter((/** @type {string} */ filter) => filter !== filter.trim() && !stored?.[key]?.includes(filter)),
+  );
+
+/**
  * @param {string} path
  * @param {Definition} definition
  * @param {Values} values
@@ -109,10 +120,19 @@ async function save(path, definition, link) {
 export function editLink(link) {
   dialog(link ? `Edit the link ${link.name}` : "Add a link", (/** @type {() => void} */ close) => {
     let [kind, isTest] = [link ? kindOf(link.definition) : /** @type {Kind} */ ("postgresql"), true];
+    /** @type {string[]} */
+    let warnedOf = [];
     async function act(/** @type {Values} */ values) {
       const { schemes, example } = KINDS[kind];
       const definition = edited(link?.definition ?? (kind === "local" ? { to: example } : {}), initial, values);
       if (!schemes.test(definition.from ?? definition.to)) throw new Error(`This kind of link needs a URL such as ${example}.`);
+      const spaced = spacedFilters(definition, link?.definition);
+      const isNew = spaced.some((filter) => !warnedOf.includes(filter));
+      warnedOf = spaced;
+      if (isNew) {
+        const listed = spaced.map((filter) => `"${escapedName(filter)}"`).join(", ");
+        throw new Error(`A filter begins or ends with a space: ${listed}. Topics without it do not match. Remove it, or press again to keep it.`);
+      }
       // A browser would resolve such a name as a relative path.
       if (/^\.\.?$/.test(String(values.name))) throw new Error("A link cannot have only dots as its name. Take another.");
       const path = `links/${encodeURIComponent(link?.name ?? values.name)}`;
