@@ -63,7 +63,7 @@ export function paged(signal, load, render) {
 /** Keeps the fields of a form in `query`, and in the page's address for bookmarks. */
 export function remember(query, form) {
   for (const { name, type, checked, value } of form.elements) if (name) query[name] = type === "checkbox" ? checked : value;
-  history.replaceState(null, "", location.hash.split("?")[0] + queryText(query));
+  history.replaceState(history.state, "", location.hash.split("?")[0] + queryText(query));
 }
 
 /** A form that calls `search` as one types. */

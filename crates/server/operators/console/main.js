@@ -14,8 +14,15 @@ const MENU = {
 };
 const VIEWS = Object.assign({}, ...Object.values(MENU));
 
-/** The pages of one client, one tenant, one user and one work queue: their titles, and the views that list them. */
-const PAGES = { client: ["Client", "clients"], tenant: ["Tenant", "tenants"], user: ["User", "users"], jobs: ["Jobs", "queues"] };
+/** The pages of single things: their titles, and the views that list them. */
+const PAGES = {
+  client: ["Client", "clients"],
+  tenant: ["Tenant", "tenants"],
+  user: ["User", "users"],
+  jobs: ["Jobs", "queues"],
+  link: ["Link", "links"],
+  shared: ["Shared subscription", "receivers"],
+};
 
 const ROLES = { read: " (reads only)", users: " (manages users)" };
 

@@ -68,7 +68,7 @@ export function showMessage({ topic, payload, size, qos, retain, properties, met
   const text = textOf(payload, SHOWN);
   const json = indented(text);
   const picture = Object.keys(PICTURES).find((type) => PICTURES[type].test(binary(payload.subarray(0, 12))));
-  const cut = size > SHOWN && h("small", `The first ${bytes(SHOWN)}.`);
+  const cut = size > Math.min(SHOWN, payload.length) && h("small", `The first ${bytes(Math.min(SHOWN, payload.length))}.`);
   const asText = (lines) => [scrolling("Payload", escapedLines(lines)), cut];
   const forms = {
     Metrics: metrics && (() => asText(metricLines(metrics).join("\n").slice(0, SHOWN))),

@@ -64,7 +64,10 @@ run({
     await tab.fill({ "Wait for a flaky target": "5" });
     await tab.press("Test");
     await tab.sees('"Wait for a flaky target" is a time');
-    await tab.fill({ "Messages in a batch": "7", "Wait for a flaky target": "" });
+    await tab.fill({ "Messages in a batch": "7", "Wait for a flaky target": "", "Topic filters": "orders/7 " });
+    await tab.press("Add");
+    await tab.sees("A filter begins or ends with a space");
+    await tab.fill({ "Topic filters": "orders/#" });
     await tab.press("Test");
     await tab.sees(/The target works.*would become/);
     await tab.isUsable();
@@ -91,7 +94,17 @@ run({
     await tab.follow("Overview");
     await tab.row("hook", "503");
     await tab.row("node-2", /MiB of .*iB/);
+    await tab.row("Link hook");
     await tab.isUsable();
+    await quartet("link skip hook --force");
+    await tab.follow("hook");
+    await tab.sees(/Filtered out0.*1 dead letter/s);
+    await tab.row("orders/7", "17", "skipped");
+    await tab.isUsable();
+    await tab.press("Retry all");
+    await tab.confirm("Retry");
+    await tab.sees(/0 dead letters.*Queued 1 message again/s);
+    await tab.confirm("Close");
     await quartet("link remove hook --force");
   },
 

@@ -40,7 +40,7 @@ const steps = {
     const stuck = await connect("stuck", 1, { keepalive: 601 });
     await stuck.subscribeAsync("+/jobs", { qos: 2 });
     stuck.stream.unpipe();
-    for (const qos of [1, 2]) await sender.publishAsync("secret/jobs", "x", { qos });
+    for (const qos of [1, 2]) await sender.publishAsync("secret/jobs", `<b>job ${qos}`, { qos });
     stuck.stream.write(Buffer.from("\x34\x19\0\x14$delayed/99/secret/a\0\x09\0", "latin1"));
     await tab.go("client", { id: "stuck" });
     await tab.row("secret/jobs", /PUBACK[\d.]+ m?s/);
@@ -50,10 +50,29 @@ const steps = {
       JSON.parse(await asGuest("sessions/stuck/handshakes")).handshakes.map(({ topic, omitted }) => [topic, omitted]),
       Array(3).fill([null, "denied"]),
     );
+    await tab.row("<b>job 1", "PUBACK");
+    await tab.press("Show message 2");
+    await tab.page.getByRole("dialog").filter({ hasText: /Age[\d.]+ m?s.*<b>job 2/ }).waitFor();
+    await tab.confirm("Close");
+    for (const path of ["handshakes", "in-flight?packet_id=1"]) assert.doesNotMatch(await asGuest(`sessions/stuck/${path}`), /secret|job/);
     await tab.go("clients");
     await tab.row("stuck", `127.0.0.1:${stuck.stream.localPort}`);
     await tab.go("receivers");
     await tab.row("stuck", "+/jobs");
+  },
+
+  async "short queues of a connected client and of a shared subscription are listed and opened"() {
+    const worker = await connect("worker", 1, { properties: { sessionExpiryInterval: 3600, receiveMaximum: 1 } });
+    await worker.subscribeAsync(["$share/all/+/tasks", "open/tasks"], { qos: 1 });
+    worker.stream.unpipe();
+    for (const topic of ["open", "open", "secret"]) await sender.publishAsync(`${topic}/tasks`, `${topic} task`, { qos: 1 });
+    assert.match(await quartet("backlog show"), /^worker +session/m);
+    await tab.go("lagging");
+    await tab.follow("$share/all/+/tasks");
+    await tab.row("secret/tasks", "secret task");
+    await tab.isUsable();
+    const seen = await asGuest("subscriptions/queue?filter=$share/all/%2B/tasks&whole=true");
+    assert(seen.includes("open task") && !seen.includes("secret"), seen);
   },
 
   async "the tree expands, follows new values, collapses and is searched"() {
@@ -75,6 +94,26 @@ const steps = {
     for (const query of ["", "prefix=secret/", "search=e"]) assert.doesNotMatch(await asGuest(`topics/tree?${query}`), /secret|recipe/);
     assert.match(await asGuest("topics/tree?search=orders"), /newer/);
     assert.match(await asGuest("topics/tree?search=a/%23/b"), /"error".*filter/);
+  },
+
+  async "the tree has counts and arrow keys, opens a long value, and keeps its place"() {
+    await sender.publishAsync("deep/a/long", `${"x".repeat(2000)} the end`, { qos: 1 });
+    await sender.publishAsync("deep/b", "1", { qos: 1, retain: true });
+    await tab.go("topics");
+    await tab.row(/^deep\/2/);
+    await tab.button("deep/").focus();
+    for (const next of ["a/", "long"]) {
+      await tab.page.keyboard.press("ArrowRight");
+      await tab.button(next).waitFor();
+      await tab.page.keyboard.press("ArrowDown");
+    }
+    await tab.page.keyboard.press("Enter");
+    await tab.sees("x the end");
+    await tab.confirm("Close");
+    await tab.follow("Settings");
+    await tab.page.goBack();
+    await tab.page.locator("button:focus", { hasText: "long" }).waitFor();
+    for (const path of ["last?topic=secret/orders", "counts"]) assert.doesNotMatch(await asGuest(`topics/${path}`), /base64|"secret"/);
   },
 
   async "the tree has every topic of a burst, with its last value"() {
@@ -127,6 +166,13 @@ const steps = {
     }
   },
 
+  async "a tree that the ACL leaves empty says so"() {
+    fs.writeFileSync(file("strict"), "default allow\ndeny user console:guest receive #\ndeny user console:guest receive $SYS/#\n");
+    await quartet("acl load strict --force");
+    await guest.go("topics", { search: "orders" });
+    await guest.page.locator(".empty", { hasText: "allow user console:guest receive #" }).waitFor();
+  },
+
   async "the last result stays readable after an error"() {
     await tab.go("retained");
     await tab.page.route(/v1\/retained/, (route) => route.fulfill({ status: 503, json: { error: "the node is busy" } }));
@@ -145,10 +191,12 @@ const steps = {
 
   async "a node without these routes and files is named as the cause"() {
     const missing = (route) => route.fulfill({ status: 404, json: { error: "there is no such path; see /openapi.json" } });
-    await tab.page.route(/\/-\/(queue|handshakes)|topics\/tree|link_fields/, missing);
+    await tab.page.route(/\/-\/(queue|handshakes)|topics\/tree|v1\/alarms|link_fields/, missing);
     await tab.go("client", { id: "stuck" });
     await tab.row("unknown", "PUBACK");
     await tab.sees(/Queued messages.*older release/);
+    await tab.follow("Overview");
+    await tab.sees(/tolerates.*Waiting messages/s);
     await tab.follow("Topics");
     await tab.sees(/older release.*Busiest branches/);
     await tab.follow("Links");

@@ -14,6 +14,8 @@ const OTHERS = [
   "access",
   "settings",
   "links",
+  "link",
+  "shared",
   "members",
   "tenants",
   "tenant",
@@ -34,6 +36,7 @@ run({
       await quartet(["user", "add", "press-70", "--group", "presses", "--client-id", "press-70", "--note", "Hall 2, by the gate"]);
       await quartet("user passwd press-70 --keep-old 7d");
       await quartet("tenant add acme --connections 100 --stored-bytes 1GiB");
+      await quartet("link skip orders --force");
       await quartet("ban add --ip 192.0.2.0/24 --reason floods --until 1h");
       await quartet("token add enrolment --role users");
     }
@@ -44,8 +47,9 @@ run({
       await tab.page.screenshot({ path, fullPage: true });
     }
     for (const view of [...Object.keys(DOCUMENTED), ...(everyViewIn ? OTHERS : [])]) {
-      const name = view === "tenant" ? "acme" : "press-70";
-      await tab.go(view, { id: view === "trace" ? "gateway-1" : "press-7", topic: "plant/press-1/recipe", name });
+      const name = { tenant: "acme", link: "orders" }[view] ?? "press-70";
+      const filter = view === "shared" ? { filter: "$share/workers/plant/#" } : {};
+      await tab.go(view, { id: view === "trace" ? "gateway-1" : "press-7", topic: "plant/press-1/recipe", name, ...filter });
       if (view === "overview") await tab.sees(/[2-5]\d s ago/);
       if (view === "topics") for (const branch of ["plant/", "press-7/", "state/"]) await tab.press(branch);
       if (view === "topics") await tab.row("by press-1");

@@ -33,7 +33,9 @@ run({
     for (const column of ["Now", "1 min"]) await tab.page.locator(`td[data-label="${column}"]`, { hasText: /[1-9]/ }).first().waitFor();
     kill(3);
     await tab.sees("degraded: node-3 does not answer; tolerates the loss of 0 more nodes");
-    await tab.sees("start node-3 again");
+    await tab.row("critical", "node-3 does not answer", "start node-3 again");
+    await tab.row("notice", "the link orders is paused", "resume the link");
+    assert.match(String(await tab.names()), /^critical.*notice$/);
     await tab.isUsable();
     await quartet("link resume orders");
   },
@@ -217,6 +219,10 @@ run({
     await tab.page.locator("main", { hasNotText: "does not answer", hasText: "healthy" }).waitFor();
     // The leader refuses until it has heard from the node again.
     await eventually(() => quartet("cluster transfer-leader node-1").then(() => true, () => false));
+    // The node has lost its memory, and has the history from the others.
+    await tab.follow("Overview");
+    await tab.row("node-1 has restarted");
+    assert.match(await quartet("status --history").catch(({ stdout }) => stdout), /ended +critical +node-3 +node-3 does not answer/);
     await tab.page.goto(`${origin(2)}/console/#members`);
     await tab.press("Make leader: node-2");
     await tab.confirm("Make leader");

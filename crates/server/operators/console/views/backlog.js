@@ -1,6 +1,8 @@
 // The room for waiting messages, and who uses it.
 
+import { read } from "../api.js";
 import { h } from "../dom.js";
+import { live } from "../live.js";
 import { card, clientLink, facts, link, state, table } from "../parts.js";
 import { bytes, name, number, span } from "../words.js";
 
@@ -13,8 +15,6 @@ import { bytes, name, number, span } from "../words.js";
 
 /** With less time left, in milliseconds, the cluster has a trouble. */
 const SOON = 3_600_000;
-
-const ONLY_STORED = "Short queues of connected clients are left out here. The ranking of sessions in Lagging has them.";
 
 /** @param {Outlook} outlook */
 const growth = ({ bytes_per_second: rate }) => `${rate < 0 ? "−" : ""}${bytes(Math.abs(rate))}/s`;
@@ -32,11 +32,13 @@ function receiver(queue) {
   if (queue.kind === "stream") return ["Stream ", link("streams", {}, name(queue.name))];
   if (queue.kind === "work-queue") return ["Work queue ", link("queues", {}, name(queue.name))];
   if (queue.kind === "delayed") return queue.name ? ["Delayed messages of ", name(queue.name)] : "Delayed messages";
-  return queue.kind === "link" ? ["Link ", link("links", {}, name(queue.name))] : name(queue.name);
+  if (queue.kind === "shared-subscription") return link("shared", { filter: queue.name }, name(queue.name));
+  // The dead letters and side queues of a link are named LINK/….
+  return queue.kind === "link" ? ["Link ", link("link", { name: queue.name.split("/")[0] }, name(queue.name))] : name(queue.name);
 }
 
 /** @param {Backlog} backlog */
-export default function backlogCard(backlog) {
+function backlogCard(backlog) {
   /** @type {Record<string, (queue: Queue) => unknown>} */
   const columns = {
     "Longest queues": receiver,
@@ -57,6 +59,16 @@ export default function backlogCard(backlog) {
       Growth: growth(backlog),
       "Full in": timeLeft(backlog),
     }),
-    owners.length > 0 && h("div.pager", table(owners, key, columns, ""), h("small", ONLY_STORED)),
+    owners.length > 0 && h("div.pager", table(owners, key, columns, "")),
   );
+}
+
+/**
+ * The card in a region of its own, since a large cluster may search a second for its queues.
+ * @param {AbortSignal} signal
+ * @param {boolean} [isQuiet] Whether to leave it to another region to report errors.
+ */
+export default function liveBacklog(signal, isQuiet) {
+  const failed = (/** @type {Error} */ error) => (isQuiet ? null : Promise.reject(error));
+  return live(signal, (/** @type {AbortSignal} */ request) => read("backlog", {}, request).then(backlogCard, failed));
 }

@@ -41,7 +41,7 @@ export default function client(asked, signal) {
   }
   const region = live(signal, render, 1000);
   // The explanation comes before the lists, which are long just when a client hangs.
-  return [region, id && [whyCard(asked, signal), handshakeCard(id, signal), queueCard(id, signal)], subscriptions];
+  return [region, id && [whyCard(asked, signal), handshakeCard(id, signal), queueCard("sessions/-/queue", query, signal)], subscriptions];
 }
 
 const byReason = (counts) =>
@@ -83,6 +83,9 @@ function actions({ client_id: id, connection }, query) {
 export const shareText = ({ members, messages, undelivered }) =>
   `one of ${count(members, "member")}; ${number(messages)} waiting${undelivered ? `; never delivered (${byReason(undelivered)})` : ""}`;
 
+/** The filter of a subscription. That of a shared one leads to its queue. */
+export const filterLink = ({ filter, share }) => (share && filter.startsWith("$share/") ? link("shared", { filter }, name(filter)) : name(filter));
+
 function subscriptionTable(subscriptions) {
   const options = ({ no_local, retain_as_published, identifier, share }) => [
     no_local && "no local",
@@ -91,7 +94,7 @@ function subscriptionTable(subscriptions) {
     share && shareText(share),
   ];
   const columns = {
-    Filter: ({ filter }) => name(filter),
+    Filter: filterLink,
     QoS: ({ qos }) => qos,
     Options: (subscription) => options(subscription).filter(Boolean).join(", ") || "–",
   };

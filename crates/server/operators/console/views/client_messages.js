@@ -10,7 +10,7 @@ import { bytes, count, name, number, span } from "../words.js";
 /**
  * @typedef {keyof typeof OMITTED | null} Omitted
  * @typedef {{ packet_id: number, direction: string, step: keyof typeof STEPS, topic?: string, omitted?: Omitted, age_milliseconds?: number,
- *   age_is_minimum?: boolean }} Handshake
+ *   age_is_minimum?: boolean, message?: object }} Handshake
  * @typedef {{ position: number, qos: number, bytes: number, on_disk: boolean, expires_in_milliseconds: number | null,
  *   message: { topic: string } | null, omitted: Omitted }} Queued
  */
@@ -32,24 +32,28 @@ const WHY_UNKNOWN = "Only the connection that carried a PUBLISH knows its time, 
 /** @param {Omitted} [why] */
 const omitted = (why) => h("span.faint", OMITTED[why ?? "unavailable"]);
 
+/** @param {Handshake} handshake */
+const ageOf = ({ age_milliseconds: age, age_is_minimum }) => (age == null ? omitted() : [age_is_minimum && "at least ", span(age)]);
+
 /** @type {Record<string, (handshake: Handshake) => unknown>} */
 const HANDSHAKE_COLUMNS = {
   Message: ({ direction, packet_id }) => `${direction === "to-client" ? "to" : "from"} the client, id ${packet_id}`,
   Topic: (handshake) => (handshake.topic ? name(handshake.topic) : omitted(handshake.omitted)),
+  Payload: ({ message }) => (message ? preview(fromJson(message).payload) : "–"),
   QoS: ({ step }) => STEPS[step][0],
   Step: ({ step }) => STEPS[step][1],
   "Waits for": ({ step }) => h("b", STEPS[step][2]),
-  "#Age": ({ age_milliseconds: age, age_is_minimum }) => (age == null ? omitted() : [age_is_minimum && "at least ", span(age)]),
+  "#Age": ageOf,
 };
 
 /**
- * A page of a list of the session. It is empty without a session, and has only `older` from a node that lacks the list.
- * @param {string} list
+ * A page of a list. It is empty if its owner does not exist, and has only `older` from a node that lacks the list.
+ * @param {string} path
  * @param {object} query
  * @param {AbortSignal} request
  */
-const pageOf = (list, query, request) =>
-  read(`sessions/-/${list}`, { ...query, limit: ROWS }, request).catch((error) =>
+const pageOf = (path, query, request) =>
+  read(path, { ...query, limit: ROWS }, request).catch((error) =>
     error.status === 404 ? { older: error.isOlder && error.message } : Promise.reject(error),
   );
 
@@ -59,9 +63,14 @@ const pageOf = (list, query, request) =>
  */
 export function handshakeCard(client_id, signal) {
   async function load(/** @type {object} */ place, /** @type {AbortSignal} */ request) {
-    const page = await pageOf("handshakes", { ...place, client_id }, request);
+    const page = await pageOf("sessions/-/handshakes", { ...place, client_id }, request);
     const all = page.older && (await find("sessions/-", { client_id }, request))?.handshakes;
     return all ? { ...page, total: all.length, handshakes: all.slice(0, ROWS) } : page;
+  }
+  /** @param {Handshake} one */
+  function actions(one) {
+    const isKept = one.topic && (one.step === "awaiting-puback" || one.step === "awaiting-pubrec");
+    return isKept && h("div.row", button("Show", () => showInFlight(client_id, one), { "aria-label": `Show message ${one.packet_id}` }));
   }
   /** @param {{ total: number, handshakes?: Handshake[], older?: string, connection?: Record<string, number> }} page */
   function render(page) {
@@ -73,7 +82,7 @@ export function handshakeCard(client_id, signal) {
     return card(
       count(page.total, "open handshake"),
       connection && facts({ "Connected for": span(connection.age_milliseconds), "Keep alive": keepAlive }),
-      table(handshakes, key, HANDSHAKE_COLUMNS, nothingOn(page, "No handshake is open.")),
+      table(handshakes, key, { ...HANDSHAKE_COLUMNS, Actions: actions }, nothingOn(page, "No handshake is open.")),
       hasUnknown && h("small", page.older || WHY_UNKNOWN),
     );
   }
@@ -81,10 +90,21 @@ export function handshakeCard(client_id, signal) {
 }
 
 /**
- * @param {string} client_id
+ * The messages of a queue, in pages.
+ * @param {string} path
+ * @param {object} query
  * @param {AbortSignal} signal
+ * @param {{ noun?: string, isOptional?: boolean }} [options] An optional card is left out while it is empty.
  */
-export function queueCard(client_id, signal) {
+export function queueCard(path, query, signal, { noun = "queued message", isOptional = false } = {}) {
+  /** @param {number} position */
+  const show = (position) =>
+    read(path, { ...query, from: position, limit: 1, whole: true }, null, SHOW_TIMEOUT)
+      .then(({ messages: [found] }) => {
+        if (found?.position !== position || !found.message) throw new Error("This message has left the queue.");
+        showMessage({ ...fromJson(found.message), size: found.payload_bytes });
+      })
+      .catch((error) => tell(`Position ${position}`, error.message));
   /** @type {Record<string, (queued: Queued) => unknown>} */
   const columns = {
     Topic: (queued) => (queued.message ? name(queued.message.topic) : omitted(queued.omitted)),
@@ -94,19 +114,20 @@ export function queueCard(client_id, signal) {
     "#Position": ({ position, on_disk }) => [number(position), on_disk && ", on disk"],
     "#Expires in": ({ expires_in_milliseconds: left }) => (left === 0 ? "expired" : span(left)),
     Actions: ({ message, position }) =>
-      message && h("div.row", button("Show", () => show(client_id, position), { "aria-label": `Show position ${position}` })),
+      message && h("div.row", button("Show", () => show(position), { "aria-label": `Show position ${position}` })),
   };
   /** @param {{ total: number, replays: number, messages?: Queued[], older?: string }} page */
   function render(page) {
+    if (isOptional && !page.total) return null;
     if (!page.messages) return page.older && card("Queued messages", h("p.warning", page.older));
     const key = (/** @type {Queued} */ queued) => queued.position;
     return card(
-      count(page.total, "queued message"),
+      count(page.total, noun),
       table(page.messages, key, columns, nothingOn(page, "No message waits.")),
       page.replays > 0 && h("small", `Retained or stream messages are still to come for ${count(page.replays, "subscription")}.`),
     );
   }
-  return paged(signal, (/** @type {object} */ place, /** @type {AbortSignal} */ request) => pageOf("queue", { ...place, client_id }, request), render);
+  return paged(signal, (/** @type {object} */ place, /** @type {AbortSignal} */ request) => pageOf(path, { ...place, ...query }, request), render);
 }
 
 /** Milliseconds. The largest message that is shown, of 1 MiB, arrives in this time at 10 kB/s. */
@@ -114,13 +135,15 @@ const SHOW_TIMEOUT = 180_000;
 
 /**
  * @param {string} client_id
- * @param {number} position
+ * @param {Handshake} handshake
  */
-function show(client_id, position) {
-  read("sessions/-/queue", { client_id, from: position, limit: 1, whole: true }, null, SHOW_TIMEOUT)
-    .then(({ messages: [found] }) => {
-      if (found?.position !== position || !found.message) throw new Error("This message has left the queue.");
-      showMessage({ ...fromJson(found.message), size: found.payload_bytes });
+function showInFlight(client_id, handshake) {
+  const { packet_id, step } = handshake;
+  read("sessions/-/in-flight", { client_id, packet_id }, null, SHOW_TIMEOUT)
+    .then((found) => {
+      if (!found.message) throw new Error(`This message is ${OMITTED[/** @type {keyof typeof OMITTED} */ (found.omitted)]}.`);
+      const message = fromJson(found.message);
+      showMessage({ ...message, size: message.payload.length }, { "Waits for": STEPS[step][2], Age: ageOf(handshake) });
     })
-    .catch((error) => tell(`Position ${position}`, error.message));
+    .catch((error) => tell(`Message ${packet_id}`, error.message));
 }

@@ -3,7 +3,7 @@
 import { read } from "../api.js";
 import { PAGE, live, paged, searchForm } from "../live.js";
 import { card, choice } from "../parts.js";
-import backlogCard from "./backlog.js";
+import liveBacklog from "./backlog.js";
 import { connectionTable, sessionTable } from "./clients.js";
 
 const ORDERS = { queued: "Queued messages", bytes: "Queued bytes", dropped: "Dropped messages" };
@@ -30,7 +30,7 @@ export default function lagging(query, signal) {
   return [
     card("Sessions that are furthest behind", searchForm(query, ranking.refresh, choice("Sort by", "sort", ORDERS, query.sort)), ranking),
     // It also has shared subscriptions and work queues.
-    live(signal, async (request) => backlogCard(await read("backlog", {}, request))),
+    liveBacklog(signal),
     card("Slow readers", readers),
   ];
 }

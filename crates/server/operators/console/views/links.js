@@ -3,7 +3,7 @@
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
-import { ask, button, card, empty, facts, state } from "../parts.js";
+import { ask, button, card, empty, facts, link as linkTo, state } from "../parts.js";
 import { planned } from "../plan.js";
 import { bytes, count, escaped, name, number, queueLimits, span } from "../words.js";
 import addLink, { editLink } from "./link_form.js";
@@ -20,13 +20,13 @@ export default function links(_, signal) {
   return [operator.mayChange && h("div.row", button("Add a link", addLink)), list];
 }
 
-function describe(link) {
+export function describe(link) {
   const { to, from, filters, remote_filters } = link.definition;
   const ago = span(link.last_error_milliseconds_ago);
   return h(
     "section",
     { "data-key": link.name, "aria-label": link.name },
-    h("h2", link.name, " ", state(LEVELS[link.state] ?? "warning", link.state)),
+    h("h2", linkTo("link", { name: link.name }, link.name), " ", state(LEVELS[link.state] ?? "warning", link.state)),
     h("p", filters && [name(filters.join(", ")), " goes to ", name(to)]),
     h("p", remote_filters && [name(remote_filters.join(", ")), " comes from ", name(to)]),
     h("p", from && ["Records come from ", name(from)]),
@@ -39,7 +39,8 @@ function describe(link) {
       Lag: span(link.oldest_milliseconds),
       "Messages a second": number(link.messages_per_second),
       "Dropped, refused": `${number(link.dropped)}, ${number(link.refused)}`,
-      "Dead letters": link.set_aside && count(link.set_aside, "message"),
+      "Filtered out": number(link.filtered),
+      "Dead letters": link.set_aside && linkTo("link", { name: link.name }, count(link.set_aside, "message")),
       Lost: link.lost && count(link.lost, "message"),
     }),
     (link.side_queues ?? []).map((side) =>

@@ -4,8 +4,9 @@ import { read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { card, facts, link, state, table } from "../parts.js";
-import { bytes, escaped, number, span } from "../words.js";
-import backlogCard from "./backlog.js";
+import { bytes, number, span } from "../words.js";
+import { activeAlarms, pastAlarms } from "./alarms.js";
+import liveBacklog from "./backlog.js";
 
 /** The chart has the last hour, in milliseconds: what the nodes have kept, and then what this view sees. */
 const CHART_SPAN = 3_600_000;
@@ -13,31 +14,38 @@ const DIRECTIONS = { received: "━━ Received", sent: "╍╍ Sent" };
 
 export default function overview(_, signal) {
   let [samples, before, now] = [[], null, null];
-  return live(signal, async (request) => {
-    // The verdict does not depend on the other two.
+  let showAll = () => {
+    showAll = null;
+    region.refresh();
+  };
+  const region = live(signal, async (request) => {
+    // The verdict does not depend on the others.
     const optional = (path) => read(path, {}, request).catch(() => ({}));
-    const [cluster, { links = [] }, past] = await Promise.all([read("nodes", {}, request), optional("links"), before || optional("rates")]);
+    const asked = [read("nodes", {}, request), optional("links"), optional("alarms"), before || optional("rates")];
+    const [cluster, { links = [] }, alarms, past] = await Promise.all(asked);
+    // A node of 0.6.0 has only lines of text, with the notices first.
+    const advice = alarms.advice ?? cluster.advice.toSorted((one, other) => one.startsWith("notice") - other.startsWith("notice"));
     const at = performance.now();
     if (before) samples.push((now = { at, received: rate(before, cluster, "messages_received"), sent: rate(before, cluster, "messages_sent") }));
     else samples = (past.samples ?? []).map((sample) => ({ ...sample, at: at - sample.milliseconds_ago }));
     samples = samples.filter((sample) => at - sample.at < CHART_SPAN);
     before = cluster;
-    const failing = links.filter((one) => one.state === "failing");
     const level = { healthy: "good", degraded: "warning" }[cluster.health] ?? "bad";
     return [
       h(
         `section.verdict.${level}`,
         { role: "status" },
         h("h2", cluster.sentence),
-        cluster.advice.map((line) => h("p", line)),
+        advice.map((line) => h("p", line)),
       ),
-      failing.length > 0 && card("Failing links", failingLinks(failing)),
+      alarms.active && activeAlarms(alarms, links),
       totals(cluster.nodes),
       card("Messages a second", h("div.beside", chart(samples, at), averages(cluster, now))),
       card("Nodes", nodesBySite(cluster), h("small", "Lag: committed log entries that a node has not applied yet.")),
-      cluster.backlog && backlogCard(cluster.backlog),
+      alarms.ended && pastAlarms(alarms, showAll),
     ];
   });
+  return [region, liveBacklog(signal, true)];
 }
 
 /** The sum over the nodes that have run all the time between two answers. */
@@ -61,14 +69,6 @@ function totals(nodes) {
       "Dropped by full queues": link("lagging", { sort: "dropped" }, number(newest.overflowed_messages)),
     }),
   );
-}
-
-function failingLinks(links) {
-  return table(links, (one) => one.name, {
-    Link: (one) => link("links", {}, one.name),
-    "#Waiting": (one) => number(one.waiting_messages),
-    "Last error": (one) => escaped(one.last_error ?? ""),
-  });
 }
 
 function chart(samples, now) {

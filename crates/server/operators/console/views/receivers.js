@@ -4,15 +4,14 @@ import { read } from "../api.js";
 import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
 import { card, clientLink, field, link, nothingOn, table } from "../parts.js";
-import { name } from "../words.js";
 import { decision } from "./access.js";
-import { shareText } from "./client.js";
+import { filterLink, shareText } from "./client.js";
 import { whereabouts } from "./clients.js";
 
 const COLUMNS = {
   Client: ({ client_id }) => clientLink(client_id),
   Node: ({ node, kind }) => whereabouts(node, kind),
-  Filter: ({ filter, share }) => [name(filter), share && h("small", `Shared: ${shareText(share)}`)],
+  Filter: ({ filter, share }) => [filterLink({ filter, share }), share && h("small", `Shared: ${shareText(share)}`)],
   QoS: ({ qos }) => qos,
   Access: ({ access }) => decision(access),
 };

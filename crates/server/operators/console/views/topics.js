@@ -1,19 +1,22 @@
 // The topic tree with its retained and last published values, and its busiest branches.
 
-import { read } from "../api.js";
+import { operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { PAGE, live, searchForm } from "../live.js";
 import { fromBase64, preview } from "../message.js";
 import { button, card, field, link, table } from "../parts.js";
 import { bytes, date, escapedName, excerpt, name, number, span } from "../words.js";
 import { publisher, showRetained } from "./retained.js";
+import { showLast } from "./topic_value.js";
+import { followArrowKeys, keepPlace, keptPlace, returnTo } from "./tree_place.js";
 
 /**
- * @typedef {{ milliseconds_ago: number, payload_bytes: number, text: string | null, not_published?: string }} LastValue
+ * @typedef {import("./topic_value.js").LastValue} LastValue
  * @typedef {{ bytes: number, start_base64?: string, set_at?: string, set_by?: any }} Retained
  * @typedef {{ path: string, messages_per_second: number, bytes_per_second: number, has_branches: boolean, last: LastValue | null,
  *   retained?: Retained | null }} Branch
  * @typedef {{ prefix: string, branch?: Branch }} Row A row without a branch offers more of its level.
+ * @typedef {{ branches: { path: string, topics: number }[], is_partial: boolean, has_denied: boolean }} Counts
  */
 
 /** Characters of a value in a row. */
@@ -22,30 +25,36 @@ const SHOWN = 80;
 const MAX_OPEN = 32;
 /** The most rows of one level. A search finds the others. */
 const MAX_ROWS = 1000;
+/** A count reads a whole branch. So it is repeated only after this many milliseconds, or after `COUNT_REST` times as long as it took. */
+const COUNT_INTERVAL = 6000;
+const COUNT_REST = 100;
+
+/** @type {(what: string, path: string, onclick: () => unknown) => Element} */
+const showButton = (what, path, onclick) => button("Show", onclick, { "aria-label": `Show ${what}${escapedName(path.slice(0, 1000))}` });
 
 /** @param {Branch} branch */
-function lastValue({ last }) {
+function lastValue({ path, last }) {
   if (!last) return null;
   return [
     last.text && excerpt(last.text, SHOWN),
-    h("small", `${bytes(last.payload_bytes)}, ${span(last.milliseconds_ago)} ago`),
+    h("small", `${bytes(last.payload_bytes)}, ${span(last.milliseconds_ago)} ago `, showButton("the last value of ", path, () => showLast(path, last))),
     last.not_published && h("small.warning", `${last.not_published}, so not delivered`),
   ];
 }
 
 /** @param {Branch} branch */
-function retainedValue({ retained }) {
+function retainedValue({ path, retained }) {
   if (!retained) return null;
   const { start_base64: start, set_at, set_by } = retained;
-  return [start ? preview(fromBase64(start)) : bytes(retained.bytes), h("small", date(set_at, null), set_by && [" by ", publisher(set_by)])];
+  const about = [date(set_at, null), set_by && [" by ", publisher(set_by)], " ", showButton("", path, () => showRetained(path))];
+  return [start ? preview(fromBase64(start)) : bytes(retained.bytes), h("small", about)];
 }
 
 /** @param {Branch} branch */
-function actions({ path, has_branches: isParent, retained }) {
-  const show = retained && button("Show", () => showRetained(path), { "aria-label": `Show ${escapedName(path.slice(0, 1000))}` });
+function actions({ path, has_branches: isParent }) {
   // Subscribers get a delayed message under its real topic.
   const filter = (isParent ? `${path}/#` : path).replace(/^\$delayed\/([^/]*\/)?/, "");
-  return h("div.row", link("watch", { filter, start: true }, "Watch it"), show);
+  return h("div.row", link("watch", { filter, start: true }, "Watch it"));
 }
 
 /** @type {Record<string, (branch: Branch) => unknown>} */
@@ -78,14 +87,21 @@ async function readLevel(query, wanted, notes, request) {
   return { branches: [...found.values()], hasMore: from != null };
 }
 
+function deniedNote() {
+  const user = `console:${operator.name}`;
+  const rule = h("code", `allow user ${escapedName(user)} receive #`);
+  return ["The ", link("access", {}, "ACL"), " hides topics from you: here you are the user ", name(user), ". Unless a rule denies them, ", rule, " shows them."];
+}
+
 /**
  * @param {{ prefix?: string, search?: string }} query
  * @param {AbortSignal} signal
  */
 function tree(query, signal) {
   /** The number of rows of each open level, by prefix. */
-  const open = new Map([["", PAGE]]);
-  const asked = query.prefix ?? "";
+  const open = new Map(keptPlace()?.open ?? [["", PAGE]]);
+  let place = keptPlace();
+  const asked = place ? "" : (query.prefix ?? "");
   for (const { index } of [...asked.matchAll(/\//g)].slice(0, MAX_OPEN)) open.set(asked.slice(0, index + 1), PAGE);
 
   /** @type {(prefix: string, rows: number) => void} */
@@ -96,9 +112,32 @@ function tree(query, signal) {
     region.refresh();
   };
 
+  /**
+   * The last counts of each open level. A node of 0.6.0 has none.
+   * @type {Map<string, { due: number, counts?: Counts }>}
+   */
+  const counted = new Map();
+
+  /** @type {(prefix: string, request: AbortSignal) => Promise<void>} */
+  const count = async (prefix, request) => {
+    for (const known of counted.keys()) if (!open.has(known)) counted.delete(known);
+    const began = performance.now();
+    if (began < (counted.get(prefix)?.due ?? 0)) return;
+    const counts = await read("topics/counts", { prefix }, request).catch(() => undefined);
+    if (!request.aborted) counted.set(prefix, { counts, due: began + Math.max(COUNT_INTERVAL, COUNT_REST * (performance.now() - began)) });
+  };
+
+  /** @param {Row} row */
+  function topicsBelow({ prefix, branch }) {
+    const counts = counted.get(prefix)?.counts;
+    const found = branch?.has_branches && counts?.branches.find(({ path }) => path === branch.path);
+    return found && `${number(found.topics)}${counts?.is_partial ? "+" : ""}`;
+  }
+
   /** @type {(prefix: string, notes: Set<string>, request: AbortSignal) => Promise<Row[]>} */
   const rowsOf = async (prefix, notes, request) => {
     const { branches, hasMore } = await readLevel({ prefix, search: query.search }, open.get(prefix) ?? PAGE, notes, request);
+    if (branches.length === 0 || branches.some((branch) => branch.has_branches)) await count(prefix, request);
     const rows = [];
     for (const branch of branches) {
       rows.push({ prefix, branch });
@@ -112,7 +151,8 @@ function tree(query, signal) {
     const rows = open.get(prefix) ?? PAGE;
     if (!branch) return rows < MAX_ROWS ? button("Show more", () => resize(prefix, 4 * rows), {}) : h("small", "Search to find the others.");
     const [below, level] = [`${branch.path}/`, branch.path === prefix ? "(empty)" : name(branch.path.slice(prefix.length))];
-    if (!branch.has_branches) return h("span.leaf", level);
+    const show = () => (branch.last ? showLast(branch.path, branch.last) : showRetained(branch.path));
+    if (!branch.has_branches) return h("button.leaf", { type: "button", onclick: show }, level);
     const onclick = () => resize(below, open.has(below) ? 0 : PAGE);
     return h("button.branch", { type: "button", "aria-expanded": String(open.has(below)), onclick }, level, "/");
   }
@@ -120,17 +160,25 @@ function tree(query, signal) {
   const cells = Object.entries({ "Last published": lastValue, Retained: retainedValue, ...RATES, Actions: actions });
   const columns = {
     Topic: (/** @type {Row} */ row) => h("div.level", row.prefix.match(/\//g)?.map(() => h("span.indent")), label(row)),
+    "#Topics": topicsBelow,
     ...Object.fromEntries(cells.map(([heading, cell]) => [heading, (/** @type {Row} */ { branch }) => branch && cell(branch)])),
   };
   const region = live(signal, async (/** @type {AbortSignal} */ request) => {
     const notes = new Set();
     const rows = await rowsOf("", notes, request);
     const none = query.search ? "No topic that you may see matches." : "No topic that you may see is retained or has been published to.";
+    const denied = counted.get("")?.counts?.has_denied && deniedNote();
+    // The rows are there once this function has returned.
+    if (place) setTimeout(returnTo, 0, region, place);
+    place = undefined;
     return [
-      table(rows, (/** @type {Row} */ row) => row.branch?.path ?? `${row.prefix}#`, columns, none),
+      table(rows, (/** @type {Row} */ row) => row.branch?.path ?? `${row.prefix}#`, columns, denied || none),
+      rows.length > 0 && denied && h("small", denied),
       [...notes].map((note) => h("small.warning", note)),
     ];
   });
+  followArrowKeys(region);
+  keepPlace(open, signal);
   const search = field("Part of a topic, or a filter", "search", { type: "search", value: query.search, maxlength: 256 });
   return card(null, searchForm(query, region.refresh, search), region);
 }

@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = files! {
     "views/tenant.js" "views/tenant_parts.js" "views/tenants.js"
     "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
     "views/client_messages.js" "views/link_fields.js"
+    "views/alarms.js" "views/link.js" "views/shared.js" "views/topic_value.js" "views/tree_place.js"
 };
 
 /// Strips indentation and whole-line comments from a file before it is served, and preserves line numbers. Because of this, no string in
@@ -86,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn served_console_files_total_less_than_160_kb() {
-        assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 160_000);
+    fn served_console_files_total_less_than_170_kb() {
+        assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 170_000);
     }
 }
