@@ -189,11 +189,14 @@ capabilities! {
     /// A job that keeps failing goes to the back of its queue. A link's dead letters have the link's exemptions from limits. A link can
     /// reserve positions, and expire the messages in its window.
     7 Progress,
-/// A message remembers the hash of its idempotency key for links. A link checks the keys of the messages that another broker resends.
-7 KeysAcrossLinks,
-/// A payload counts once for a tenant's sessions, and nothing is evicted for a message that cannot fit. Tenants have further quotas and
-/// more streams and work queues. A tenant's messages can wait in a side queue of a link.
-7 TenantIsolation,
+    /// A message remembers the hash of its idempotency key for links. A link checks the keys of the messages that another broker resends.
+    7 KeysAcrossLinks,
+    /// A payload counts once for a tenant's sessions, and nothing is evicted for a message that cannot fit. Tenants have further quotas and
+    /// more streams and work queues. A tenant's messages can wait in a side queue of a link.
+    7 TenantIsolation,
+    /// A payload that is published over HTTP with a key keeps its line ends. Older nodes turn them into `\n`, and would take a retry for
+    /// another message.
+    7 LineEnds,
 }
 
 impl Capability {

@@ -15,7 +15,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::MAXIMUM_BATCH;
 use quartet_authentication::OPERATOR_PREFIX;
-use quartet_broker::{IDEMPOTENCY_KEY, Message, PublishOutcome, TenantState, TokenRole};
+use quartet_broker::{Capability, IDEMPOTENCY_KEY, Message, PublishOutcome, TenantState, TokenRole};
 use quartet_clients::http_publishers::{HttpRefusal, HttpSender};
 use quartet_link::message_json::request;
 use quartet_metrics::CountGauge;
@@ -40,15 +40,11 @@ const FROM_A_PAGE: HttpRefusal = HttpRefusal::Login(
     "Basic authentication is refused together with an Origin header, against CSRF; leave that header out, or send a JWT or a token (Bearer)",
 );
 
-/// The cluster version from which a payload with a key keeps its line ends. Nodes of 0.6.0 turn them into `\n`, so they would take a
-/// retry for another message.
-const KEEPS_LINE_ENDS: u16 = 7;
-
 /// A message with its idempotency key.
 struct Keyed {
     key: Option<Vec<u8>>,
     message: Message,
-    /// The payload that an earlier try may have had, on the other side of `KEEPS_LINE_ENDS`. `None` if there is no difference.
+    /// The payload that an earlier try may have had, on the other side of [`Capability::LineEnds`]. `None` if there is no difference.
     other_payload: Option<Bytes>,
 }
 
@@ -327,7 +323,7 @@ fn keyed(
         let plain = request::read(&plain_line_ends(json)).ok().map(|(_, plain)| plain.payload);
         other_payload = plain.filter(|plain| *plain != message.payload);
     }
-    if let Some(plain) = other_payload.as_mut().filter(|_| cluster_version < KEEPS_LINE_ENDS) {
+    if let Some(plain) = other_payload.as_mut().filter(|_| !Capability::LineEnds.is_in(cluster_version)) {
         std::mem::swap(plain, &mut message.payload);
     }
     Ok(Keyed { key, message, other_payload })
