@@ -203,9 +203,10 @@ impl Handshakes<'_> {
                 self.outcomes.next = Next::SendMore;
             }
             Step::Back(group, delivery) => {
-                match ack.kind {
-                    AckKind::Discard => self.outcomes.too_large.push((group, delivery)),
-                    _ => self.give_back(group, delivery, Some(ack)),
+                if ack.kind == AckKind::Discard {
+                    self.outcomes.too_large.push((group, delivery));
+                } else {
+                    self.give_back(group, delivery, Some(ack));
                 }
                 self.outcomes.next = Next::SendMore;
             }
