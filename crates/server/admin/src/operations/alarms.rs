@@ -60,7 +60,10 @@ pub enum Severity {
 
 /// The history of alarms that this node keeps
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct AlarmsHere {}
+pub struct AlarmsHere {
+    /// Leave out the records that ended before this time, in milliseconds since 1970
+    pub after_milliseconds: u64,
+}
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct KeptAlarms {

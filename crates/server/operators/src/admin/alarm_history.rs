@@ -23,9 +23,14 @@ const LOOK: Duration = Duration::from_secs(2);
 /// How often a node surveys the cluster, which takes two calls to each member. A node that dies takes at most this much history with it.
 const SURVEY: Duration = Duration::from_secs(20);
 
+/// One of this many surveys copies whole histories, and so catches up after a partition. The others copy only the last minute, since the
+/// line to another site may be thin or metered.
+const SURVEYS_FOR_WHOLE: u32 = 180;
+const LATELY: Duration = Duration::from_secs(60);
+
 impl Perform<ListAlarms> for Service {
     async fn perform(&self, _: ListAlarms) -> Result<AlarmList, Status> {
-        let (mut active, advice) = self.survey().await?;
+        let (mut active, advice) = self.survey(0).await?;
         let (ended, kept) = {
             let history = self.handle.alarms.history.lock();
             (history.ended_beside(&mut active), history.since())
@@ -44,16 +49,19 @@ impl Perform<ListAlarms> for Service {
 }
 
 impl Perform<AlarmsHere> for Service {
-    async fn perform(&self, _: AlarmsHere) -> Result<KeptAlarms, Status> {
-        Ok(self.handle.alarms.history.lock().kept())
+    async fn perform(&self, AlarmsHere { after_milliseconds }: AlarmsHere) -> Result<KeptAlarms, Status> {
+        let mut kept = self.handle.alarms.history.lock().kept();
+        kept.records.retain(|record| record.until_milliseconds >= after_milliseconds);
+        Ok(kept)
     }
 }
 
 impl Service {
     /// Asks all members, and adds what they know to the history. Returns what is wrong now, and further advice.
-    async fn survey(&self) -> Result<(Vec<AlarmRecord>, Vec<String>), Status> {
+    async fn survey(&self, after_milliseconds: u64) -> Result<(Vec<AlarmRecord>, Vec<String>), Status> {
         let own = [(Some(self.replica().status().name), self.address()?)];
-        let (members, histories) = tokio::join!(members::ask(&own), self.ask_all(AlarmsHere {}));
+        let (members, histories) =
+            tokio::join!(members::ask(&own), self.ask_all(AlarmsHere { after_milliseconds }));
         let (health, now) = (Health::of(&members), wall_clock().0);
         let active = records::of_cluster(&members, &health, now);
         let mut history = self.handle.alarms.history.lock();
@@ -107,8 +115,9 @@ pub async fn keep(service: Arc<Service>) {
         if !is_restart {
             tokio::time::sleep(SURVEY).await;
         }
-        loop {
-            if let Err(error) = service.survey().await {
+        for nth in (0..SURVEYS_FOR_WHOLE).cycle() {
+            let after = if nth == 0 { 0 } else { wall_clock().0.saturating_sub(milliseconds(LATELY)) };
+            if let Err(error) = service.survey(after).await {
                 tracing::debug!("the alarms of the other nodes are not copied: {}", error.message());
             }
             tick(SURVEY).await;
