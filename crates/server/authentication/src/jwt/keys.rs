@@ -143,8 +143,11 @@ fn number(text: &Value) -> Option<Vec<u8>> {
     Some(URL_SAFE_NO_PAD.decode(text).ok()?.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
-/// The points of a set's keys for ES512, which the JWT library lacks. Each comes with its issuer.
-pub(super) fn for_es512(set: &Value, key_id: Option<&str>) -> Result<Vec<(Vec<u8>, Option<String>)>, String> {
+/// The public point of a key, and the only issuer that may use it.
+type PointOfIssuer = (Vec<u8>, Option<String>);
+
+/// The points of a set's keys for ES512, which the JWT library lacks.
+pub(super) fn for_es512(set: &Value, key_id: Option<&str>) -> Result<Vec<PointOfIssuer>, String> {
     const COORDINATE: usize = 66;
     let coordinate = |text: &Value| {
         let number = number(text)?;
