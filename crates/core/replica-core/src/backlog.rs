@@ -8,6 +8,10 @@
 //!                  └───────────────┬──────────────────┘
 //!                       the leader reads (`BacklogRead`) ─► Refill, History or PublishDue ─► apply
 //! ```
+//!
+//! `apply` could read the items itself, but then one slow disk would stop every client. The leader proposes them and not the reader's node,
+//! because a shared subscription has no one reader, and the leader's proposals take no hop. No id or position is used twice, so what is
+//! stored never changes. It is the same on all nodes, except for the boundaries of rows and files.
 
 mod buffer;
 mod due;

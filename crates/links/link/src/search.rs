@@ -8,6 +8,8 @@
 //! ```
 //! Each round goes on where the last one has ended. So a good message is reached after a fixed number of tries for each bad one, and a
 //! broken target is not flooded. The state is a few positions, however many messages fail.
+//!
+//! To test its target, a link can read messages behind its window. A webhook may keep those, so their positions are reserved first.
 
 use std::ops::Range;
 

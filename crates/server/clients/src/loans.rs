@@ -2,6 +2,9 @@
 //! counts once against the node's memory budget.
 //!
 //! Each connection's payload holds a reference to the shared copy, which is freed when the last socket has been given the last byte.
+//!
+//! A payload is read only when it is next on its socket, and after its bytes are reserved (`edge/limits/payloads.rs`). So a client's window
+//! costs no memory.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

@@ -1,7 +1,8 @@
 //! The leader searches a stream for the stored messages that a reader has asked for. A search runs in short steps.
 //!
 //! Each item of a stream carries a signature (a short hash) of its topic, so most items are ruled out without reading their messages. For
-//! the remaining items, the search reads one message per topic to check the topic against the reader's filter.
+//! the remaining items, the search reads one message per topic to check the topic against the reader's filter. An index of topics
+//! would cost every publisher a write.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

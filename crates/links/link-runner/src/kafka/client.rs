@@ -1,4 +1,7 @@
 //! Shared code for librdkafka producers and consumers: their settings, error reporting, and threads for their blocking calls.
+//!
+//! Links use librdkafka because they need transactions, which `rskafka` and `samsa` lack, and which `krafka` 0.28 cannot use with Kafka 3.
+//! Its calls block and can stall past their time-outs, so each runs on another thread under our own deadline.
 
 use quartet_kafka_ffi::{Event, poll};
 

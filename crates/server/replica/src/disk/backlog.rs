@@ -8,6 +8,9 @@
 //!
 //! A message has the same number and the same bytes on every node, but each node divides messages into files in its own way. Once no queue
 //! refers to a message, none ever will again, so the files of one checkpoint stay valid for every later state.
+//!
+//! A file is deleted, sent or repaired as a whole. The items of queues are in RocksDB instead: they need an index, since those of one quiet
+//! device are spread over many files.
 
 pub(crate) mod block;
 mod damage;

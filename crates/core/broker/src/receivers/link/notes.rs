@@ -1,5 +1,7 @@
 //! [`LinkNotes`]: data that a link must remember across a failover, such as Kafka topic ids and Sparkplug birth messages. A *note* is a key
 //! with a value of bytes. Each note is one row of the stored state.
+//!
+//! The core adds notes of the link's earlier definitions and of its drops, so that the runner knows what it may have missed.
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};

@@ -1,5 +1,5 @@
 //! Bounds for jq, whose interpreter has none. A program and jq's own definitions are rewritten to call a meter at each step. The meter
-//! ends the run when its time, memory or stack is used up. No `try` can catch that.
+//! ends the run when its time, memory or stack is used up. No `try` can catch that. A time-out would not do: a thread cannot be stopped.
 
 use std::cell::{Cell, RefCell};
 
