@@ -12,9 +12,17 @@ use anyhow::{Context, Result, ensure};
 /// Fails with a list of the broken links.
 pub(crate) fn lead_somewhere() -> Result<()> {
     let root = quartet_tests::package().join("..");
-    let mut documents =
-        Vec::from(["crates/testing/sim/MODEL.md", "fuzz/README.md"].map(|path| root.join(path)));
-    for directory in ["", "docs", "deploy"] {
+    let mut documents = Vec::new();
+    for directory in [
+        "",
+        "docs",
+        "docs/examples",
+        "deploy",
+        "crates",
+        "crates/testing/sim",
+        "crates/testing/node-sim",
+        "fuzz",
+    ] {
         for entry in fs::read_dir(root.join(directory))? {
             documents.extend(Some(entry?.path()).filter(|path| is_document(path)));
         }

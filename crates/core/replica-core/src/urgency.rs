@@ -3,7 +3,7 @@
 //! An entry costs a sync and several wake-ups on every node, far more than a command in it. So it is made only when somebody waits for it.
 //! Nobody waits for a subscriber's last acknowledgement while half of its window is free. A takeover, a stop and an operator's question ask
 //! for an entry.
-//! 
+//!
 //! Group commit (`group_commit.rs`) lets urgent commands pass: those of a publisher that waits for its answers, of a half-full window, of
 //! workers, and all that belong to no message.
 

@@ -3,8 +3,8 @@
 //! Clients are stored in two generations; when the newer one is full, the older one is discarded. Each client keeps only a few events, and
 //! repeats just increment a counter, so one client cannot evict the others.
 //!
-//! None of this enters the Raft log: a refused client must not cost the cluster a sync. The node that an operator asks merges the answers of
-//! all nodes, as it does for the tree of topics.
+//! None of this enters the Raft log: a refused client must not cost the cluster a sync. The node that an operator asks merges the answers
+//! of all nodes, as it does for the tree of topics.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};

@@ -26,7 +26,7 @@ pub enum StandInBug {
     EmptyUnderOldId,
 }
 
-/// The bugs of the simulated disk, each with the number of the invariant in docs/invariants.md that it breaks.
+/// The bugs of the simulated disk, each with the number of the invariant in crates/INVARIANTS.md that it breaks.
 const STAND_IN: [(StandInBug, u8); 3] = [
     (StandInBug::AckBeforeFsync, 1),
     (StandInBug::CheckpointNotAtomic, 17),
@@ -58,7 +58,7 @@ impl PlantedBug {
         shipped.chain(STAND_IN.map(|(bug, invariant)| (Self::StandIn(bug), "stand-in for a disk", invariant)))
     }
 
-    /// The crate that the bug is planted in, and the number of the invariant in docs/invariants.md that it breaks.
+    /// The crate that the bug is planted in, and the number of the invariant in crates/INVARIANTS.md that it breaks.
     #[must_use]
     pub fn place(self) -> (&'static str, u8) {
         Self::listed()

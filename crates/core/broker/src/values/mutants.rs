@@ -27,7 +27,7 @@ macro_rules! mutants {
         pub enum Mutant { $($($(#[$doc])* $name,)*)* }
 
         impl Mutant {
-            /// All mutants, each with its crate and the number of the invariant in docs/invariants.md that it breaks.
+            /// All mutants, each with its crate and the number of the invariant in crates/INVARIANTS.md that it breaks.
             pub const ALL: &[(Self, &str, u8)] = &[$($((Self::$name, stringify!($home), $invariant),)*)*];
         }
     };
@@ -262,7 +262,7 @@ mutants! {
 }
 
 impl Mutant {
-    /// Deliberate bugs that break these invariants of docs/invariants.md must be caught by the model-based tests
+    /// Deliberate bugs that break these invariants of crates/INVARIANTS.md must be caught by the model-based tests
     /// (`tests/broker/reference.rs`). The cluster simulation catches the others.
     pub const OF_REFERENCE_MODEL: core::ops::RangeInclusive<u8> = 27..=30;
 }

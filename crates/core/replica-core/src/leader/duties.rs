@@ -3,8 +3,8 @@
 //! Each entry costs every node an fsync, which wears flash disks. So a leader *rests* (writes few entries) while no client or operator
 //! sends commands and nobody subscribes to `$SYS`. Periodic commands then wait for the next entry that is needed anyway.
 //!
-//! A resting leader makes an entry every 30 s, and at each deadline. So the time in the state may be that old, and code outside `apply` asks
-//! `Replica::time` or `Replica::date`.
+//! A resting leader makes an entry every 30 s, and at each deadline. So the time in the state may be that old, and code outside `apply`
+//! asks `Replica::time` or `Replica::date`.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
