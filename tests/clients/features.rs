@@ -52,7 +52,8 @@ pub(crate) fn table(heading: &str) -> Result<Vec<Vec<String>>> {
     table_in("../docs/clients.md", heading)
 }
 
-fn table_in(page: &str, heading: &str) -> Result<Vec<Vec<String>>> {
+/// The same for the page at this path, relative to `tests/`.
+pub(crate) fn table_in(page: &str, heading: &str) -> Result<Vec<Vec<String>>> {
     let path = quartet_tests::package().join(page);
     let text = std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
     let section =

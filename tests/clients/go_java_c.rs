@@ -1,4 +1,4 @@
-//! Runs the Go, Java and C example programs of `docs/examples` while their nodes are killed with SIGKILL. The table in `docs/clients.md`
+//! Runs the Go, Java and C example programs of `docs/examples` while their nodes are killed with SIGKILL. The table in their README
 //! gives the guarantee that is asserted for each.
 //!
 //! ```text
@@ -26,10 +26,10 @@ use tokio::time::sleep;
 
 use crate::clients::CLIENT_LIMIT;
 use crate::clients::beside::Beside;
-use crate::clients::features::table;
+use crate::clients::features::table_in;
 use crate::clients::installed::{compiled, installed};
 
-/// The heading of the table of expected guarantees in `docs/clients.md`.
+/// The heading of the table of expected guarantees in `docs/examples/README.md`.
 const HEADING: &str = "Go, Java and C";
 
 /// The minimum number of times that each program's node is killed. `QUARTET_CLIENT_DEATHS` overrides it.
@@ -46,7 +46,7 @@ const PACE: Duration = Duration::from_millis(3);
 /// The marker line that ends a program's input.
 const LAST: &str = "last line";
 
-/// A client library: its name in the table in `docs/clients.md`, and its example program.
+/// A client library: its name in the table in `docs/examples/README.md`, and its example program.
 #[derive(Clone, Copy)]
 struct Library {
     name: &'static str,
@@ -121,7 +121,7 @@ impl Running {
         Ok(Self { library, program, watcher, lines, flowing, feeder, deaths: 0 })
     }
 
-    /// Ends the input, and checks the library as publisher and as subscriber against the table in `docs/clients.md`.
+    /// Ends the input, and checks the library as publisher and as subscriber against the table in `docs/examples/README.md`.
     async fn finish(self, dev: &Dev) -> Result<()> {
         let Self { library: Library { name, client_id, .. }, program, mut watcher, deaths, .. } = self;
         drop(self.flowing);
@@ -138,10 +138,10 @@ impl Running {
             counted(&published),
             counted(&received)
         ));
-        let rows = table(HEADING)?;
+        let rows = table_in("../docs/examples/README.md", HEADING)?;
         let Some([.., publisher, subscriber]) = rows.iter().find(|row| row[0] == name).map(Vec::as_slice)
         else {
-            bail!("docs/clients.md has no row for {name}");
+            bail!("docs/examples/README.md has no row for {name}");
         };
         judge(publisher, client_id, &published, given, deaths)
             .with_context(|| format!("{name} as publisher"))?;
@@ -165,7 +165,7 @@ fn judge(cell: &str, client_id: &str, came: &[u64], given: u64, deaths: u32) -> 
         "once, in order" => history.judge(client_id, Expected::ExactlyOnce(given))?,
         "may repeat" => history.judge(client_id, Expected::AtLeastOnce(given))?,
         "may repeat or lose" => {}
-        _ => bail!("the table in docs/clients.md says `{cell}`, which this test does not know"),
+        _ => bail!("the table in docs/examples/README.md says `{cell}`, which this test does not know"),
     }
     ensure!(firsts.is_sorted(), "not in publishing order: {firsts:?}");
     ensure!(

@@ -13,8 +13,17 @@ use anyhow::{Context, Result, ensure};
 pub(crate) fn lead_somewhere() -> Result<()> {
     let root = quartet_tests::package().join("..");
     let mut documents = Vec::new();
-    for directory in ["", "docs", "deploy", "crates", "crates/testing/sim", "crates/testing/node-sim", "fuzz"]
-    {
+    for directory in [
+        "",
+        "docs",
+        "docs/examples",
+        "deploy",
+        "benches",
+        "crates",
+        "crates/testing/sim",
+        "crates/testing/node-sim",
+        "fuzz",
+    ] {
         for entry in fs::read_dir(root.join(directory))? {
             documents.extend(Some(entry?.path()).filter(|path| is_document(path)));
         }

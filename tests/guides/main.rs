@@ -32,7 +32,8 @@ const ON_KUBERNETES: &str = "docs/kubernetes.md";
 const TWO_YEARS: &str = "```sh\nexport PATH=/tmp/bin/production:$PATH; machines\ntwo_years.py\n```\n";
 
 /// Guides outside `docs/`.
-const ELSEWHERE: &[&str] = &["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "deploy/README.md"];
+const ELSEWHERE: &[&str] =
+    &["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "deploy/README.md", "docs/examples/README.md"];
 
 fn main() -> Result<ExitCode> {
     let mut arguments = Arguments::from_args();

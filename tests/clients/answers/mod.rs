@@ -244,7 +244,7 @@ impl Run {
     async fn all(self, broker: SocketAddr) -> Result<Vec<String>> {
         let rows = table(HEADING)?;
         let head = rows.first().context("an empty table")?;
-        let row = rows.iter().find(|row| row[0] == self.library.name);
+        let row = rows.iter().find(|row| row[0].split("; ").any(|name| name == self.library.name));
         let row = row.with_context(|| format!("no row for {}", self.library.name))?;
         let mut wrong = Vec::new();
         for Column { name, role, lost } in COLUMNS {
