@@ -135,7 +135,7 @@ proto: setup ## Generate proto/peer.rs from proto/peer.proto
 fix: ## Format the code
 	$(CARGO) fmt --all
 
-bench: $(MEASURED) ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (docs/bench.md)
+bench: $(MEASURED) ## Three nodes beside Mosquitto, NATS and RabbitMQ, in one run (benches/README.md)
 	@scripts/setup.sh bench
 	@benches/setup.sh
 	@benches/table.py $(ARGS)
@@ -176,7 +176,7 @@ bench-tenants: $(MEASURED) ## 10,000 tenants beside none (docs/measurements.md)
 bench-neighbours: $(MEASURED) ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
 	@benches/neighbours.py $(QUARTET) $(ARGS)
 
-bench-bounds: setup-tests $(MEASURED) ## Rates and times under attack, load and faults, each beside its bound (docs/bench.md)
+bench-bounds: setup-tests $(MEASURED) ## Rates and times under attack, load and faults, each beside its bound (benches/README.md)
 	@QUARTET_BIN=$(abspath $(QUARTET)) benches/bounds.sh $(ARGS)
 
 bench-links: setup-tests $(MEASURED) ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures three Quartet nodes beside other brokers, in turns, and reports medians, ratios and counts (docs/bench.md)."""
+"""Measures three Quartet nodes beside other brokers, in turns, and reports medians, ratios and counts (benches/README.md)."""
 
 import argparse
 import json
