@@ -251,7 +251,8 @@ impl<'a> Provider<'a> {
     fn refusal(&self, mut why: String, claims: &Value, user_info: Option<NoUserInfo>) -> LoginError {
         let Config { people, scopes, .. } = self.config;
         let claim = &people.role_claim;
-        if !people.misses_role_claim(claims) {
+        // A claim that the provider has left out for its length is not in the user info either.
+        if !people.misses_role_claim(claims) || claims["_claim_names"].get(claim).is_some() {
             return LoginError::Refused(why);
         }
         if let Some(NoUserInfo::Unknown(cause)) = user_info {
@@ -361,6 +362,19 @@ impl<'a> Provider<'a> {
             None => Err(unusable(&url, format!("it answers {}", answer.status()))),
             Some("invalid_grant") => {
                 Err(LoginError::Refused(format!("the provider refuses the code ({said}); sign in again")))
+            }
+            Some("interaction_required" | "login_required" | "consent_required") => {
+                Err(LoginError::Refused(format!("the provider wants more from you ({said}); sign in again")))
+            }
+            Some("redirect_uri_mismatch") => Err(unavailable(format!(
+                "the provider does not know the redirect URI {} ({said}); register it there, or correct http.oidc.public_url",
+                login.callback
+            ))),
+            Some(error)
+                if matches!(error, "server_error" | "temporarily_unavailable")
+                    || matches!(answer.status().as_u16(), 429 | 500..) =>
+            {
+                Err(unavailable(format!("the provider has a fault of its own ({said}); try again later")))
             }
             Some(_) => Err(unavailable(format!(
                 "the provider refuses this client ({said}); check client_id, client_secret and client_authentication under [http.oidc]"

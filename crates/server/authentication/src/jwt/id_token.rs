@@ -94,8 +94,13 @@ impl Signed {
             claims::check_issuer(&claims, &key_issuer)
                 .map_err(|_| format!("its key is only for the issuer {key_issuer:?}"))?;
         }
-        if !names(&claims["aud"], client_id) || claims.get("azp").is_some_and(|party| party != client_id) {
+        if !names(&claims["aud"], client_id) {
             return Err(format!("its audience is not {client_id:?}, which is http.oidc.client_id"));
+        }
+        if claims.get("azp").is_some_and(|party| party != client_id) {
+            return Err(format!(
+                "its claim azp names another client than {client_id:?}, which is http.oidc.client_id"
+            ));
         }
         let (now, begins) =
             (get_current_timestamp() as f64, claims.get("nbf").map_or(Some(0.0), Value::as_f64));
@@ -183,7 +188,7 @@ mod tests {
         for (name, wrong, cause) in [
             ("iss", json!("other"), "issuer"),
             ("aud", json!(["other"]), "audience"),
-            ("azp", json!("other"), "audience"),
+            ("azp", json!("other"), "azp"),
             ("exp", json!(get_current_timestamp() - 120), "exp"),
             ("nbf", json!(get_current_timestamp() + 120), "not"),
             ("nonce", json!("other"), "nonce"),

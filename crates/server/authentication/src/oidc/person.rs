@@ -11,6 +11,9 @@ const LONGEST: usize = 255;
 
 const VERIFIED: &str = "email_verified";
 
+/// Entra ID sends no `email_verified`. With this optional claim it says whether the owner of the address's domain is verified.
+const VERIFIED_BY_ENTRA: &str = "xms_edov";
+
 const UNVERIFIED: &str = "the provider marks the e-mail address as unverified; verify it there. If the provider marks all addresses so, \
     as Authentik does, and nobody can choose their own, set http.oidc.accept_unverified_email";
 
@@ -67,7 +70,8 @@ impl PersonRules {
         let subject = text("sub").ok_or("the ID token has no claim sub")?;
         let (name, claim) =
             (text(&self.name_claim).or_else(|| text("email")).unwrap_or(subject), &self.role_claim);
-        let is_unverified = !claims["email"].is_null() && is_false(&claims[VERIFIED]);
+        let is_unverified = !claims["email"].is_null()
+            && [VERIFIED, VERIFIED_BY_ENTRA].iter().any(|flag| is_false(&claims[flag]));
         let is_cognito = claims["cognito:username"].is_string() && claim != "email";
         let grants =
             |values: &Value, one: &str| has(values, one) || (is_cognito && is_in_flat_list(values, one));
@@ -199,6 +203,14 @@ mod tests {
                 assert!(rules.person(&claims).expect_err("refused").contains("unverified"), "{claims}");
             }
         }
+    }
+
+    #[test]
+    fn address_that_entra_marks_as_unverified_gives_no_role() {
+        let gets_in = |flag| {
+            by_email("sub", "email").person(&json!({ "sub": "x", "email": "a@b", "xms_edov": flag })).is_ok()
+        };
+        assert!(gets_in(true) && !gets_in(false));
     }
 
     #[test]

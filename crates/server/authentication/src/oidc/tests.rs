@@ -227,12 +227,19 @@ async fn scope_that_the_provider_offers_for_the_missing_claim_is_suggested() {
 #[tokio::test]
 async fn refused_client_secret_is_told_from_other_failures() {
     let mock = Mock::start().await;
-    for (status, error, is_secret) in [
-        ("401 X", "invalid_client", true),
-        ("400 X", "invalid_grant", false),
-        ("400 X", "invalid_request", false),
+    for (status, error, advice) in [
+        ("401 X", "invalid_client", "its secret has expired"),
+        ("400 X", "invalid_grant", "sign in again"),
+        ("400 X", "interaction_required", "sign in again"),
+        ("400 X", "invalid_request", "check client_id"),
+        ("400 X", "redirect_uri_mismatch", "public_url"),
+        ("400 X", "temporarily_unavailable", "try again later"),
+        ("503 X", "overloaded", "try again later"),
     ] {
         mock.says("/token", status, json!({ "error": error }));
-        assert_eq!(matches!(mock.sign_in().await, Err(LoginError::ClientRefused(_))), is_secret, "{error}");
+        let Err(refusal) = mock.sign_in().await else { panic!("{error} is accepted") };
+        assert_eq!(matches!(refusal, LoginError::ClientRefused(_)), error == "invalid_client", "{error}");
+        let text = refusal.into_text();
+        assert!(text.contains(advice), "{text}");
     }
 }
