@@ -211,6 +211,7 @@ impl Proxy {
                 "it wants a login, so set forward_proxy.credentials"
             }
             401 | 407 => "check the proxy's user and password, and that it allows Basic authentication",
+            413 => "raise its limit for the size of a request, or list the host in forward_proxy.direct",
             500.. => {
                 "check that the server runs and the proxy can reach it, or list it in forward_proxy.direct"
             }
@@ -248,7 +249,8 @@ impl Forwarding {
         headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
     }
 
-    /// Returns the error if this answer is the proxy's own. Its 403 would otherwise look like a wrong password at the server.
+    /// Returns the error if this answer is the proxy's own. Its 403 would otherwise look like a wrong password at the server, and its
+    /// block page with the status 200 like a delivery.
     pub(crate) fn refusal(&self, answer: &Parts) -> Option<ProxyError> {
         let has = |name: &str, part: &str| {
             answer
@@ -259,10 +261,9 @@ impl Forwarding {
         };
         let is_own = matches!(answer.status.as_u16(), 407 | 502 | 504)
             || has("x-squid-error", "")
-            || has(SERVER.as_str(), "tinyproxy")
+            || ["squid", "tinyproxy"].iter().any(|name| has(SERVER.as_str(), name))
             || has("proxy-status", "error=");
-        (is_own && !answer.status.is_success())
-            .then(|| self.proxy.refusal(answer.status, self.server.as_str()))
+        is_own.then(|| self.proxy.refusal(answer.status, self.server.as_str()))
     }
 
     /// The credentials as they were sent, in Base64.

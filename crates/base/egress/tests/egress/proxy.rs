@@ -71,6 +71,9 @@ async fn refusal_names_the_proxy_and_a_remedy_but_no_credentials() -> Result<()>
         ("https://id.test", "SSH-2.0", "that it is an HTTP proxy"),
         ("http://id.test", "HTTP/1.1 407 X", "user and password"),
         ("http://id.test", "HTTP/1.1 403 X\r\nX-Squid-Error: ERR_ACCESS_DENIED 0", "allowed there"),
+        ("http://id.test", "HTTP/1.1 200 X\r\nX-Squid-Error: 200:ERR_ACCESS_DENIED 0", "allowed there"),
+        ("http://id.test", "HTTP/1.1 403 X\r\nServer: squid/5.7", "allowed there"),
+        ("http://id.test", "HTTP/1.1 413 X\r\nServer: squid/5.7", "size of a request"),
     ] {
         let (proxy, _) = proxy(&format!("{head}\r\n\r\n{LOGIN}"), None).await?;
         let (name, debug) = (proxy.to_string(), format!("{proxy:?}"));
