@@ -22,6 +22,7 @@ const LONGEST_ANSWER: usize = 64 << 10;
 pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
     forwarding: Option<Box<Forwarding>>,
+    is_used: bool,
     _task: AbortOnDropHandle<hyper::Result<()>>,
 }
 
@@ -29,7 +30,12 @@ impl HttpConnection {
     /// Starts an HTTP/1 client on an open socket, with a background task that drives the connection.
     pub async fn new(socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Self> {
         let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-        Ok(Self { sender, forwarding: None, _task: AbortOnDropHandle::new(tokio::spawn(connection)) })
+        Ok(Self {
+            sender,
+            forwarding: None,
+            is_used: false,
+            _task: AbortOnDropHandle::new(tokio::spawn(connection)),
+        })
     }
 
     pub(crate) fn through(self, forwarding: Forwarding) -> Self {
@@ -56,11 +62,18 @@ impl HttpConnection {
         self.sender.ready().await.is_ok()
     }
 
+    /// Whether a request was sent on this connection before.
+    #[must_use]
+    pub fn is_used(&self) -> bool {
+        self.is_used
+    }
+
     /// Sends a request, and waits for the head of the answer.
     pub async fn send(&mut self, mut request: Request<Bytes>) -> hyper::Result<Response<Incoming>> {
         if let Some(forwarding) = &self.forwarding {
             forwarding.address(&mut request);
         }
+        self.is_used = true;
         self.sender.send_request(request.map(Full::new)).await
     }
 }

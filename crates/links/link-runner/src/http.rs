@@ -8,9 +8,10 @@ use std::time::{Duration, SystemTime};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, LOCATION, RETRY_AFTER, USER_AGENT};
 use hyper::http::response::Parts;
-use hyper::{HeaderMap, Request};
+use hyper::{HeaderMap, Request, Response};
 use quartet_broker::text_digest;
 use quartet_egress::http::{HttpConnection, read_body};
 use quartet_egress::proxy::Proxy;
@@ -85,11 +86,7 @@ impl<'a> HttpTarget<'a> {
             built.headers_mut().insert(name, value.try_into().map_err(|error| explained(&error))?);
         }
         built.headers_mut().extend(self.headers.clone());
-        // Reconnect if necessary, because servers close idle connections.
-        if !self.connection.is_ready().await {
-            self.connection = connect(self.runner, &self.dialer).await?;
-        }
-        let (head, body) = match self.connection.send(built).await {
+        let (head, body) = match self.exchange(built).await? {
             Ok(response) => response.into_parts(),
             // Treat a broken connection as a rejection of this request, because some servers simply close when a request is too large.
             Err(error) => {
@@ -105,6 +102,24 @@ impl<'a> HttpTarget<'a> {
             return Ok(Some(Rejection { answer: refusal.to_string(), ..self.judge(&head, &Bytes::new()) }));
         }
         Ok((!head.status.is_success()).then(|| self.judge(&head, &body)))
+    }
+
+    /// Sends a request, on a new connection if necessary. The inner error is a connection that has broken without an answer.
+    async fn exchange(
+        &mut self,
+        request: Request<Bytes>,
+    ) -> Result<hyper::Result<Response<Incoming>>, Failure> {
+        if self.connection.is_ready().await {
+            // Servers close idle connections, and tinyproxy closes each after one answer, without notice. A request can cross that close,
+            // which is no failure of the target.
+            let may_be_stale = self.connection.is_used();
+            let answer = self.connection.send(request.clone()).await;
+            if answer.is_ok() || !may_be_stale {
+                return Ok(answer);
+            }
+        }
+        self.reopen().await?;
+        Ok(self.connection.send(request).await)
     }
 
     /// Converts an HTTP error response to a `Rejection`. The status decides the pauses and the number of retries, but not whether the

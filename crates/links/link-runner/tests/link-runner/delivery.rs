@@ -17,8 +17,10 @@ use crate::session::Session;
 /// The time limit of a test. Only a runner that hangs reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+const CLOSE: u16 = 0;
+
 /// A mock HTTP server. `status` chooses the response status from the request's idempotency key. The body echoes the credentials, as a
-/// careless server would.
+/// careless server would. The status [`CLOSE`] ends the connection without an answer.
 async fn serve(listener: TcpListener, mut status: impl FnMut(&str) -> u16) -> Result<Infallible> {
     loop {
         let (mut socket, _) = listener.accept().await?;
@@ -32,6 +34,9 @@ async fn serve(listener: TcpListener, mut status: impl FnMut(&str) -> u16) -> Re
                 |name: &'static str| head.lines().find_map(|line| line.strip_prefix(name)).context(name);
             socket.read_exact(&mut vec![0; header("content-length: ")?.parse()?]).await?;
             let (status, body) = (status(header("idempotency-key: ")?), header("authorization: ")?);
+            if status == CLOSE {
+                break;
+            }
             let response = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
             socket.write_all(response.as_bytes()).await?;
             head.clear();
@@ -66,6 +71,17 @@ async fn a_failed_batch_is_repeated_with_the_same_idempotency_key() -> Result<()
     let (report, dead_letters) = deliver(json!({}), &["a", "b"], status).await?;
     assert_eq!(keys, ["s:1-2", "s:1-2"]);
     assert_eq!((report.carried, report.failures, dead_letters.len()), (2, 1, 0));
+    Ok(())
+}
+
+#[tokio::test]
+async fn close_of_a_used_connection_is_no_failure_but_that_of_a_new_one_is() -> Result<()> {
+    for (statuses, failures) in [([200, CLOSE, 200], 0), ([CLOSE, 200, 200], 1)] {
+        let mut statuses = statuses.into_iter();
+        let status = |_: &str| statuses.next().expect("three requests");
+        let (report, _) = deliver(json!({ "format": "single" }), &["a", "b"], status).await?;
+        assert_eq!((report.carried, report.failures), (2, failures));
+    }
     Ok(())
 }
 
