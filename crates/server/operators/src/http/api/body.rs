@@ -48,8 +48,7 @@ impl BodyRoom {
         body: &mut Body,
     ) -> Result<(String, SemaphorePermit<'_>), Status> {
         let (mut bytes, room) = self.bytes(body).await?;
-        // Some libraries declare Latin-1 whatever they send. So UTF-8 comes first, and UTF-16, which has NUL bytes.
-        if declares_latin_1(headers) && str::from_utf8(&bytes).is_err() && !bytes.contains(&0) {
+        if declares_latin_1(headers) && can_only_be_latin_1(&bytes) {
             bytes = String::from_iter(bytes.into_iter().map(char::from)).into_bytes();
         }
         Ok((text_file::decode(bytes).map_err(unreadable)?, room))
@@ -85,6 +84,13 @@ fn unreadable(fault: TextFileError) -> Status {
     Status::invalid_argument(format!("the body: {fault}"))
 }
 
+/// Some libraries declare Latin-1 whatever they send, and a wrong conversion would change payloads. UTF-16 has NUL bytes, Windows-1252 has
+/// characters from 0x80 to 0x9F, and UTF-8 has sequences of several bytes, even if one of them is cut.
+fn can_only_be_latin_1(bytes: &[u8]) -> bool {
+    !bytes.iter().any(|byte| matches!(byte, 0 | 0x80..=0x9f))
+        && bytes.utf8_chunks().all(|chunk| chunk.valid().is_ascii())
+}
+
 fn declares_latin_1(headers: &HeaderMap) -> bool {
     let kind = super::own_page::text(headers, CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
     let charset = kind.split(';').find_map(|part| part.trim().strip_prefix("charset="));
@@ -115,5 +121,8 @@ mod tests {
             assert_eq!(read(latin, bytes).await.as_deref(), Some("ä\r\n"), "{bytes:?}");
         }
         assert_eq!(read("application/json", b"\xe4").await, None);
+        for unclear in [&b"5 \x80"[..], b"\xc3\xa4 and a cut \xc3"] {
+            assert_eq!(read(latin, unclear).await, None, "{unclear:?}");
+        }
     }
 }
