@@ -69,6 +69,23 @@ fn drops_from_a_full_queue_raise_an_alarm_but_the_node_stays_ready() -> Result<(
 }
 
 #[test]
+fn history_has_a_node_that_was_declared_down_for_a_moment() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start_with(ClusterOptions::default()).await?;
+        let leader = cluster.leader().await?;
+        let follower = (leader + 1) % 3;
+        cluster.pause(follower).await?;
+        cluster.metric_becomes(leader, "quartet_nodes_declared_down_total", 1).await?;
+        cluster.go_on(follower)?;
+        let cause = format!("node-{} was declared down", follower + 1);
+        until("the history has it", || async {
+            Ok(cluster.command(&["status", "--history"]).await?.says(&[&cause]).is_ok())
+        })
+        .await
+    })
+}
+
+#[test]
 fn node_above_its_memory_threshold_raises_alarms_and_is_not_ready() -> Result<()> {
     story(LIMIT, async {
         let cluster = one_node("[limits]\nmemory_mark = \"1 MiB\"\n").await?;

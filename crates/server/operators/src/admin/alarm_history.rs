@@ -4,12 +4,13 @@
 //! their histories. So the history outlives any node, as long as another one runs.
 
 use std::cmp::Reverse;
+use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_admin::Perform;
 use quartet_admin::alarms::{AlarmList, AlarmRecord, AlarmsHere, KeptAlarms, ListAlarms, Severity};
-use quartet_admin::members::records::{self, NOT_SERVING, RESTARTED, without_echoes};
+use quartet_admin::members::records::{self, NODE_DOWN, NOT_SERVING, RESTARTED, without_echoes};
 use quartet_admin::members::{self, Health, further_advice};
 use quartet_replica::{Serving, tick, wall_clock};
 use tonic::Status;
@@ -83,6 +84,21 @@ impl Service {
         self.handle.alarms.history.lock().add(all, now);
     }
 
+    /// A node can be declared down, which publishes the wills of its clients, and be back between two surveys. Only it knows that for sure.
+    fn note_being_declared_down(&self, boots_ended: &mut u64) {
+        let (status, now) = (self.replica().status(), wall_clock().0);
+        if replace(boots_ended, status.counters.boots_ended) < *boots_ended
+            && status.serving != Serving::Stopping
+        {
+            let cause = format!("{} was declared down, and its clients counted as disconnected", status.name);
+            self.handle
+                .alarms
+                .history
+                .lock()
+                .add([records::of_node(NODE_DOWN, &status.name, cause, now)], now);
+        }
+    }
+
     /// A restart may be too quick for any other node to notice.
     fn note_restart(&self, name: &str) {
         let now = wall_clock().0;
@@ -105,9 +121,11 @@ pub async fn keep(service: Arc<Service>) {
         service.note_restart(&status.name);
     }
     let own = async {
+        let mut boots_ended = status.counters.boots_ended;
         loop {
             tick(LOOK).await;
             service.note_own_alarms();
+            service.note_being_declared_down(&mut boots_ended);
         }
     };
     let others = async {
