@@ -96,8 +96,9 @@ run({
     await tab.row("node-2", /MiB of .*iB/);
     await tab.row("Link hook");
     await tab.isUsable();
-    await quartet("link skip hook --force");
     await tab.follow("hook");
+    await tab.press("Skip");
+    await tab.confirm("Skip");
     await tab.sees(/Filtered out0.*1 dead letter/s);
     await tab.row("orders/7", "17", "skipped");
     await tab.isUsable();

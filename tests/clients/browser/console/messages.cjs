@@ -113,6 +113,11 @@ const steps = {
     await tab.follow("Settings");
     await tab.page.goBack();
     await tab.page.locator("button:focus", { hasText: "long" }).waitFor();
+    await tab.page.keyboard.press("ArrowUp");
+    await tab.page.goForward();
+    await tab.button("long").waitFor({ state: "detached" });
+    await tab.page.goBack();
+    await tab.page.locator("button:focus", { hasText: "a/" }).waitFor();
     for (const path of ["last?topic=secret/orders", "counts"]) assert.doesNotMatch(await asGuest(`topics/${path}`), /base64|"secret"/);
   },
 

@@ -15,7 +15,8 @@ import { describe } from "./links.js";
  * @typedef {{ total: number, messages?: Letter[] }} Page
  */
 
-const ABOUT_RETRY = "They are queued again, oldest first, behind the messages that wait. What fails again becomes a dead letter again.";
+const ABOUT_RETRY =
+  "They are queued again, oldest first, behind the messages that wait. What fails again waits until another message succeeds, or you skip it.";
 
 const published = (/** @type {Letter} */ letter) => date(new Date(letter.time).toISOString().replace(/\.\d+/, ""), null);
 

@@ -60,6 +60,8 @@ function actions(link) {
       class: method === "DELETE" && "danger",
     });
   };
+  const act = () => planned("POST", `links/${link.name}/skip`);
+  const skip = () => ask({ title: `Skip a message of the link ${link.name}`, about: "The oldest one becomes a dead letter.", verb: "Skip", act });
   const waiting = count(link.waiting_messages, "waiting message");
   return h(
     "div.row.pager",
@@ -67,6 +69,7 @@ function actions(link) {
     link.state === "paused"
       ? action("Resume", "POST", "/resume", `It continues with ${waiting}.`)
       : action("Pause", "POST", "/pause", "Its messages wait, within the limits of its queue."),
+    link.state === "failing" && link.waiting_messages > 0 && button("Skip", skip),
     link.last_loss && action("Dismiss", "POST", "/dismiss", "The link's losses are cleared from the status. Nothing is sent again."),
     action("Remove", "DELETE", "", `This drops ${waiting}. Nothing at its target is changed.`),
   );

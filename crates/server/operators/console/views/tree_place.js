@@ -41,7 +41,7 @@ export function followArrowKeys(region) {
 export const keptPlace = () => history.state?.tree;
 
 /**
- * Notes the place after each click, since any may lead to another view.
+ * Notes the place after each click and key, since any may lead to another view.
  * @param {Map<string, number>} open
  * @param {AbortSignal} signal
  */
@@ -51,7 +51,8 @@ export function keepPlace(open, signal) {
     const row = (target instanceof Element && target.closest("tr")?.dataset.key) || keptPlace()?.row;
     history.replaceState({ tree: { open: [...open], row, scroll: scrollY } }, "");
   }
-  addEventListener("click", note, { signal });
+  // Not at each move of the focus: Safari limits how often the history may change, and a held key repeats.
+  for (const kind of ["click", "keyup"]) addEventListener(kind, note, { signal });
 }
 
 /**
