@@ -20,7 +20,13 @@ pub(crate) fn describe(address: SocketAddr) -> String {
             address.port()
         );
     }
-    match listening_inode(address).and_then(process_with) {
+    let Some(inode) = listening_inode(address) else {
+        return format!(
+            "by a socket that does not listen, such as an outgoing connection (`ss -anp sport = :{}` names it)",
+            address.port()
+        );
+    };
+    match process_with(inode) {
         Some((pid, name)) => format!("by {name} (pid {pid})"),
         None => "by a process of another user (another broker, mosquitto perhaps?)".to_owned(),
     }
