@@ -83,6 +83,9 @@ impl SimulatedClient {
         history: &mut ClientHistory,
     ) {
         (self.socket, self.opened) = (Some(socket.id), step);
+        for earlier in history.collected.iter_mut().filter(|one| one.client == self.index) {
+            earlier.reopened.get_or_insert(step);
+        }
         self.connected = false;
         // Clean Start is repeated until a CONNACK answers it. Otherwise the old session would keep identifiers that the client has
         // forgotten.
@@ -255,6 +258,7 @@ impl SimulatedClient {
                     step,
                     packet_id,
                     released: None,
+                    reopened: None,
                 }));
                 self.to_write.extend(received.answer);
             }

@@ -64,6 +64,8 @@ pub(crate) struct Collected {
     /// The packet identifier of the delivery. At QoS 2, `released` is the step at which its PUBREL arrived.
     pub(crate) packet_id: Option<u16>,
     pub(crate) released: Option<u64>,
+    /// The step at which the client opened its next connection.
+    pub(crate) reopened: Option<u64>,
 }
 
 impl Role {
@@ -159,6 +161,7 @@ impl RunOptions {
             // The dead-letter topic starts with `$`, so that the filter of the simulated link does not match it.
             dead_letters: "$x/dead".try_into().ok().filter(|_| !keeps_failed_jobs),
         };
+        self.jobs_time_out = queue.timeout != u32::MAX;
         let maximum = if random.chance(40) { random.between(40, 400) as u64 } else { u64::MAX };
         [
             ("all", stream(&["t/#"], maximum)),

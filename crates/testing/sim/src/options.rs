@@ -250,6 +250,8 @@ pub(crate) struct RunOptions {
     pub(crate) keeps: bool,
     /// The run has streams, a work queue and delayed messages.
     pub(crate) has_collectors: bool,
+    /// Whether the work queue has a time-out.
+    pub(crate) jobs_time_out: bool,
     /// The options of the simulated Raft. `None` if the run uses the ideal log, which commits each entry at once.
     pub(crate) raft: Option<RaftOptions>,
 }
@@ -386,6 +388,7 @@ impl RunOptions {
             alike,
             keeps,
             has_collectors: false,
+            jobs_time_out: false,
             raft,
         }
     }

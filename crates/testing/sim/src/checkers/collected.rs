@@ -136,8 +136,14 @@ impl Run<'_> {
                     && !history.taken_jobs.contains(&(job.message, JobAction::Retry));
                 let both_once =
                     self.comes_once(job.message, disposition) && self.comes_once(earlier.message, other);
+                // A job is in doubt if its worker has reconnected, and then counts as done at its time-out (docs/queues.md).
+                let may_be_in_doubt = self.cluster.options.jobs_time_out
+                    && earlier.reopened.is_some_and(|step| step < job.step);
                 let wrong = match () {
-                    () if is_taken && earlier.released.is_none_or(|released| released > job.step) => {
+                    () if is_taken
+                        && !may_be_in_doubt
+                        && earlier.released.is_none_or(|released| released > job.step) =>
+                    {
                         "a key has one worker at a time"
                     }
                     () if is_taken && both_once && earlier.message == job.message => {
