@@ -23,6 +23,7 @@ use quartet_replica_core::{
     DRAIN_TIMEOUT, Failure, HandOverReason, Input, Member, Output, Serving, Sickness,
 };
 use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
 
 use self::leader_log::LeaderLog;
 use self::return_log::ReturnLog;
@@ -54,6 +55,8 @@ struct Work<'a> {
     answers: FuturesUnordered<BoxFuture<'a, Result<Input<'static>, Error>>>,
     /// The stream of proposals to the leader: the sender for its messages, and the running RPC.
     stream: Option<(mpsc::Sender<proto::ProposeRequest>, BoxFuture<'a, tonic::Status>)>,
+    /// Keeps this node out of elections after it has given way. A further attempt replaces it, or the first would end that time early.
+    giving_way: Option<AbortOnDropHandle<()>>,
 }
 
 impl Driver {
@@ -186,10 +189,9 @@ impl Driver {
                     formed.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
                 }
                 if reason != HandOverReason::Outranked {
-                    tokio::spawn(calls::give_way(
-                        Arc::clone(&self.formed),
-                        (reason == HandOverReason::Stuck).then_some(to),
-                    ));
+                    let successor = (reason == HandOverReason::Stuck).then_some(to);
+                    let task = tokio::spawn(calls::give_way(Arc::clone(&self.formed), successor));
+                    work.giving_way = Some(AbortOnDropHandle::new(task));
                 }
             }
             Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(stopped)?,

@@ -19,6 +19,9 @@ const ALL_HEARD_BEATS: u32 = 2;
 /// The beats (seconds, by default) between two attempts to transfer the leadership. Attempts are rare because each blocks commits.
 const RETRY_BEATS: u32 = 30;
 
+/// The same for a stuck leader, which commits nothing anyway. Its request to the successor can be lost on the lines that make it stuck.
+const STUCK_RETRY_BEATS: u32 = 5;
+
 /// A node in the preferred site gets the leadership after it has been healthy for this many beats (seconds, by default).
 const STABLE_BEATS: u32 = 5;
 
@@ -76,6 +79,8 @@ pub(crate) struct Voters {
     served: Since,
     has_served: bool,
     next_attempt: Moment,
+    /// The successor of the last attempt, which has not taken over.
+    asked: Option<NodeId>,
 }
 
 impl Voters {
@@ -154,7 +159,7 @@ impl Voters {
             // This node's delays may have been the fault of the leader before it, which must then not get the leadership back.
             let is_sick = sickness
                 .is_some_and(|why| !(best.declines_lead && matches!(why, Sickness::Slow | Sickness::CutOff)));
-            Some(Output::HandOver(
+            Some((
                 to,
                 match () {
                     () if self.is_majority(
@@ -174,11 +179,13 @@ impl Voters {
                 },
             ))
         });
-        let transfer = transfer.or_else(|| {
-            self.successor_if_stuck(beat, leader, local).map(|to| Output::HandOver(to, HandOverReason::Stuck))
-        });
+        let transfer = transfer
+            .or_else(|| self.successor_if_stuck(beat, leader, local).map(|to| (to, HandOverReason::Stuck)));
         let is_due = self.transfer.update(transfer.is_some(), now) >= Some(beat) && self.next_attempt <= now;
-        transfer.filter(|_| is_due).inspect(|_| self.next_attempt = now + beat * RETRY_BEATS)
+        let (to, reason) = transfer.filter(|_| is_due)?;
+        let pause = if reason == HandOverReason::Stuck { STUCK_RETRY_BEATS } else { RETRY_BEATS };
+        (self.next_attempt, self.asked) = (now + beat * pause, Some(to));
+        Some(Output::HandOver(to, reason))
     }
 
     /// A voter that might do better, if this leader serves no majority. That happens when its lines lose only large packets, for example.
@@ -193,7 +200,10 @@ impl Voters {
         let syncs = |vitals: &Vitals| vitals.syncing_for.is_some_and(|time| time < beat / 2);
         let may_sync = self.all.iter().filter(|(_, vitals)| vitals.as_ref().is_none_or(syncs));
         let hangs_alone = local.syncing_for >= Some(limit) && self.is_majority(may_sync.count());
-        let may_elect = hangs_alone || self.is_majority(self.without(leader).count());
+        // A silent voter may be cut off only from this leader, and elect the next. If it is dead, the election is in vain. So only a leader
+        // that has served tries that, and does not again after its re-election.
+        let voting = if self.has_served { self.all.len() - 1 } else { self.without(leader).count() };
+        let may_elect = hangs_alone || self.is_majority(voting);
         // The delays that a new leader finds are the fault of the one before it.
         if !is_stuck || !may_elect || !self.has_heard_all {
             return None;
@@ -208,7 +218,9 @@ impl Voters {
         }
         fit()
             .filter(|(_, vitals)| self.has_served || !vitals.declines_lead)
-            .min_by_key(|(node, vitals)| (vitals.declines_lead, is_idle(vitals), self.rank(*node)))
+            .min_by_key(|(node, vitals)| {
+                (vitals.declines_lead, self.asked == Some(*node), is_idle(vitals), self.rank(*node))
+            })
             .map(|(node, _)| node)
     }
 
@@ -337,6 +349,24 @@ mod tests {
             })
         };
         assert_eq!([0, 1, 2].map(gives_way), [false, false, true]);
+    }
+
+    /// When and to whom node 0 gives way in 25 s, if its entries reach nobody from the tenth second on.
+    fn attempts(followers: [Option<Vitals>; 2]) -> Vec<(u32, Output)> {
+        let mut voters = Voters::default();
+        Vec::from_iter((0..25_u32).filter_map(|second| {
+            let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(10), 0));
+            voters.update(now, BEAT, (0..).map(NodeId).zip([local].into_iter().chain(followers)).collect());
+            let health = LeaderHealth { vitals: local?, ..LeaderHealth::default() };
+            Some((second, voters.hand_over(now, BEAT, NodeId(0), health)?))
+        }))
+    }
+
+    #[test]
+    fn stuck_leader_soon_asks_again_and_counts_on_a_silent_voter() {
+        let to = |node| Output::HandOver(NodeId(node), HandOverReason::Stuck);
+        assert_eq!(attempts([fit(0, 0), fit(0, 0)]), [(16, to(1)), (21, to(2))]);
+        assert_eq!(attempts([None, fit(0, 0)]), [(16, to(2)), (21, to(2))]);
     }
 
     #[test]

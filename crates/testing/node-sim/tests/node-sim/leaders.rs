@@ -35,6 +35,35 @@ fn leader_gives_way_if_one_follower_gets_no_entries_and_the_other_cannot_propose
 }
 
 #[test]
+fn leader_gives_way_if_it_misses_one_follower_and_the_other_gets_no_entries() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, a, b] = cluster.roles();
+        cluster.run_for(5 * SECOND);
+        cluster.inject(Fault::Lines(vec![(leader, a)], Line::CUT));
+        cluster.inject(Fault::Lines(vec![(leader, b)], WRONG_MTU));
+        cluster.run_for(25 * SECOND);
+        assert!(cluster.node(a).is_ready() && cluster.node(b).is_ready());
+        cluster.judge();
+    });
+}
+
+/// The leader cannot tell this from the case above, and gives way in vain.
+#[test]
+fn two_nodes_with_a_thin_line_change_their_leader_once_at_most() {
+    process::test(2, || {
+        let mut cluster = loaded(3);
+        let [leader, dead, b] = cluster.roles();
+        cluster.run_for(5 * SECOND);
+        cluster.inject(Fault::Kill(dead));
+        cluster.inject(Fault::Lines(both_ways(&[leader], &[b]), WRONG_MTU));
+        cluster.run_for(60 * SECOND);
+        assert!(log::said("handing the leadership").len() <= 1);
+        cluster.judge();
+    });
+}
+
+#[test]
 fn stuck_leader_gives_way_to_a_node_in_quarantine_if_the_other_has_failed_as_leader() {
     process::test(2, || {
         let mut cluster = loaded(3);
