@@ -48,7 +48,8 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
     let scopes = section.key("scopes", Restart, "The scopes to ask for, besides `openid`.")
         .or(vec!["profile".to_owned(), "email".to_owned()]);
     let name_claim = section.key("name_claim", Restart,
-        "The claim with a person's name. If it is missing, `email` counts, and then `sub`.").or("preferred_username".to_owned());
+        "The claim with a person's name. If it is missing, `email` counts unless it is unverified, and then `sub`.")
+        .or("preferred_username".to_owned());
     let role_claim = section.key("role_claim", Restart,
         "The claim with a person's roles or groups. Dots select nested claims.").or("groups".to_owned());
     let accepts_unverified_email = section.key("accept_unverified_email", Restart,

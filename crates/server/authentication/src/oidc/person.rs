@@ -68,10 +68,11 @@ impl PersonRules {
                 .filter(|text| (1..=LONGEST).contains(&text.len()) && !text.contains(char::is_control))
         };
         let subject = text("sub").ok_or("the ID token has no claim sub")?;
-        let (name, claim) =
-            (text(&self.name_claim).or_else(|| text("email")).unwrap_or(subject), &self.role_claim);
         let is_unverified = !claims["email"].is_null()
             && [VERIFIED, VERIFIED_BY_ENTRA].iter().any(|flag| is_false(&claims[flag]));
+        // The ACL and the audit trail use the name, so an address that anybody can claim does not stand in for it.
+        let address = text("email").filter(|_| !is_unverified || self.accepts_unverified_email);
+        let (name, claim) = (text(&self.name_claim).or(address).unwrap_or(subject), &self.role_claim);
         let is_cognito = claims["cognito:username"].is_string() && claim != "email";
         let grants =
             |values: &Value, one: &str| has(values, one) || (is_cognito && is_in_flat_list(values, one));
@@ -211,6 +212,15 @@ mod tests {
             by_email("sub", "email").person(&json!({ "sub": "x", "email": "a@b", "xms_edov": flag })).is_ok()
         };
         assert!(gets_in(true) && !gets_in(false));
+    }
+
+    #[test]
+    fn unverified_address_does_not_stand_in_for_a_missing_name() {
+        let name = |flag| {
+            let claims = json!({ "sub": "x", "email": "a@b", "email_verified": flag, "groups": "admins" });
+            by_email("preferred_username", "groups").person(&claims).expect("a role").name
+        };
+        assert_eq!([name(true), name(false)], ["a@b", "x"]);
     }
 
     #[test]
