@@ -293,7 +293,8 @@ mod tests {
     #[test]
     fn leader_that_serves_no_majority_gives_way_to_a_voter_that_has_not_failed_yet() {
         let successor = |all: [Option<Vitals>; 3]| {
-            lead(&all).0.successor_if_stuck(BEAT, NodeId(0), all[0]?).map(|node| node.0)
+            let before_first_attempt = Voters { asked: None, ..lead(&all).0 };
+            before_first_attempt.successor_if_stuck(BEAT, NodeId(0), all[0]?).map(|node| node.0)
         };
         let failed = fit(0, 0).map(|vitals| Vitals { declines_lead: true, ..vitals });
         assert_eq!(successor([fit(5, 0), failed, fit(0, 0)]), Some(2), "its entries reach nobody");
@@ -365,8 +366,8 @@ mod tests {
     #[test]
     fn stuck_leader_soon_asks_again_and_counts_on_a_silent_voter() {
         let to = |node| Output::HandOver(NodeId(node), HandOverReason::Stuck);
-        assert_eq!(attempts([fit(0, 0), fit(0, 0)]), [(16, to(1)), (21, to(2))]);
-        assert_eq!(attempts([None, fit(0, 0)]), [(16, to(2)), (21, to(2))]);
+        assert_eq!(attempts([fit(0, 0), fit(0, 0)]), [(15, to(1)), (20, to(2))]);
+        assert_eq!(attempts([None, fit(0, 0)]), [(15, to(2)), (20, to(2))]);
     }
 
     #[test]
