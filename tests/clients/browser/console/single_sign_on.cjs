@@ -55,7 +55,7 @@ const steps = {
       [{ claims: { nonce: undefined } }, /nonce/],
       [{ claims: { iss: "https://other.example.org" } }, /issuer/],
       [{ claims: { aud: "other" } }, /audience/],
-      [{ claims: { aud: ["quartet", "other"], azp: "other" } }, /audience/],
+      [{ claims: { aud: ["quartet", "other"], azp: "other" } }, /azp/],
       [{ claims: { exp: 1000 } }, /expired/],
       [{ keys: newKeys() }, /signature/],
       [{ header: { alg: "none" } }, /not signed/],
