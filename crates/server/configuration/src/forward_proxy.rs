@@ -62,7 +62,10 @@ impl Config {
         let from_environment = section.key("from_environment", Restart,
             "In place of `url`: whether the variables `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` count, also in small letters.").or(false);
         // The error for a missing file has its path, and goes to the log.
-        let is_login = |path: &PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().contains(&b':'));
+        let is_login = |path: &PathBuf| {
+            let written = path.strip_prefix(&reader.base).unwrap_or(path);
+            written.iter().next().is_some_and(|first| first.as_encoded_bytes().contains(&b':'))
+        };
         let proxies = match url {
             Some(_) if credentials.as_ref().is_some_and(is_login) => Err(format!(
                 "{CREDENTIALS} looks like a login, and must be a path; put USER:PASSWORD into a file without a colon in its name"

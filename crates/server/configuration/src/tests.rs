@@ -552,7 +552,7 @@ fn forward_proxy_is_off_by_default_and_a_login_in_its_url_is_not_repeated() {
     assert!(why.contains("forward_proxy.credentials dir/login"), "{why}");
     let why = read_over(GOOD, &[], &["forward_proxy.url=http://ann:sesame@p.test"]).expect_err("a login");
     assert!(why.contains("forward_proxy.credentials") && !why.contains("sesame"), "{why}");
-    let why = with(&section.replace("'login'", "'ann:sesame'"));
+    let why = with(&section.replace("'login'", "'ann:sesame/7'"));
     assert!(why.contains("must be a path") && !why.contains("sesame"), "{why}");
     assert!(with(&format!("{section}from_environment = true")).contains("excludes from_environment"));
 }
