@@ -53,15 +53,12 @@ export function describe(link) {
 }
 
 function actions(link) {
-  const title = (verb) => `${verb}${verb === "Dismiss" ? " the losses of" : ""} the link ${link.name}`;
-  const action = (verb, method, path, about) => {
-    const act = () => (method === "DELETE" ? planned : change)(method, `links/${link.name}${path}`, { query: { force: method === "DELETE" } });
-    return button(verb, () => ask({ title: title(verb), about, verb, act }), {
+  const action = (verb, method, path, about, { send = change, what = verb } = {}) => {
+    const act = () => send(method, `links/${link.name}${path}`, { query: { force: method === "DELETE" } });
+    return button(verb, () => ask({ title: `${what} the link ${link.name}`, about, verb, act }), {
       class: method === "DELETE" && "danger",
     });
   };
-  const act = () => planned("POST", `links/${link.name}/skip`);
-  const skip = () => ask({ title: `Skip a message of the link ${link.name}`, about: "The oldest one becomes a dead letter.", verb: "Skip", act });
   const waiting = count(link.waiting_messages, "waiting message");
   return h(
     "div.row.pager",
@@ -69,8 +66,12 @@ function actions(link) {
     link.state === "paused"
       ? action("Resume", "POST", "/resume", `It continues with ${waiting}.`)
       : action("Pause", "POST", "/pause", "Its messages wait, within the limits of its queue."),
-    link.state === "failing" && link.waiting_messages > 0 && button("Skip", skip),
-    link.last_loss && action("Dismiss", "POST", "/dismiss", "The link's losses are cleared from the status. Nothing is sent again."),
-    action("Remove", "DELETE", "", `This drops ${waiting}. Nothing at its target is changed.`),
+    link.state === "failing" && link.waiting_messages > 0 &&
+      action("Skip", "POST", "/skip", "The oldest one becomes a dead letter.", { send: planned, what: "Skip a message of" }),
+    link.last_loss &&
+      action("Dismiss", "POST", "/dismiss", "The link's losses are cleared from the status. Nothing is sent again.", {
+        what: "Dismiss the losses of",
+      }),
+    action("Remove", "DELETE", "", `This drops ${waiting}. Nothing at its target is changed.`, { send: planned }),
   );
 }
