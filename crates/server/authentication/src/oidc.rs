@@ -251,8 +251,7 @@ impl<'a> Provider<'a> {
     fn refusal(&self, mut why: String, claims: &Value, user_info: Option<NoUserInfo>) -> LoginError {
         let Config { people, scopes, .. } = self.config;
         let claim = &people.role_claim;
-        // A claim that the provider has left out for its length is not in the user info either.
-        if !people.misses_role_claim(claims) || claims["_claim_names"].get(claim).is_some() {
+        if !people.misses_role_claim(claims) || people.role_claim_is_too_long(claims) {
             return LoginError::Refused(why);
         }
         if let Some(NoUserInfo::Unknown(cause)) = user_info {

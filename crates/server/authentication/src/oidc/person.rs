@@ -51,6 +51,11 @@ impl PersonRules {
         find(claims, &self.role_claim).is_none()
     }
 
+    /// Whether the provider has left out the role claim for its length. The user info does not have it either then.
+    pub(super) fn role_claim_is_too_long(&self, claims: &Value) -> bool {
+        claims["_claim_names"].get(&self.role_claim).is_some()
+    }
+
     /// Whether only the user info can tell if the e-mail address may be used.
     pub(super) fn cannot_judge_email(&self, claims: &Value) -> bool {
         self.rests_on_email() && (claims["email"].is_null() || claims[VERIFIED].is_null())
@@ -88,7 +93,7 @@ impl PersonRules {
                 "the claim {claim} is {:.300}, and none of that is in write, read or users under [http.oidc]",
                 values.to_string()
             ),
-            None if claims["_claim_names"].get(claim).is_some() => format!(
+            None if self.role_claim_is_too_long(claims) => format!(
                 "the provider leaves out the claim {claim} since it is too long; use app roles, or send only the groups of this application"
             ),
             None => format!(
