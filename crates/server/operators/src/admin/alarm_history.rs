@@ -4,7 +4,6 @@
 //! their histories. So the history outlives any node, as long as another one runs.
 
 use std::cmp::Reverse;
-use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,18 +84,10 @@ impl Service {
     }
 
     /// A node can be declared down, which publishes the wills of its clients, and be back between two surveys. Only it knows that for sure.
-    fn note_being_declared_down(&self, boots_ended: &mut u64) {
-        let (status, now) = (self.replica().status(), wall_clock().0);
-        if replace(boots_ended, status.counters.boots_ended) < *boots_ended
-            && status.serving != Serving::Stopping
-        {
-            let cause = format!("{} was declared down, and its clients counted as disconnected", status.name);
-            self.handle
-                .alarms
-                .history
-                .lock()
-                .add([records::of_node(NODE_DOWN, &status.name, cause, now)], now);
-        }
+    fn note_being_declared_down(&self, name: &str) {
+        let cause = format!("{name} was declared down, and its clients counted as disconnected");
+        let now = wall_clock().0;
+        self.handle.alarms.history.lock().add([records::of_node(NODE_DOWN, name, cause, now)], now);
     }
 
     /// A restart may be too quick for any other node to notice.
@@ -125,7 +116,11 @@ pub async fn keep(service: Arc<Service>) {
         loop {
             tick(LOOK).await;
             service.note_own_alarms();
-            service.note_being_declared_down(&mut boots_ended);
+            let status = service.replica().status();
+            if status.counters.boots_ended > boots_ended && status.serving != Serving::Stopping {
+                service.note_being_declared_down(&status.name);
+            }
+            boots_ended = status.counters.boots_ended;
         }
     };
     let others = async {
