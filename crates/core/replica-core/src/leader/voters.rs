@@ -331,32 +331,16 @@ mod tests {
 
     #[test]
     fn only_a_leader_that_has_served_gives_way_to_a_voter_that_has_failed() {
-        let gives_way = |stuck_from: u32| {
-            let (mut voters, failed) =
-                (Voters::default(), fit(0, 0).map(|vitals| Vitals { declines_lead: true, ..vitals }));
-            (0..30_u32).any(|second| {
-                let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(stuck_from), 0));
-                voters.update(now, BEAT, (0..).map(NodeId).zip([local, failed, failed]).collect());
-                local
-                    .and_then(|vitals| {
-                        voters.hand_over(
-                            now,
-                            BEAT,
-                            NodeId(0),
-                            LeaderHealth { vitals, ..LeaderHealth::default() },
-                        )
-                    })
-                    .is_some()
-            })
-        };
+        let failed = fit(0, 0).map(|vitals| Vitals { declines_lead: true, ..vitals });
+        let gives_way = |stuck_from: u32| !attempts(stuck_from..30, [failed, failed]).is_empty();
         assert_eq!([0, 1, 2].map(gives_way), [false, false, true]);
     }
 
-    /// When and to whom node 0 gives way in 25 s, if its entries reach nobody from the tenth second on.
-    fn attempts(followers: [Option<Vitals>; 2]) -> Vec<(u32, Output)> {
+    /// When and to whom node 0 gives way if its entries reach nobody in the seconds `stuck`.
+    fn attempts(stuck: core::ops::Range<u32>, followers: [Option<Vitals>; 2]) -> Vec<(u32, Output)> {
         let mut voters = Voters::default();
-        Vec::from_iter((0..25_u32).filter_map(|second| {
-            let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(10), 0));
+        Vec::from_iter((0..stuck.end).filter_map(|second| {
+            let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(stuck.start), 0));
             voters.update(now, BEAT, (0..).map(NodeId).zip([local].into_iter().chain(followers)).collect());
             let health = LeaderHealth { vitals: local?, ..LeaderHealth::default() };
             Some((second, voters.hand_over(now, BEAT, NodeId(0), health)?))
@@ -366,8 +350,8 @@ mod tests {
     #[test]
     fn stuck_leader_soon_asks_again_and_counts_on_a_silent_voter() {
         let to = |node| Output::HandOver(NodeId(node), HandOverReason::Stuck);
-        assert_eq!(attempts([fit(0, 0), fit(0, 0)]), [(15, to(1)), (20, to(2))]);
-        assert_eq!(attempts([None, fit(0, 0)]), [(15, to(2)), (20, to(2))]);
+        assert_eq!(attempts(10..25, [fit(0, 0), fit(0, 0)]), [(15, to(1)), (20, to(2))]);
+        assert_eq!(attempts(10..25, [None, fit(0, 0)]), [(15, to(2)), (20, to(2))]);
     }
 
     #[test]
