@@ -102,7 +102,7 @@ impl Node {
         let (stop, stopped) = oneshot::channel();
         let handle = Arc::new(OnceLock::new());
         let given = Arc::clone(&handle);
-        let running = tokio::spawn(async move {
+        let mut running = tokio::spawn(async move {
             let services = move |handle: Handle| {
                 given.set(handle).ok();
                 Services::default()
@@ -114,7 +114,7 @@ impl Node {
         });
         let handle = timeout(PATIENCE, async {
             while handle.get().is_none() {
-                assert!(!running.is_finished(), "the node ended at its start");
+                assert!(!running.is_finished(), "the node ended at its start: {:?}", (&mut running).await);
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             handle.get().expect("just seen").clone()
