@@ -95,7 +95,7 @@ fn no_source_path_has_a_vague_name_such_as_util_or_misc() -> Result<()> {
 /// Each crate may depend only on the workspace crates that are listed for it here.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 34] = [
+    let allowed: [(&str, &[&str]); 35] = [
         ("host", &[]),
         (
             "node-sim",
@@ -105,6 +105,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("sparkplug", &["packet"]),
         ("egress", &[]),
         ("units", &[]),
+        ("test-ports", &[]),
         ("packet", &[]),
         ("acl", &["packet"]),
         ("broker", &["acl", "packet"]),

@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use quartet_test_ports::free_address as closed_port;
+
 use super::*;
 
 /// Longest wait for something that must happen.
@@ -35,11 +37,6 @@ async fn node_that_sends(name: &'static [u8]) -> SocketAddr {
     address
 }
 
-/// An address where nothing listens.
-async fn closed_port() -> SocketAddr {
-    listener().await.1
-}
-
 async fn read_all(address: SocketAddr) -> Vec<u8> {
     let mut client = TcpStream::connect(address).await.expect("the balancer accepts");
     let mut received = Vec::new();
@@ -61,7 +58,7 @@ async fn connections_are_distributed_round_robin() {
 
 #[tokio::test]
 async fn unreachable_node_is_skipped_without_disconnecting_the_client() {
-    let (balancer, address) = balancer(&[closed_port().await, node_that_sends(b"2").await]).await;
+    let (balancer, address) = balancer(&[closed_port(), node_that_sends(b"2").await]).await;
     for _ in 0..4 {
         assert_eq!(read_all(address).await, b"2");
     }
@@ -83,7 +80,7 @@ async fn a_node_that_does_not_serve_is_tried_last() {
 
 #[tokio::test]
 async fn client_is_disconnected_and_counted_when_no_node_is_reachable() {
-    let (balancer, address) = balancer(&[closed_port().await, closed_port().await]).await;
+    let (balancer, address) = balancer(&[closed_port(), closed_port()]).await;
     assert_eq!(read_all(address).await, b"");
     assert_eq!(balancer.counts.disconnected.load(Ordering::Relaxed), 1);
 }

@@ -9,6 +9,7 @@ use quartet_packet::{
     Connect, Decoder, DecoderRole, Packet, PacketId, PingReq, Publish, QoS, Subscribe, SubscriptionOptions,
     SubscriptionRequest, Topic, TopicFilter, UserProperties, Utf8String, Version, encode,
 };
+use quartet_test_ports::free_address;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -21,11 +22,6 @@ use quartet_edge::listener::{Listener, Protocol};
 
 /// The timeout for each step of a test: far longer than any step takes on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-fn free_address() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    listener.local_addr().expect("bound")
-}
 
 fn config(directory: &std::path::Path) -> NodeConfig {
     let cluster = free_address();

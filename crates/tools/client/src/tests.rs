@@ -58,11 +58,12 @@ impl ScriptedBroker {
 }
 
 async fn listen() -> (TcpListener, Options) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = quartet_test_ports::free_address();
+    let listener = TcpListener::bind(address).await.expect("a free port");
     let options = Options {
         login: Login::default(),
-        host: "127.0.0.1".to_owned(),
-        port: listener.local_addr().expect("bound").port(),
+        host: address.ip().to_string(),
+        port: address.port(),
         version: Version::V5,
         client_id: Utf8String::try_from("me").expect("an id"),
         keep_alive: Duration::from_secs(60),

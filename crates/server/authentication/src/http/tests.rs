@@ -148,7 +148,7 @@ async fn only_accepted_logins_are_cached_and_an_outage_follows_the_when_down_set
     assert!(http.cache.get(&key, later(61)).is_none());
 
     // Simulate a service that is down, with a port on which nothing listens.
-    let gone = TcpListener::bind("127.0.0.1:0").await.expect("a port").local_addr().expect("an address");
+    let gone = quartet_test_ports::free_address();
     let url = Url::read(&format!("http://{gone}")).expect("a url");
     for (when_down, expected) in [(WhenDown::Deny, Err(Some(0x88))), (WhenDown::Next, Err(None))] {
         let down =

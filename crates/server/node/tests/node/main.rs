@@ -3,7 +3,7 @@
 
 use std::alloc::System;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -165,8 +165,7 @@ fn idle_connections() -> [usize; 2] {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(identity.cert.der().clone()).expect("a root");
     let tls = Arc::new(rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth());
-    let ports = [(); 4].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let [plain, secured, cluster, http] = ports.map(|port| port.local_addr().expect("an address"));
+    let [plain, secured, cluster, http] = [(); 4].map(|()| quartet_test_ports::free_address());
     let text = format!(
         "[node]\nname = 'a'\ndata_dir = 'data'\n[cluster]\naddress = '{cluster}'\nseeds = ['a={cluster}']\n[http]\naddress = '{http}'\n\
          [storage]\ndisk_reserve = '1 MiB'\n[[listener]]\naddress = '{plain}'\nanonymous = 'allow'\n\

@@ -214,8 +214,8 @@ mod tests {
 
     #[tokio::test]
     async fn leader_counts_as_gone_only_if_its_address_refuses_connections() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = listener.local_addr().expect("its address").to_string();
+        let address = quartet_test_ports::free_address().to_string();
+        let listener = tokio::net::TcpListener::bind(&address).await.expect("a free port");
         assert!(!refuses(&address).await, "somebody listens");
         drop(listener);
         assert!(refuses(&address).await, "nobody does");

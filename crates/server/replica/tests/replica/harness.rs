@@ -1,10 +1,8 @@
 //! Runs clusters of replicas in one process, over loopback and in temporary directories, with clients that send commands.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -178,22 +176,14 @@ impl Cluster {
 
     /// Prepares a cluster of `size` nodes without starting any of them.
     pub fn stopped(size: usize, change: impl Fn(&mut Config) + 'static) -> Self {
-        // Derive a loopback address from the process id. On 127.0.0.1, another process could take a node's port while that node is down.
-        let [_, high, middle, low] = std::process::id().to_be_bytes();
-        let own = Ipv4Addr::new(127, 128 + high, middle, low);
-        // Count ports up, so that no two tests in this process get the same one. The kernel's ephemeral ports are all higher.
-        static NEXT_PORT: AtomicU16 = AtomicU16::new(24_000);
-        let next = |_| std::net::TcpListener::bind((own, NEXT_PORT.fetch_add(1, Ordering::Relaxed))).ok();
-        let free = || (0..100).find_map(next).expect("a free port among a hundred");
-        let held: Vec<_> = (0..size).map(|_| free()).collect();
-        let seed = |(at, listener): (usize, &std::net::TcpListener)| Seed {
-            name: format!("node-{}", at + 1),
-            peer_address: listener.local_addr().unwrap().to_string(),
+        let seed = |number: usize| Seed {
+            name: format!("node-{number}"),
+            peer_address: quartet_test_ports::free_address().to_string(),
             client_address: String::new(),
         };
         Self {
             dirs: (0..size).map(|_| TempDir::new().unwrap()).collect(),
-            seeds: held.iter().enumerate().map(seed).collect(),
+            seeds: (1..=size).map(seed).collect(),
             change: Box::new(change),
             nodes: (0..size).map(|_| None).collect(),
         }

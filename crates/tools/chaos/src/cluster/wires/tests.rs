@@ -1,5 +1,7 @@
 //! Tests the fault-injecting proxy between two sockets of the test process, which acts as both node 1 and node 2.
 
+use quartet_test_ports::free_address;
+
 use super::*;
 
 /// The timeout for bytes that are expected to arrive.
@@ -14,16 +16,11 @@ struct TwoNodes {
     processes: Processes,
 }
 
-async fn free() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    listener.local_addr().expect("bound")
-}
-
 impl TwoNodes {
     async fn new() -> Self {
         let node = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = node.local_addr().expect("bound");
-        let proxies = [free().await, free().await];
+        let proxies = [free_address(), free_address()];
         // Both nodes get the test's process id. The proxy picks the first match, so all connections appear to come from node 1.
         let own = Some(std::process::id());
         let processes = Processes::new(vec![own, own]);

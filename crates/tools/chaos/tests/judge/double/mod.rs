@@ -87,7 +87,7 @@ impl BrokerDouble {
         let state = Arc::new(Mutex::new(State::new(bug)));
         let mut all = Vec::new();
         for number in 0..nodes {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+            let listener = TcpListener::bind(quartet_test_ports::free_address()).await.expect("a free port");
             let address = listener.local_addr().expect("bound");
             let alive = watch::Sender::new(true);
             tokio::spawn(serve(listener, Arc::clone(&state), number, alive.subscribe()));
