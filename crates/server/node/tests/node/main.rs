@@ -156,7 +156,8 @@ fn until(condition: impl Fn() -> bool) {
 /// Measures the heap bytes of an idle connection, first without TLS and then with TLS.
 fn idle_connections() -> [usize; 2] {
     let directory = tempfile::tempdir().expect("a directory");
-    let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+    let [plain, secured, cluster, http] = [(); 4].map(|()| quartet_test_ports::free_address());
+    let identity = rcgen::generate_simple_self_signed([secured.ip().to_string()]).expect("a certificate");
     for (name, text) in
         [("node.pem", identity.cert.pem()), ("node.key", identity.signing_key.serialize_pem())]
     {
@@ -165,7 +166,6 @@ fn idle_connections() -> [usize; 2] {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(identity.cert.der().clone()).expect("a root");
     let tls = Arc::new(rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth());
-    let [plain, secured, cluster, http] = [(); 4].map(|()| quartet_test_ports::free_address());
     let text = format!(
         "[node]\nname = 'a'\ndata_dir = 'data'\n[cluster]\naddress = '{cluster}'\nseeds = ['a={cluster}']\n[http]\naddress = '{http}'\n\
          [storage]\ndisk_reserve = '1 MiB'\n[[listener]]\naddress = '{plain}'\nanonymous = 'allow'\n\
