@@ -89,8 +89,14 @@ fn tenant_that_holds_all_open_requests_or_bodies_does_not_shut_out_another() -> 
                     plant.cluster.metric_becomes(0, OPEN_REQUESTS, stalled.len() as u32).await?;
                 }
             }
+            let stalled = tokio::sync::Mutex::new(stalled);
             until("the first tenant has filled the node", || async {
-                Ok(publish(plant, 0, &hosting.basic(0), &key, message.clone()).await?.starts_with("429"))
+                let told = publish(plant, 0, &hosting.basic(0), &key, message.clone()).await?;
+                if !told.starts_with("429") {
+                    // This probe may have taken the last bytes from a body that was still arriving. Replace that refused request.
+                    stalled.lock().await.push(stall(&hosting, bytes).await?);
+                }
+                Ok(told.starts_with("429"))
             })
             .await?;
             let told = publish(plant, 0, &hosting.basic(1), &key, message.clone()).await?;
