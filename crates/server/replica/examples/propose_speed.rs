@@ -237,17 +237,13 @@ async fn main() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let mut next = |default| arguments.next().unwrap_or(default);
     let (pairs, in_flight, payload, seconds) = (next(300), next(8), next(64), next(5));
-    let free: Vec<_> = (0..3).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    let seeds: Vec<Seed> = free
-        .iter()
-        .enumerate()
-        .map(|(at, listener)| Seed {
-            name: format!("node-{}", at + 1),
-            peer_address: listener.local_addr().unwrap().to_string(),
+    let seeds: Vec<Seed> = (1..=3)
+        .map(|number| Seed {
+            name: format!("node-{number}"),
+            peer_address: quartet_test_ports::free_address().to_string(),
             client_address: String::new(),
         })
         .collect();
-    drop(free);
     let dir = std::env::temp_dir().join(format!("propose-speed-{}", std::process::id()));
     let mut nodes = Vec::new();
     for seed in &seeds {
