@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use quartet_test_ports::free_address as closed_port;
+use quartet_test_ports::free_address;
 
 use super::*;
 
@@ -58,7 +58,7 @@ async fn connections_are_distributed_round_robin() {
 
 #[tokio::test]
 async fn unreachable_node_is_skipped_without_disconnecting_the_client() {
-    let (balancer, address) = balancer(&[closed_port(), node_that_sends(b"2").await]).await;
+    let (balancer, address) = balancer(&[free_address(), node_that_sends(b"2").await]).await;
     for _ in 0..4 {
         assert_eq!(read_all(address).await, b"2");
     }
@@ -80,7 +80,7 @@ async fn a_node_that_does_not_serve_is_tried_last() {
 
 #[tokio::test]
 async fn client_is_disconnected_and_counted_when_no_node_is_reachable() {
-    let (balancer, address) = balancer(&[closed_port(), closed_port()]).await;
+    let (balancer, address) = balancer(&[free_address(), free_address()]).await;
     assert_eq!(read_all(address).await, b"");
     assert_eq!(balancer.counts.disconnected.load(Ordering::Relaxed), 1);
 }
