@@ -27,7 +27,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: quartet:0.7.0
+              image: quartet:0.8.0
               workingDir: /etc/quartet/cluster
               command:
                 - sh
