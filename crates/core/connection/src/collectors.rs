@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use quartet_broker::{
-    Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
+    Capability, Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
 };
 use quartet_packet::{ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
 
@@ -24,15 +24,10 @@ impl Wish {
 }
 
 impl Connection {
-    /// Sets whether the cluster supports streams, work queues and delayed messages. An upgrade can enable them while clients are connected.
-    pub fn set_collects(&mut self, collects: bool) {
-        self.collects = collects;
-    }
-
     /// Normalizes a filter of a SUBSCRIBE, merging in stream options from the packet's User Properties. Returns a reason code if the
     /// request is invalid.
     pub(crate) fn wish(&self, filter: TopicFilter, properties: &UserProperties) -> Result<Wish, ReasonCode> {
-        if !self.collects {
+        if !self.facts.has(Capability::Collectors) {
             return Ok(Wish { filter, topics: None });
         }
         let invalid = ReasonCode::TopicFilterInvalid;
@@ -65,7 +60,7 @@ impl Connection {
 
     /// Converts a filter of an UNSUBSCRIBE to the form in which the broker has stored the subscription.
     pub(crate) fn unwished(&self, filter: &Utf8String) -> Utf8String {
-        let respelled = respelled(filter.as_str()).filter(|_| self.collects);
+        let respelled = respelled(filter.as_str()).filter(|_| self.facts.has(Capability::Collectors));
         let text: Utf8String =
             respelled.and_then(|text| text.try_into().ok()).unwrap_or_else(|| filter.clone());
         let stored =
@@ -75,7 +70,10 @@ impl Connection {
 
     /// Returns the topic on which a message to `$delayed/…` is eventually published. `None` if the message is not delayed.
     pub(crate) fn delayed_topic(&self, topic: &Topic) -> Option<Topic> {
-        (self.collects && topic.is_dollar()).then(|| Delay::of(topic)).flatten().map(|delay| delay.topic)
+        (self.facts.has(Capability::Collectors) && topic.is_dollar())
+            .then(|| Delay::of(topic))
+            .flatten()
+            .map(|delay| delay.topic)
     }
 }
 

@@ -34,7 +34,8 @@ use crate::tenancy::TenantClient;
 use crate::traffic::ConnectionTraffic;
 use crate::wind_down::WindDown;
 use crate::{
-    CONNECT_PATIENCE, Config, DisconnectReason, Error, Input, MonotonicTime, Output, Reading, StopReason,
+    CONNECT_PATIENCE, Config, DisconnectReason, Error, Input, MonotonicTime, NodeFacts, Output, Reading,
+    StopReason,
 };
 
 /// How long a socket without CONNECT stays open once the node begins to stop. That is enough for a new client to send its CONNECT, and
@@ -50,6 +51,7 @@ const SLOWEST_BYTE: Duration = Duration::from_millis(1);
 pub struct Connection {
     pub(crate) id: ConnectionId,
     pub(crate) config: Arc<Config>,
+    pub(crate) facts: NodeFacts,
     pub(crate) phase: Phase,
     pub(crate) presence: Presence,
     /// Why the socket is closed.
@@ -100,13 +102,6 @@ pub struct Connection {
     pub(crate) faults: Faults,
     /// Whether the refusal of a filter under `$SYS` has been reported.
     pub(crate) system_denied: bool,
-    /// Whether the cluster supports streams, work queues and delayed messages. Set by [`set_collects`](Self::set_collects).
-    pub(crate) collects: bool,
-    /// Whether the cluster can replicate the topic permissions of a client's credentials. Set by
-    /// [`set_replicates_grants`](Self::set_replicates_grants).
-    pub(crate) replicates_grants: bool,
-    /// Whether idempotency keys are enabled in the cluster. Set by [`set_uses_keys`](Self::set_uses_keys).
-    pub(crate) uses_keys: bool,
     /// Why the broker did not publish a message with an idempotency key. The next PUBACK or PUBREC reports it to the client.
     pub(crate) key_note: Option<quartet_broker::KeyRefusal>,
     pub(crate) refusals: Refusals,
@@ -130,6 +125,7 @@ impl Connection {
     ) -> Self {
         let mut connection = Self {
             id,
+            facts: NodeFacts::default(),
             phase: Phase::AwaitConnect { deadline: now.plus(config.connect_timeout), stopping: false },
             presence: Presence::default(),
             disconnect_reason: None,
@@ -164,9 +160,6 @@ impl Connection {
             traffic: ConnectionTraffic::default(),
             faults: Faults::default(),
             system_denied: false,
-            collects: true,
-            replicates_grants: true,
-            uses_keys: false,
             key_note: None,
             refusals: Refusals::default(),
             may_hold_packets: false,

@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use quartet_acl::{AccessList, Action, Subject};
-use quartet_broker::{AckKind, ConnectionCommand, DeniedBy, ServerPacket, SetGrants};
+use quartet_broker::{AckKind, Capability, ConnectionCommand, DeniedBy, ServerPacket, SetGrants};
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::phase::Phase;
@@ -31,12 +31,6 @@ impl CredentialLimits {
 }
 
 impl Connection {
-    /// Sets whether the cluster can replicate grants (the topics that credentials allow). An upgrade can enable this while clients are
-    /// connected.
-    pub fn set_replicates_grants(&mut self, replicates: bool) {
-        self.replicates_grants = replicates;
-    }
-
     /// Returns the ACL that comes with the client's credentials. It is unloaded if they allow all topics.
     #[must_use]
     pub fn grants(&self) -> &AccessList {
@@ -71,7 +65,7 @@ impl Connection {
 
     fn propose_grants(&mut self, outputs: &mut Vec<Output>) {
         if let Phase::Connected { session } = self.phase
-            && self.replicates_grants
+            && self.facts.has(Capability::Grants)
             && !core::mem::replace(&mut self.grants.is_proposed, true)
         {
             let set = SetGrants { connection: self.id, session, grants: self.grants.list.clone() };

@@ -39,11 +39,6 @@ fn split_once(topic: &Topic) -> Result<Option<(Utf8String, Topic)>, MalformedOnc
 }
 
 impl Connection {
-    /// Sets whether the cluster setting `idempotency_keys` is enabled.
-    pub fn set_uses_keys(&mut self, uses_keys: bool) {
-        self.uses_keys = uses_keys;
-    }
-
     /// Returns a message's idempotency key, and strips a `$once/KEY/` prefix from `topic`. An empty key property is ignored, because all
     /// such messages would count as duplicates.
     #[inline]
@@ -52,7 +47,7 @@ impl Connection {
         topic: &mut Topic,
         properties: &PublishProperties,
     ) -> Result<Option<Box<Utf8String>>, MalformedOnce> {
-        if !self.uses_keys || (!topic.is_dollar() && properties.is_empty()) {
+        if !self.facts.uses_keys || (!topic.is_dollar() && properties.is_empty()) {
             return Ok(None);
         }
         match split_once(topic)? {
@@ -69,7 +64,7 @@ impl Connection {
     /// Returns a copy of the CONNECT with `$once/KEY/` stripped from the will's topic, or `None` if there is no such prefix. The key is
     /// ignored, because a will is published only once anyway.
     pub(crate) fn without_key_of_will(&self, connect: &Connect) -> Option<Connect> {
-        let will = connect.will.as_ref().filter(|_| self.uses_keys)?;
+        let will = connect.will.as_ref().filter(|_| self.facts.uses_keys)?;
         let topic = without_key(&will.topic)?;
         Some(Connect { will: Some(Will { topic, ..will.clone() }), ..connect.clone() })
     }

@@ -224,7 +224,7 @@ impl Connection {
         // look that up, so the message is handed to it for routing.
         let (verdict, retains) = (
             PublishVerdict::Admit,
-            message.retain && (!self.pause.short_of_disk || message.payload.is_empty()),
+            message.retain && (!self.facts.is_short_of_disk || message.payload.is_empty()),
         );
         // Use the log if the message changes the state (retained or delayed), or if direct routing would overtake an unanswered command.
         if retains || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {

@@ -91,9 +91,6 @@ pub(crate) struct ReadPause {
     bytes: RateMeter,
     /// The time at which reading resumes. `None` if it is not paused.
     pub(crate) until: Option<MonotonicTime>,
-    /// Whether the cluster is short of disk space, so that messages that would be stored are refused.
-    pub(crate) short_of_disk: bool,
-    is_slowed: bool,
     /// After a message of an MQTT 3.x client hit a full queue, no further QoS 1 or 2 PUBLISH is read until this time.
     crowded_until: Option<MonotonicTime>,
 }
@@ -106,17 +103,6 @@ impl ReadPause {
 }
 
 impl Connection {
-    /// Sets whether the cluster is short of disk space; call it before passing bytes. While it is, messages that would be stored are
-    /// refused here, before they are written, or left unread if the client's version has no code for a refusal.
-    pub fn set_short_of_disk(&mut self, short: bool) {
-        self.pause.short_of_disk = short;
-    }
-
-    /// Sets whether a node is short of memory; call it before passing bytes. While one is, reading pauses after each message at QoS 1 or 2.
-    pub fn set_slowed(&mut self, is_slowed: bool) {
-        self.pause.is_slowed = is_slowed;
-    }
-
     /// Applies the publish rate to a packet of `size` bytes. Reading may pause after it.
     pub(crate) fn limit_rate(
         &mut self,
@@ -125,7 +111,8 @@ impl Connection {
         packet: &Packet,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
-        if self.pause.is_slowed && matches!(packet, Packet::Publish(publish) if publish.qos > QoS::AtMostOnce)
+        if self.facts.is_short_of_memory
+            && matches!(packet, Packet::Publish(publish) if publish.qos > QoS::AtMostOnce)
         {
             self.pause.until = Some(now.plus(SLOWED));
         }
@@ -191,7 +178,7 @@ impl Connection {
     /// reason code to reject it.
     fn waits_for_room(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
         self.pause.crowded_until = self.pause.crowded_until.filter(|until| now < *until);
-        let short = self.pause.short_of_disk.then(|| now.plus(RETRY));
+        let short = self.facts.is_short_of_disk.then(|| now.plus(RETRY));
         if self.is_v5() || !begins_handshake(buffer) {
             return false;
         }
@@ -222,7 +209,7 @@ impl Connection {
     /// that the broker can tell a resend from a new message.
     pub(crate) fn refuse_while_disk_is_short(&self, message: &mut Message, is_open: bool) -> PublishVerdict {
         let deletes = message.retain && message.payload.is_empty();
-        if !self.pause.short_of_disk || deletes || !self.is_v5() {
+        if !self.facts.is_short_of_disk || deletes || !self.is_v5() {
             return PublishVerdict::Admit;
         }
         if Delay::of(&message.topic).is_some_and(|delay| delay.cancels()) {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use quartet_broker::{Boot, ConnectionId, NodeId, Origin};
-use quartet_connection::MonotonicTime;
+use quartet_connection::{MonotonicTime, NodeFacts};
 use quartet_packet::Utf8String;
 use quartet_replica::{Replica, Serving};
 use tokio::sync::{Semaphore, watch};
@@ -180,6 +180,16 @@ impl ClientContext {
     /// (invariant 10).
     pub fn serves(&self) -> bool {
         self.serving.borrow().is_yes() && self.origin().is_some()
+    }
+
+    /// What connections must know about this node and its cluster now.
+    pub(crate) fn facts(&self) -> NodeFacts {
+        NodeFacts {
+            cluster_version: self.replica.cluster_version(),
+            uses_keys: self.replica.uses_keys(),
+            is_short_of_disk: self.disk.cluster_is_short(),
+            is_short_of_memory: self.memory.slows_publishers(),
+        }
     }
 
     /// An id for a client that sent none [MQTT-3.1.3-6]: 128 random bits are unique without asking other nodes.

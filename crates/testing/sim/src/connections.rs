@@ -11,7 +11,7 @@ use quartet_broker::{
     ServerPacket,
 };
 use quartet_connection::{
-    Config, ConnectRefusal, DisconnectReason, Input, MonotonicTime, Output, Reading, StopReason,
+    Config, ConnectRefusal, DisconnectReason, Input, MonotonicTime, NodeFacts, Output, Reading, StopReason,
 };
 use quartet_fuzz_support::memory::DrivenConnection;
 use quartet_packet::{ReasonCode, Utf8String, Version};
@@ -112,7 +112,8 @@ impl NodeProcess {
         let (id, config) = (self.connection_id(self.serials), Arc::clone(&self.connection_config));
         let mut driven = DrivenConnection::new(id, Utf8String::default(), config, BEGINNING);
         driven.connection.set_arrived_after(socket.arrived);
-        driven.connection.set_uses_keys(self.broker.settings().idempotency_keys);
+        let uses_keys = self.broker.settings().idempotency_keys;
+        driven.connection.set_facts(NodeFacts { uses_keys, ..NodeFacts::default() });
         let ClientPlan { version, takes_large, has_user, .. } = *plan;
         let connection = NodeConnection {
             socket: socket.id,

@@ -8,7 +8,7 @@ use quartet_acl::AccessList;
 use quartet_broker::{AckKind, ConnectionCommand, FilterRequest, Message, Principal, PublishVerdict};
 use quartet_connection::{
     AdmissionPolicy, AuthenticationResult, ClientCredentials, ClientIdentity, Config, DisconnectReason,
-    DropReason, Error, Input, Reading,
+    DropReason, Error, Input, NodeFacts, Reading,
 };
 use quartet_packet::{Auth, Connect, Packet, QoS, ReasonCode, Utf8String, Version, Will};
 
@@ -244,7 +244,8 @@ fn denied_message_is_returned_only_if_the_broker_knows_the_clients_permissions()
     let denied = Arc::new(Message { topic: topic("elsewhere"), ..(*message(b"1".to_vec())).clone() });
     pair.proposed.clear();
     for (packet_id, replicates) in [(1, false), (2, true), (3, true)] {
-        pair.connection.set_replicates_grants(replicates);
+        let cluster_version = quartet_broker::Capability::Grants.since() - u16::from(!replicates);
+        pair.connection.set_facts(NodeFacts { cluster_version, ..NodeFacts::default() });
         pair.deliver_message(delivery(1, packet_id), &denied);
     }
     let told = pair.proposed.iter().map(|command| match command {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::{ConnectionCommand, Publish, PublishVerdict, ServerPacket};
-use quartet_connection::{Config, DisconnectReason, Error, ExcessAction, PublishRate, Reading};
+use quartet_connection::{Config, DisconnectReason, Error, ExcessAction, NodeFacts, PublishRate, Reading};
 use quartet_packet::{Packet, PingReq, ReasonCode, Version};
 
 use crate::pair::{Pair, client, id, publish};
@@ -77,7 +77,7 @@ fn publisher_over_its_rate_is_disconnected_if_configured() {
 #[test]
 fn short_of_disk() {
     let mut pair = Pair::usual(Version::V5);
-    pair.connection.set_short_of_disk(true);
+    pair.connection.set_facts(NodeFacts { is_short_of_disk: true, ..NodeFacts::default() });
     pair.send(publish(2, 1, "t"));
     let [refused] = published(&pair)[..] else { panic!("{:?}", pair.proposed) };
     assert_eq!(refused.verdict, PublishVerdict::Refuse(ReasonCode::QuotaExceeded));
@@ -86,12 +86,12 @@ fn short_of_disk() {
     assert_eq!(pair.disconnect_reason, None);
 
     let mut pair = Pair::usual(Version::V3_1_1);
-    pair.connection.set_short_of_disk(true);
+    pair.connection.set_facts(NodeFacts { is_short_of_disk: true, ..NodeFacts::default() });
     pair.send(publish(0, 0, "t"));
     pair.send(publish(1, 1, "t"));
     pair.pass(Duration::from_secs(100));
     assert_eq!((pair.routed.len(), published(&pair).len(), pair.disconnect_reason), (1, 0, None));
-    pair.connection.set_short_of_disk(false);
+    pair.connection.set_facts(NodeFacts::default());
     pair.pass(Duration::from_secs(1));
     assert_eq!(published(&pair).len(), 1);
     assert_eq!(published(&pair)[0].verdict, PublishVerdict::Admit);
@@ -196,7 +196,7 @@ fn deferred_message_whose_resend_finds_room_is_proposed_before_its_pubrel_can_co
 #[test]
 fn publishers_are_slowed_while_a_node_is_short_of_memory() {
     let mut pair = Pair::usual(Version::V5);
-    pair.connection.set_slowed(true);
+    pair.connection.set_facts(NodeFacts { is_short_of_memory: true, ..NodeFacts::default() });
     (1..=20).for_each(|number| pair.send(publish(1, number, "t")));
     pair.pass(Duration::from_millis(95));
     assert_eq!(published(&pair).len(), 10);

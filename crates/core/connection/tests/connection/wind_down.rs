@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::{AckKind, ServerPacket};
-use quartet_connection::{Config, Input, StopReason};
+use quartet_connection::{Config, Input, NodeFacts, StopReason};
 use quartet_packet::{Connect, Disconnect, Packet, PubAck, PubComp, PubRec, PubRel, ReasonCode, Version};
 
 use crate::pair::{Pair, delivery, id, message, publish, text};
@@ -86,7 +86,7 @@ fn release_is_read_behind_a_publish_that_waits_for_disk() {
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.send(publish(2, 1, "t"));
     pair.deliver(ServerPacket::PubRec(id(1), ReasonCode::Success));
-    pair.connection.set_short_of_disk(true);
+    pair.connection.set_facts(NodeFacts { is_short_of_disk: true, ..NodeFacts::default() });
     pair.send(publish(2, 2, "t"));
     pair.send(Packet::PubRel(PubRel::new(id(1))));
     pair.input(Input::WindDown { timeout: 2 * SECOND, server_reference: None });

@@ -85,14 +85,14 @@ impl Task {
                 if let ServerPacket::ConnAck { session, .. } = &packet {
                     self.session = Some(*session);
                     // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
-                    self.follow_cluster_version();
+                    self.connection.set_facts(self.context.facts());
                 }
                 self.send_window.sent(&packet, message.as_ref().map_or(0, |message| message.size()), now);
                 self.publish_pace.sent(&packet, now);
                 let message = match message.map(|message| self.let_out(&packet, message)).transpose() {
                     Ok(message) => message,
                     Err(by) => {
-                        self.follow_cluster_version();
+                        self.connection.set_facts(self.context.facts());
                         return self.input(Input::Withheld(packet, by));
                     }
                 };

@@ -4,7 +4,7 @@
 use bytes::BytesMut;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::{Capability, LogIndex};
+use quartet_broker::LogIndex;
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Reading};
 use quartet_replica::{ProposalPermit, Replica};
 use tokio::time::Instant;
@@ -160,12 +160,10 @@ impl Task {
     fn give_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
-        self.connection.set_short_of_disk(self.context.disk.cluster_is_short());
-        self.follow_cluster_version();
+        self.connection.set_facts(self.context.facts());
         if self.connection.namespace().is_some() {
             self.context.tenant_rates.refresh(&self.context.replica, now);
         }
-        self.connection.set_slowed(self.context.memory.slows_publishers());
         let input = Input::Bytes { buffer: &mut self.buffer, applied };
         self.connection.handle(now, input, &mut self.outputs);
         self.large_packets.iter_mut().for_each(|packets| packets.heard());
@@ -175,14 +173,6 @@ impl Task {
             stall.progress(Instant::now());
         }
         self.carry_out(Some(permit));
-    }
-
-    /// Tells the connection which features the current cluster version supports. An upgrade changes them while clients stay connected.
-    pub(super) fn follow_cluster_version(&mut self) {
-        let cluster_version = self.context.replica.cluster_version();
-        self.connection.set_collects(Capability::Collectors.is_in(cluster_version));
-        self.connection.set_replicates_grants(Capability::Grants.is_in(cluster_version));
-        self.connection.set_uses_keys(self.context.replica.uses_keys());
     }
 
     /// Reads at most `most` bytes into the buffer, and adapts the size of the next read.

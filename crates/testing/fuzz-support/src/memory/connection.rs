@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use quartet_broker::{AckKind, ConnectionCommand, ConnectionId, LogIndex, ServerPacket};
-use quartet_connection::{Config, Connection, DisconnectReason, Input, MonotonicTime, Output};
+use quartet_connection::{Config, Connection, DisconnectReason, Input, MonotonicTime, NodeFacts, Output};
 use quartet_packet::{QoS, ReasonCode, Utf8String, Version};
 
 /// A connection state machine, with the buffers and the timer that a node keeps for it.
@@ -30,10 +30,8 @@ impl DrivenConnection {
     pub fn new(id: ConnectionId, assigned: Utf8String, config: Arc<Config>, now: MonotonicTime) -> Self {
         let mut outputs = Vec::new();
         let mut connection = Connection::new(id, assigned, config, now, &mut outputs);
-        // A node of a new cluster turns these on.
-        connection.set_collects(true);
-        connection.set_replicates_grants(true);
-        connection.set_uses_keys(true);
+        // A new cluster has idempotency keys.
+        connection.set_facts(NodeFacts { uses_keys: true, ..NodeFacts::default() });
         let (buffer, written) = (BytesMut::new(), BytesMut::new());
         let mut driven =
             Self { connection, buffer, written, version: None, alarm: None, disconnect_reason: None };
