@@ -19,21 +19,17 @@ mod delivering;
 mod disconnecting;
 mod downloading;
 mod fetching;
-mod handshake_clock;
+mod handshakes;
 mod large_packets;
 mod log_lines;
-mod open_handshakes;
 pub mod operator;
-mod publish_pace;
 mod reading;
 mod remembering;
 mod rights;
 mod routing;
-mod send_window;
 mod stall;
 mod transport_setup;
 mod unanswered_connect;
-mod unanswered_topics;
 mod upgrading;
 mod uploading;
 mod writing;
@@ -51,7 +47,7 @@ use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_host::net::TcpStream;
 use quartet_packet::{ReasonCode, Topic};
-use quartet_replica::{ProposalPermit, SentQoS0, Urgency};
+use quartet_replica::{ProposalPermit, SentQoS0};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
@@ -65,11 +61,9 @@ use authenticating::Authenticating;
 use connecting::PendingConnect;
 use downloading::Download;
 use fetching::Fetching;
-use handshake_clock::HandshakeClock;
+use handshakes::Handshakes;
 use large_packets::LargePackets;
-use open_handshakes::OpenHandshakes;
 use operator::OperatorLogin;
-use publish_pace::PublishPace;
 use quartet_edge::limits::connects::AddressSlot;
 use quartet_edge::limits::half_open::HalfOpenSocket;
 use quartet_edge::limits::payloads::Charge;
@@ -80,11 +74,9 @@ use quartet_metrics::ProtocolLabel;
 use reading::{ReadSource, SMALLEST_READ};
 use remembering::OpenSubscribes;
 use rights::Rights;
-use send_window::SendWindow;
 use stall::Stall;
 use unanswered_connect::UnansweredConnect;
 pub use unanswered_connect::disconnect;
-use unanswered_topics::UnansweredTopics;
 use uploading::Uploading;
 
 /// How long a closing socket's input is still read and discarded. Closing with unread data sends a TCP reset, and the client would lose the
@@ -210,12 +202,8 @@ struct Task {
     will_topic: Option<Topic>,
     /// The QoS 0 messages that went directly to peers, and that no command has waited for yet.
     sent_directly: SentQoS0,
-    handshake_clock: HandshakeClock,
-    open_handshakes: OpenHandshakes,
-    send_window: SendWindow,
-    publish_pace: PublishPace,
+    handshakes: Handshakes,
     topic_sampler: TopicSampler,
-    unanswered_topics: UnansweredTopics,
     open_subscribes: OpenSubscribes,
 }
 
@@ -296,12 +284,8 @@ impl Task {
             session: None,
             will_topic: None,
             sent_directly: SentQoS0::default(),
-            handshake_clock: HandshakeClock::default(),
-            open_handshakes: OpenHandshakes::default(),
-            send_window: SendWindow::default(),
-            publish_pace: PublishPace::default(),
+            handshakes: Handshakes::default(),
             topic_sampler: TopicSampler::default(),
-            unanswered_topics: UnansweredTopics::default(),
             open_subscribes: OpenSubscribes::default(),
         };
         task.carry_out(None);
@@ -432,10 +416,7 @@ impl Task {
             age_milliseconds: age.as_millis() as u64,
             keep_alive_seconds: self.connection.keep_alive_seconds(),
         };
-        ConnectionReport {
-            times,
-            handshakes: self.open_handshakes.report(self.context.instant(Instant::now())),
-        }
+        ConnectionReport { times, handshakes: self.handshakes.report(self.context.instant(Instant::now())) }
     }
 
     /// Updates the metrics and the log for the closed socket. Later calls do nothing.
@@ -587,9 +568,10 @@ impl Task {
 
     /// Checks a command whose packet has been traced, and hands it to the Raft log.
     fn submit(&mut self, mut command: ConnectionCommand, permit: Option<&mut ProposalPermit>) {
+        let mut update = None;
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
-            self.count_proposed(publish);
+            update = self.count_proposed(publish);
         }
         self.remember_command(&command);
         self.keep_order(&command);
@@ -608,31 +590,10 @@ impl Task {
             }
             (_, permit) => permit,
         };
-        self.open_handshakes.received(&command, self.topic_sampler.time());
-        self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
-        let urgency = self.urgency(&command);
+        let now = self.topic_sampler.time();
+        let urgency = self.handshakes.note_command(&command, update, now, &self.context.metrics.handshakes);
         let permit = permit.unwrap_or(&mut self.end_permit);
         self.context.replica.propose_as(urgency, permit, &command, self.will_topic.as_ref());
-    }
-
-    /// Counts a command in the client's windows, and returns how long it may wait for others.
-    fn urgency(&mut self, command: &ConnectionCommand) -> Urgency {
-        let now = self.topic_sampler.time();
-        let urgency = match command {
-            ConnectionCommand::Publish(publish) => {
-                if publish.packet_id.is_some() {
-                    self.publish_pace.published(now);
-                }
-                Urgency::Ordinary
-            }
-            ConnectionCommand::Acknowledge(acknowledge) => self.send_window.acknowledged(acknowledge, now),
-            _ => Urgency::Urgent,
-        };
-        if urgency == Urgency::Ordinary && self.publish_pace.is_waiting(now) {
-            Urgency::Urgent
-        } else {
-            urgency
-        }
     }
 }
 

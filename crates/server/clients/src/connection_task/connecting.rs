@@ -24,7 +24,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::Task;
-use super::send_window::SendWindow;
+use super::handshakes::Handshakes;
 use crate::context::ClientContext;
 use crate::finish::RecentConnection;
 use crate::trace::packet_text;
@@ -214,7 +214,7 @@ impl Task {
         self.check_will(&connect);
         self.will_topic = connect.will.as_ref().map(|will| will.message.topic.detach());
         let window = connect.receive_maximum.min(self.context.replica.maximum_inflight());
-        self.send_window = SendWindow::new(window, connect.login.tenant.is_some());
+        self.handshakes = Handshakes::new(window, connect.login.tenant.is_some());
         let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
         let before = self.context.recent.see(connect.client_id.as_bytes(), seen);
         let admitted = self.context.admit(&connect.client_id, connect.clean_start, self.peer.address.ip());
@@ -353,7 +353,6 @@ impl Task {
         // A takeover publishes the old connection's will. Estimate that cost from this CONNECT's will topic, which is most likely the same.
         let will =
             self.will_topic.as_ref().filter(|_| self.context.replica.owner_of(&connect.client_id).is_some());
-        self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
         self.trace(|| packet_text::of_command(&command));
         self.context.replica.propose_as(Urgency::Urgent, permit, &command, will);
     }

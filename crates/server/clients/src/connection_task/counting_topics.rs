@@ -6,7 +6,7 @@ use quartet_connection::Output;
 use quartet_packet::{ReasonCode, Topic};
 
 use super::Task;
-use super::unanswered_topics::Unanswered;
+use super::handshakes::Unanswered;
 use crate::topic_tree::UpdateId;
 use crate::topic_tree::sampler::NextMessage;
 
@@ -33,12 +33,9 @@ impl Task {
         ))
     }
 
-    /// Counts a message that goes into the Raft log, and keeps its topic until the answer.
-    pub(super) fn count_proposed(&mut self, publish: &Publish) {
-        let update = if counts_when_proposed(publish) { self.count_topic(&publish.message) } else { None };
-        if let Some(id) = publish.packet_id {
-            self.unanswered_topics.published(id, publish.message.topic.as_bytes(), update);
-        }
+    /// Counts a message that goes into the Raft log.
+    pub(super) fn count_proposed(&mut self, publish: &Publish) -> Option<UpdateId> {
+        if counts_when_proposed(publish) { self.count_topic(&publish.message) } else { None }
     }
 
     /// The tree gets a message before the cluster decides on it. Corrects the tree if the PUBACK or PUBREC says that it was not published.

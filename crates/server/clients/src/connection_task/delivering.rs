@@ -1,8 +1,9 @@
 //! Handles the items of the mailbox: packets for the client, and the end of the connection.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use quartet_broker::{Cleared, CloseReason, ServerPacket};
+use quartet_broker::{Cleared, CloseReason, Message, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
 
@@ -79,33 +80,36 @@ impl Task {
         }
     }
 
+    /// Passes a packet to the connection, unless the client may not receive its message.
+    fn send(&mut self, now: MonotonicTime, packet: ServerPacket, message: Option<Arc<Message>>) {
+        if let ServerPacket::ConnAck { session, .. } = &packet {
+            self.session = Some(*session);
+            // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
+            self.connection.set_facts(self.context.facts());
+        }
+        let bytes = message.as_ref().map_or(0, |message| message.size());
+        let cleared = match message.map(|message| self.let_out(&packet, message)).transpose() {
+            Ok(cleared) => cleared,
+            Err(by) => {
+                self.handshakes.count_in_windows(&packet, bytes, now);
+                self.connection.set_facts(self.context.facts());
+                return self.input(Input::Withheld(packet, by));
+            }
+        };
+        let message = cleared.as_ref().map(Cleared::message);
+        let answered = self.handshakes.note_packet(&packet, message, now, &self.context.metrics.handshakes);
+        self.count_denied(&packet);
+        self.report_answer(&packet, answered);
+        self.trace(|| packet_text::of_packet(&packet, message));
+        self.connection.deliver(now, packet, cleared, &mut self.outputs);
+        if !self.outputs.is_empty() || self.counted != CountedAs::Client {
+            self.carry_out(None);
+        }
+    }
+
     pub(super) fn open(&mut self, now: MonotonicTime, item: MailboxItem) {
         match item {
-            MailboxItem::Packet { packet, message } => {
-                if let ServerPacket::ConnAck { session, .. } = &packet {
-                    self.session = Some(*session);
-                    // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
-                    self.connection.set_facts(self.context.facts());
-                }
-                self.send_window.sent(&packet, message.as_ref().map_or(0, |message| message.size()), now);
-                self.publish_pace.sent(&packet, now);
-                let message = match message.map(|message| self.let_out(&packet, message)).transpose() {
-                    Ok(message) => message,
-                    Err(by) => {
-                        self.connection.set_facts(self.context.facts());
-                        return self.input(Input::Withheld(packet, by));
-                    }
-                };
-                self.count_denied(&packet);
-                self.report_answer(&packet);
-                self.open_handshakes.sent(&packet, message.as_ref().map(Cleared::message), now);
-                self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
-                self.trace(|| packet_text::of_packet(&packet, message.as_ref().map(Cleared::message)));
-                self.connection.deliver(now, packet, message, &mut self.outputs);
-                if !self.outputs.is_empty() || self.counted != CountedAs::Client {
-                    self.carry_out(None);
-                }
-            }
+            MailboxItem::Packet { packet, message } => self.send(now, packet, message),
             // On an open socket, `next_item` has already turned a `Stored` item into a `Packet` with its message.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
             MailboxItem::Close(CloseReason::Superseded) if self.tries_again() => {}

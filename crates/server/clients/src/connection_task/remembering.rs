@@ -5,6 +5,7 @@ use quartet_connection::{DisconnectReason, RefusalOf};
 use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
 
 use super::Task;
+use super::handshakes::Unanswered;
 use crate::client_events::{Happened, RememberedEvent};
 use crate::disconnects::{RefusalDetail, RefusedRequest, collector_filters};
 
@@ -65,12 +66,11 @@ impl Task {
         }
     }
 
-    /// Logs and records the rejections in an outgoing SUBACK, PUBACK or PUBREC.
-    pub(super) fn report_answer(&mut self, packet: &ServerPacket) {
+    /// Logs and records the rejections in an outgoing SUBACK, PUBACK or PUBREC. The last two answer `message`.
+    pub(super) fn report_answer(&mut self, packet: &ServerPacket, message: Option<Unanswered>) {
         if let ServerPacket::SubAck(packet_id, codes) = packet {
             self.report_filters(*packet_id, codes);
         } else if let ServerPacket::PubAck(packet_id, code) | ServerPacket::PubRec(packet_id, code) = packet {
-            let message = self.unanswered_topics.answered(*packet_id);
             if let Some(message) = &message {
                 self.count_answer(message, *code);
             }

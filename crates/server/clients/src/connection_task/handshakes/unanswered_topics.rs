@@ -12,15 +12,15 @@ use super::open_handshakes::{MAX_HANDSHAKES, MAX_TOPIC_BYTES};
 use crate::topic_tree::UpdateId;
 
 #[derive(Debug)]
-pub(super) struct Unanswered {
+pub(crate) struct Unanswered {
     id: PacketId,
     topic: Arc<[u8]>,
     /// The update that put the message into the topic tree, if any.
-    pub(super) update: Option<UpdateId>,
+    pub(crate) update: Option<UpdateId>,
 }
 
 impl Unanswered {
-    pub(super) fn topic(&self) -> Option<&str> {
+    pub(crate) fn topic(&self) -> Option<&str> {
         str::from_utf8(&self.topic).ok()
     }
 }
