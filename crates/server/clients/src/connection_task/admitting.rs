@@ -5,11 +5,18 @@ use quartet_broker::{CloseReason, Connect, Revocation};
 use quartet_connection::{ConnectRefusal, Input};
 
 use super::Task;
+use super::arrival::Arrival;
 
 impl Task {
     /// Assigns the client to its tenant, and checks that it may connect. The error is the connection input that rejects the client.
     pub(super) fn ask_registry(&mut self, connect: &mut Connect) -> Result<(), Input<'static>> {
-        let Self { context, connection, listener_tenant, requires_tenant, mailbox, .. } = self;
+        let Self {
+            context,
+            connection,
+            mailbox,
+            arrival: Arrival { listener_tenant, requires_tenant, .. },
+            ..
+        } = self;
         // A node that is not serving may have outdated users and bans, so it makes the client retry instead of rejecting it for good.
         let is_current = context.serves();
         let refuse = |why| match is_current {

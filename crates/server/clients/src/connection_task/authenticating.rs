@@ -52,14 +52,15 @@ pub(super) async fn wait(authenticating: &mut Authenticating) -> AuthAnswer {
 impl Task {
     /// Starts checking the credentials of a CONNECT. Returns an input for the connection if the check is deferred or refused.
     pub(super) fn identify(&mut self, credentials: ClientCredentials) -> Option<Input<'static>> {
-        if let Some(login) = &self.operator {
+        if let Some(login) = &self.arrival.operator {
             let answer = AuthAnswer::Of(login.identify(&credentials));
             self.authenticating = Authenticating::AtMechanism(Box::pin(async { (None, answer) }));
             return None;
         }
         let client_id = credentials.client_id.clone();
-        let user = credentials.user_name.clone().filter(|_| self.peer.certificate.is_none());
-        let login = LoginRequest { peer: self.peer.clone(), credentials, anonymous: self.anonymous };
+        let user = credentials.user_name.clone().filter(|_| self.arrival.peer.certificate.is_none());
+        let login =
+            LoginRequest { peer: self.arrival.peer.clone(), credentials, anonymous: self.arrival.anonymous };
         self.check(client_id, user, move |context| async move {
             (None, context.authentication.identify(login).await)
         })
@@ -71,7 +72,7 @@ impl Task {
             Authenticating::AtClient(exchange) if !step.begins => Some(exchange),
             Authenticating::No | Authenticating::AtClient(_) | Authenticating::AtMechanism(_) => None,
         };
-        let (is_first, peer) = (begun.is_none() && !self.connection.had_connack(), self.peer.clone());
+        let (is_first, peer) = (begun.is_none() && !self.connection.had_connack(), self.arrival.peer.clone());
         let work = move |context: Arc<ClientContext>| async move {
             let Some(mut exchange) = begun.or_else(|| context.authentication.begin(&step.method, &peer))
             else {
@@ -110,7 +111,7 @@ impl Task {
             }
         }
         let verdict = held.is_some().then_some(Input::ConnectDeferred);
-        let (context, address) = (Arc::clone(&self.context), self.peer.address.ip());
+        let (context, address) = (Arc::clone(&self.context), self.arrival.peer.address.ip());
         self.checked_since = std::time::Instant::now();
         self.authenticating = Authenticating::AtMechanism(Box::pin(async move {
             if let Some(_held) = held
@@ -137,7 +138,7 @@ impl Task {
     pub(super) fn authenticated(&mut self, answer: AuthAnswer) {
         if let AuthAnswer::Of(AuthenticationResult::Success { identity, .. }) = &answer
             && identity.secret.is_none()
-            && self.peer.certificate.is_none()
+            && self.arrival.peer.certificate.is_none()
             && !identity.principal.0.is_empty()
         {
             self.mailbox.proofs.note_user(&identity.principal.0, self.checked_since);

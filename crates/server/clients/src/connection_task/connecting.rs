@@ -202,7 +202,8 @@ impl Task {
         permit: Option<&mut ProposalPermit>,
     ) -> Option<Input<'static>> {
         // Omit the address for operators, so that an address ban cannot lock them out of the console.
-        connect.login.address = self.operator.is_none().then(|| self.peer.address.ip().to_canonical());
+        connect.login.address =
+            self.arrival.operator.is_none().then(|| self.arrival.peer.address.ip().to_canonical());
         self.mailbox
             .lacks_login
             .store(!Capability::Registry.is_in(self.context.replica.cluster_version()), Ordering::Relaxed);
@@ -217,7 +218,8 @@ impl Task {
         self.handshakes = Handshakes::new(window, connect.login.tenant.is_some());
         let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
         let before = self.context.recent.see(connect.client_id.as_bytes(), seen);
-        let admitted = self.context.admit(&connect.client_id, connect.clean_start, self.peer.address.ip());
+        let admitted =
+            self.context.admit(&connect.client_id, connect.clean_start, self.arrival.peer.address.ip());
         let place = match admitted {
             Ok(place) => Some(place),
             Err(refusal) => match self.context.hold() {
@@ -266,7 +268,7 @@ impl Task {
         before: Option<RecentConnection>,
         admitted: Result<Option<AddressSlot>, OwnedSemaphorePermit>,
     ) -> BoxFuture<'static, Result<ConnectPermit, ConnectRefusal>> {
-        let (context, address) = (Arc::clone(&self.context), self.peer.address.ip());
+        let (context, address) = (Arc::clone(&self.context), self.arrival.peer.address.ip());
         let (client_id, clean_start) = (connect.client_id.clone(), connect.clean_start);
         let will = connect.will.as_ref().map_or(0, |will| will.message.payload.len());
         Box::pin(async move {
@@ -360,7 +362,7 @@ impl Task {
     /// Schedules a retry of a CONNECT that another CONNECT superseded, if a retry is allowed. Returns whether it did.
     pub(super) fn tries_again(&mut self) -> bool {
         let Some(connecting) = self.connecting.take() else { return false };
-        if !self.connection.tries_connect_again(!self.buffer.is_empty()) {
+        if !self.connection.tries_connect_again(!self.incoming.buffer.is_empty()) {
             return false;
         }
         self.wait_again(connecting);

@@ -1,5 +1,6 @@
 //! Handles the items of the mailbox: packets for the client, and the end of the connection.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -7,26 +8,52 @@ use quartet_broker::{Cleared, CloseReason, Message, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
 
+use super::downloading::Download;
+use super::fetching::Fetching;
 use super::{CountedAs, LAST_WRITE_TIMEOUT, Task};
 use crate::mailbox::MailboxItem;
 use crate::trace::packet_text;
+use quartet_edge::limits::payloads::Charge;
 use quartet_edge::transport::Transport;
 
+/// The items that the task has taken from its mailbox, and what they wait for.
+#[derive(Default)]
+pub(super) struct Taken {
+    /// Outgoing packets and close requests that are not processed yet.
+    pub(super) items: VecDeque<MailboxItem>,
+    /// Caches whether `items` contains a request to end the connection. `None` until `handle_urgent_items` has scanned them.
+    has_end: Option<bool>,
+    /// If a close request is queued behind unsent packets: the deadline at which those packets are skipped and the connection ends.
+    pub(super) ends_at: Option<Instant>,
+    /// The running disk read of the messages for the first `items`. No item is processed until it finishes.
+    pub(super) fetching: Option<Fetching>,
+    /// The memory reservation for the small messages that were read from disk for `items`.
+    pub(super) read_ahead: Option<Charge>,
+    pub(super) download: Option<Box<Download>>,
+    /// Whether the mailbox has signalled new items while the task could not take them.
+    pub(super) has_missed_signal: bool,
+}
+
 impl Task {
+    /// Whether packets must wait: for the client to read, or for the disk.
+    pub(super) fn is_delivery_blocked(&self) -> bool {
+        self.outgoing.buffer.is_backed_up() || self.taken.fetching.is_some()
+    }
+
     pub(super) fn handle_items(&mut self, transport: &mut impl Transport) {
-        if self.items.is_empty() {
+        if self.taken.items.is_empty() {
             // `clear` resets the empty ring buffer to its first slot, which is probably still in the CPU cache.
-            self.items.clear();
-            self.mailbox.take(&mut self.items);
+            self.taken.items.clear();
+            self.mailbox.take(&mut self.taken.items);
             self.charge_taken();
-            self.items_have_end = None;
+            self.taken.has_end = None;
         }
-        if self.items.is_empty() {
+        if self.taken.items.is_empty() {
             return self.connection.set_caught_up();
         }
-        self.outgoing.set_limit(self.context.memory.payloads.read_ahead());
+        self.outgoing.buffer.set_limit(self.context.memory.payloads.read_ahead());
         let now = self.context.instant(Instant::now());
-        while self.connection.disconnect_reason().is_none() && !self.outgoing.is_backed_up() {
+        while self.connection.disconnect_reason().is_none() && !self.outgoing.buffer.is_backed_up() {
             let Some(item) = self.next_item() else { break };
             if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item
                 && self.connection.reading() == Reading::Ahead
@@ -38,7 +65,7 @@ impl Task {
             }
             self.open(now, item);
         }
-        self.read_ahead.take_if(|_| self.items.is_empty());
+        self.taken.read_ahead.take_if(|_| self.taken.items.is_empty());
         self.connection.flush(&mut self.outputs);
         self.carry_out(None);
     }
@@ -47,17 +74,17 @@ impl Task {
     /// connection.
     pub(super) fn handle_urgent_items(&mut self) {
         let (mut routed, mut is_ending) = self.mailbox.take_urgent();
-        is_ending |= *self.items_have_end.get_or_insert_with(|| {
-            let taken = self.items.len();
-            self.items.retain(|item| !item.is_routed());
-            routed += taken - self.items.len();
-            self.items.iter().any(MailboxItem::is_end)
+        is_ending |= *self.taken.has_end.get_or_insert_with(|| {
+            let taken = self.taken.items.len();
+            self.taken.items.retain(|item| !item.is_routed());
+            routed += taken - self.taken.items.len();
+            self.taken.items.iter().any(MailboxItem::is_end)
         });
         for _ in 0..routed {
             self.input(Input::Delivered { packet: ServerPacket::Routed, message: None });
         }
         if is_ending {
-            self.ends_at.get_or_insert_with(|| Instant::now() + LAST_WRITE_TIMEOUT);
+            self.taken.ends_at.get_or_insert_with(|| Instant::now() + LAST_WRITE_TIMEOUT);
         }
     }
 
@@ -73,8 +100,12 @@ impl Task {
 
     /// Handles a queued close request now, skipping the packets ahead of it. The session keeps the skipped QoS 1 and 2 messages.
     pub(super) fn skip_to_end(&mut self) {
-        let taken =
-            self.items.iter().position(MailboxItem::is_end).and_then(|index| self.items.remove(index));
+        let taken = self
+            .taken
+            .items
+            .iter()
+            .position(MailboxItem::is_end)
+            .and_then(|index| self.taken.items.remove(index));
         if let Some(end) = taken.or_else(|| self.mailbox.take_end()) {
             self.open(self.context.instant(Instant::now()), end);
         }

@@ -54,7 +54,7 @@ impl Task {
             Arc::downgrade(&self.context.loans.of(LoanKey::Stored(handle))),
             message.payload.as_ptr_range().end.addr(),
         );
-        self.download = Some(Box::new(Download {
+        self.taken.download = Some(Box::new(Download {
             handle,
             size: message.size() as usize,
             since,
@@ -66,10 +66,12 @@ impl Task {
 
     /// Called after each socket write. Releases the large payload of a slow client, or fetches it again once the kept part has been sent.
     pub(super) fn follow_download(&mut self) {
-        let Some(download) = self.download.as_mut().filter(|_| self.fetching.is_none()) else { return };
+        let Some(download) = self.taken.download.as_mut().filter(|_| self.taken.fetching.is_none()) else {
+            return;
+        };
         let (account, part) = (&self.context.memory.payloads, (download.size / PARTS).max(SMALLEST_PART));
         match download.state {
-            State::Lent if self.stall.is_none() => self.download = None,
+            State::Lent if self.outgoing.stall.is_none() => self.taken.download = None,
             State::Lent => {
                 // While the shared copy (the loan) is alive, no other payload can have its address. Release it only if one part for each of
                 // its readers takes no more memory than the copy itself.
@@ -78,14 +80,14 @@ impl Task {
                 if pays
                     && download.since.elapsed() >= SLOW
                     && account.is_awaited()
-                    && self.outgoing.cut(download.end, part)
+                    && self.outgoing.buffer.cut(download.end, part)
                 {
                     download.state = State::Part { _charge: account.charge(Purpose::Reader, part) };
                 }
             }
-            State::Part { .. } if self.outgoing.is_at_gap() => {
+            State::Part { .. } if self.outgoing.buffer.is_at_gap() => {
                 download.state = State::Fetching;
-                self.fetching = Some(fetching::large(&self.context, download.handle, download.size));
+                self.taken.fetching = Some(fetching::large(&self.context, download.handle, download.size));
             }
             State::Part { .. } | State::Fetching => {}
         }
@@ -93,19 +95,20 @@ impl Task {
 
     /// Continues a partly sent payload with the message that was fetched again. Returns `false` if the fetch was not for such a payload.
     pub(super) fn resume_download(&mut self, message: Option<&Message>) -> bool {
-        let Some(download) = self.download.take_if(|download| matches!(download.state, State::Fetching))
+        let Some(download) =
+            self.taken.download.take_if(|download| matches!(download.state, State::Fetching))
         else {
             return false;
         };
         match message {
             Some(message) => {
-                self.outgoing.resume(&message.payload);
+                self.outgoing.buffer.resume(&message.payload);
                 self.note_download(download.handle, message, download.since);
             }
             // The message is gone because the session has moved on, or it is damaged. Part of the packet is already sent, so the connection
             // must close.
             None => {
-                self.outgoing.close();
+                self.outgoing.buffer.close();
                 self.skip_to_end();
                 self.input(Input::Stop(StopReason::NotServing));
             }

@@ -102,10 +102,11 @@ fn size(packet: &ServerPacket) -> usize {
 impl Task {
     /// Takes the next mailbox item, with its message loaded. Returns `None` if there is no item, or while its message is being fetched.
     pub(super) fn next_item(&mut self) -> Option<MailboxItem> {
-        let (packet, handle, in_memory) = match self.items.pop_front_if(|_| self.fetching.is_none())? {
-            MailboxItem::Stored { packet, handle, in_memory } => (packet, handle, in_memory),
-            other => return Some(other),
-        };
+        let (packet, handle, in_memory) =
+            match self.taken.items.pop_front_if(|_| self.taken.fetching.is_none())? {
+                MailboxItem::Stored { packet, handle, in_memory } => (packet, handle, in_memory),
+                other => return Some(other),
+            };
         let (account, key, bytes) = (&self.context.memory.payloads, LoanKey::Stored(handle), size(&packet));
         let mut message = in_memory.as_ref().and_then(Weak::upgrade);
         if bytes >= LARGE {
@@ -121,13 +122,13 @@ impl Task {
             }
             return Some(MailboxItem::Packet { packet, message });
         }
-        self.items.push_front(MailboxItem::Stored { packet, handle, in_memory });
-        self.read_ahead = None;
+        self.taken.items.push_front(MailboxItem::Stored { packet, handle, in_memory });
+        self.taken.read_ahead = None;
         let context = Arc::clone(&self.context);
-        self.fetching = Some(if bytes >= LARGE {
+        self.taken.fetching = Some(if bytes >= LARGE {
             large(&context, handle, bytes)
         } else {
-            let batch = Batch::of(&self.items, account.read_ahead());
+            let batch = Batch::of(&self.taken.items, account.read_ahead());
             let charge = Some(account.charge(Purpose::Reader, batch.bytes));
             AbortOnDropHandle::new(tokio::spawn(async move {
                 Fetched { messages: batch.read(&context).await, charge }
@@ -138,7 +139,7 @@ impl Task {
 
     /// Keeps the large QoS 0 messages just taken from the mailbox counted against the node's memory budget until they are written.
     pub(super) fn charge_taken(&mut self) {
-        for item in &mut self.items {
+        for item in &mut self.taken.items {
             if let MailboxItem::Packet { packet, message: Some(message) } = item
                 && size(packet) >= LARGE
             {
@@ -165,18 +166,18 @@ impl Task {
 
     /// Handles a finished fetch: attaches the messages to the items that wait for them.
     pub(super) fn found(&mut self, Fetched { messages, charge }: Fetched) {
-        (self.fetching, self.read_ahead) = (None, charge);
+        (self.taken.fetching, self.taken.read_ahead) = (None, charge);
         let first = messages.first().and_then(Option::as_deref);
         if self.resume_download(first) {
             return;
         }
-        if let (Some(MailboxItem::Stored { packet, .. }), Some(message)) = (self.items.front(), first)
+        if let (Some(MailboxItem::Stored { packet, .. }), Some(message)) = (self.taken.items.front(), first)
             && size(packet) >= LARGE
         {
             self.begin_download(&packet.clone(), message);
         }
         let is_owed = |handle| self.context.replica.read(|broker| broker.refers_to(handle));
-        if fill(&mut self.items, messages, is_owed) {
+        if fill(&mut self.taken.items, messages, is_owed) {
             // A QoS 1 or 2 message is gone. If the reason is that the session has ended, close now, so that the client does not get later
             // messages.
             self.skip_to_end();

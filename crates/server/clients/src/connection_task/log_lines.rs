@@ -9,7 +9,7 @@ impl Task {
     fn client(&self) -> LoggedClient<'_> {
         LoggedClient {
             serial: self.id.serial,
-            address: self.peer.address,
+            address: self.arrival.peer.address,
             client_id: self.connection.client_id(),
             user_name: self.connection.user_name(),
             version: self.connection.client_version(),

@@ -15,7 +15,8 @@ use quartet_connection::{AuthenticationResult, ClientCredentials};
 use quartet_host::net::TcpStream;
 use quartet_packet::{QoS, ReasonCode, TopicFilter, Utf8String};
 
-use super::{Entrance, Task};
+use super::Task;
+use super::arrival::Arrival;
 use crate::context::ClientContext;
 use quartet_authentication::OPERATOR_PREFIX;
 use quartet_configuration::tokens::Operator;
@@ -63,8 +64,10 @@ pub fn spawn(
     outer.set_nonblocking(true)?;
     // Wrapping a Unix socket as a `TcpStream` works, because the task only reads, writes and closes it.
     let socket = TcpStream::from_std(OwnedFd::from(inner).into())?;
-    let task = Task::new(Arc::clone(context), Entrance::Api(login), address);
-    let transport = WebSocket::new(socket, task.largest_packet);
+    let reloadable = context.reloadable();
+    let config = Arc::clone(&reloadable.operator_connection);
+    let task = Task::new(Arc::clone(context), reloadable, &config, Arrival::of_operator(login, address));
+    let transport = WebSocket::new(socket, task.incoming.largest_packet);
     context.tasks.spawn(async move {
         if let Some(orphan) = task.run(transport).await {
             tokio::spawn(orphan.wait());

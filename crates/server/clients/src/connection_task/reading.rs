@@ -10,6 +10,7 @@ use quartet_replica::{ProposalPermit, Replica};
 use tokio::time::Instant;
 
 use super::Task;
+use super::uploading::Uploading;
 use crate::mailbox::FIRST_CAPACITY;
 use quartet_edge::transport::{ReadOutcome, Transport};
 
@@ -39,21 +40,85 @@ const REFILL: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// Whether a read relies on the async runtime's cached readiness, or asks the operating system directly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ReadSource {
+enum ReadSource {
     /// Use the runtime's cached socket readiness, which may be slightly out of date.
     Runtime,
     /// Ask the operating system, regardless of the runtime's cached readiness.
     System,
 }
 
+/// The bytes that come from the client.
+pub(super) struct Incoming {
+    /// Bytes that were read and not processed yet.
+    pub(super) buffer: BytesMut,
+    /// The size of the next read in bytes.
+    read_size: usize,
+    /// The largest packet that the client may send, in bytes.
+    pub(super) largest_packet: u32,
+    /// The memory reservation for a large incoming packet, if one is being read.
+    pub(super) uploading: Uploading,
+    /// The permit that the next read waits for.
+    pub(super) permit: Option<BoxFuture<'static, ProposalPermit>>,
+}
+
+impl Incoming {
+    pub(super) fn new(largest_packet: u32) -> Self {
+        Self {
+            buffer: BytesMut::new(),
+            read_size: SMALLEST_READ,
+            largest_packet,
+            uploading: Uploading::default(),
+            permit: None,
+        }
+    }
+
+    /// Adapts the size of the next read to one that has brought `count` bytes.
+    fn adapt_read_size(&mut self, count: usize) {
+        if count == self.read_size {
+            self.read_size = (self.read_size * 2).min(LARGEST_READ);
+        } else if count < self.read_size / 4 {
+            self.read_size = (self.read_size / 2).max(SMALLEST_READ);
+        }
+    }
+}
+
 impl Task {
+    /// Whether the task should wait for bytes in the socket.
+    pub(super) fn wants_bytes(&self) -> bool {
+        match self.connection.reading() {
+            Reading::Open => self.incoming.permit.is_none() && !self.incoming.uploading.waits(),
+            Reading::Ahead => self.incoming.buffer.len() < MAX_PIPELINED && !self.connection.has_left(),
+            Reading::Buffered | Reading::Paused | Reading::Closed => false,
+        }
+    }
+
+    /// Takes in the next bytes, from the socket or from the buffer. If no permit is free for that, the task waits for one.
+    pub(super) fn receive(&mut self, transport: &mut impl Transport) {
+        if self.connection.reading() == Reading::Ahead {
+            return self.look_ahead(transport);
+        }
+        match self.permit() {
+            Ok(permit) => self.receive_with(transport, permit),
+            Err(waiting) => self.incoming.permit = Some(waiting),
+        }
+    }
+
+    /// Like [`receive`](Self::receive), with a permit at hand.
+    pub(super) fn receive_with(&mut self, transport: &mut impl Transport, permit: ProposalPermit) {
+        match self.connection.reading() {
+            Reading::Buffered => self.give(transport, permit),
+            Reading::Open => _ = self.read(transport, permit, ReadSource::Runtime),
+            Reading::Ahead | Reading::Paused | Reading::Closed => {}
+        }
+    }
+
     /// Takes a permit for the Raft proposals that the next input bytes may cause. If none is available now, `Err` holds a future that waits
     /// for it.
-    pub(super) fn permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
+    fn permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
         let bytes = match self.connection.reading() {
-            Reading::Buffered => Connection::permit_size(self.buffer.len()),
+            Reading::Buffered => Connection::permit_size(self.incoming.buffer.len()),
             Reading::Open | Reading::Ahead | Reading::Paused | Reading::Closed => {
-                Connection::permit_size(self.buffer.len() + self.read)
+                Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size)
             }
         };
         let (replica, serial) = (self.context.replica.clone(), self.id.serial);
@@ -75,21 +140,16 @@ impl Task {
     }
 
     /// Reads once and handles the bytes. Returns whether anything arrived, including the close.
-    pub(super) fn read(
-        &mut self,
-        transport: &mut impl Transport,
-        mut permit: ProposalPermit,
-        when: ReadSource,
-    ) -> bool {
+    fn read(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit, when: ReadSource) -> bool {
         // Get the applied index before reading: a CONNECT that a newer one superseded while it sat unread in the socket must carry an old
         // index (invariant 8).
         let applied = self.context.replica.applied();
-        let had = self.buffer.len();
-        match self.read_once(transport, self.read, when) {
+        let had = self.incoming.buffer.len();
+        match self.read_once(transport, self.incoming.read_size, when) {
             ReadOutcome::Nothing => return false,
             ReadOutcome::Closed => self.input(Input::PeerClosed),
             // No MQTT data yet. WebSocket pings may come from a proxy, so they do not show that the client is alive.
-            ReadOutcome::Bytes(count) if self.buffer.len() == had => {
+            ReadOutcome::Bytes(count) if self.incoming.buffer.len() == had => {
                 if count > LARGEST_CONTROL_FRAME {
                     self.input(Input::Arriving { bytes: count });
                 }
@@ -125,7 +185,7 @@ impl Task {
                 if self.mailbox.finish.may_have_more() && self.context.replica.is_finishing(self.id.serial) {
                     let (replica, bytes) = (
                         self.context.replica.clone(),
-                        Connection::permit_size(self.buffer.len() + self.read),
+                        Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size),
                     );
                     return Some(Box::pin(
                         tokio::time::sleep(REFILL).then(async move |()| replica.permit(bytes).await),
@@ -144,11 +204,11 @@ impl Task {
     }
 
     fn may_read(&self) -> bool {
-        self.connection.reading() == Reading::Open && !self.uploading.waits()
+        self.connection.reading() == Reading::Open && !self.incoming.uploading.waits()
     }
 
     /// Passes already buffered bytes to the connection, with a permit for the resulting proposals.
-    pub(super) fn give(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
+    fn give(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
         // This call may propose the CONNECT of a client that has just authenticated, so first check that the client is still there.
         if !self.connection.is_connected() && self.has_left(transport) {
             return self.input(Input::PeerClosed);
@@ -164,11 +224,11 @@ impl Task {
         if self.connection.namespace().is_some() {
             self.context.tenant_rates.refresh(&self.context.replica, now);
         }
-        let input = Input::Bytes { buffer: &mut self.buffer, applied };
+        let input = Input::Bytes { buffer: &mut self.incoming.buffer, applied };
         self.connection.handle(now, input, &mut self.outputs);
-        self.large_packets.iter_mut().for_each(|packets| packets.heard());
+        self.outgoing.large_packets.iter_mut().for_each(|packets| packets.heard());
         if self.connection.take_acknowledged()
-            && let Some(stall) = &mut self.stall
+            && let Some(stall) = &mut self.outgoing.stall
         {
             stall.progress(Instant::now());
         }
@@ -178,17 +238,13 @@ impl Task {
     /// Reads at most `most` bytes into the buffer, and adapts the size of the next read.
     fn read_once(&mut self, transport: &mut impl Transport, most: usize, when: ReadSource) -> ReadOutcome {
         let arrived = match when {
-            ReadSource::Runtime => transport.read(&mut self.buffer, most),
-            ReadSource::System => transport.read_now(&mut self.buffer, most),
+            ReadSource::Runtime => transport.read(&mut self.incoming.buffer, most),
+            ReadSource::System => transport.read_now(&mut self.incoming.buffer, most),
         };
         let ReadOutcome::Bytes(count) = arrived else { return arrived };
         self.count_read(count);
         self.mailbox.finish.count_read(count, || transport.has_heard_close());
-        if count == self.read {
-            self.read = (self.read * 2).min(LARGEST_READ);
-        } else if count < self.read / 4 {
-            self.read = (self.read / 2).max(SMALLEST_READ);
-        }
+        self.incoming.adapt_read_size(count);
         arrived
     }
 
@@ -199,27 +255,29 @@ impl Task {
     /// Frees the buffers of a quiet connection. Lists that have grown are kept, because a busy connection would only have to grow them
     /// again.
     pub(super) fn spare_memory(&mut self) {
-        if self.buffer.is_empty() {
-            self.buffer = BytesMut::new();
+        if self.incoming.buffer.is_empty() {
+            self.incoming.buffer = BytesMut::new();
         }
         if self.outputs.capacity() <= FIRST_CAPACITY {
             self.outputs.shrink_to_fit();
         }
-        if self.items.capacity() <= FIRST_CAPACITY {
-            self.items.shrink_to_fit();
+        if self.taken.items.capacity() <= FIRST_CAPACITY {
+            self.taken.items.shrink_to_fit();
         }
     }
 
     /// Buffers input that arrives before CONNACK, to notice if the client closes. The data is not processed yet (invariant 8).
-    pub(super) fn look_ahead(&mut self, transport: &mut impl Transport) {
+    fn look_ahead(&mut self, transport: &mut impl Transport) {
         for _ in 0..LOOKS {
-            let left = MAX_PIPELINED.saturating_sub(self.buffer.len());
+            let left = MAX_PIPELINED.saturating_sub(self.incoming.buffer.len());
             if left == 0 {
                 return;
             }
-            match self.read_once(transport, self.read.min(left), ReadSource::Runtime) {
+            match self.read_once(transport, self.incoming.read_size.min(left), ReadSource::Runtime) {
                 ReadOutcome::Nothing => return,
-                ReadOutcome::Closed if self.buffer.is_empty() => return self.input(Input::PeerClosed),
+                ReadOutcome::Closed if self.incoming.buffer.is_empty() => {
+                    return self.input(Input::PeerClosed);
+                }
                 // Keep the data that the client sent before closing: it is processed after CONNACK.
                 ReadOutcome::Closed => return self.connection.set_left(),
                 ReadOutcome::Bytes(_) => {}
@@ -232,7 +290,7 @@ impl Task {
         if self.peer_has_closed(transport) {
             self.connection.set_left();
         }
-        self.connection.has_left() && self.buffer.is_empty()
+        self.connection.has_left() && self.incoming.buffer.is_empty()
     }
 
     /// Asks the operating system whether the client has closed the socket. Buffers pending data like [`look_ahead`](Self::look_ahead),
@@ -241,11 +299,11 @@ impl Task {
         // If more data is pending than may be buffered, only the runtime's readiness flag can reveal the close.
         let heard = transport.has_heard_close();
         for _ in 0..LOOKS {
-            let left = MAX_PIPELINED.saturating_sub(self.buffer.len());
+            let left = MAX_PIPELINED.saturating_sub(self.incoming.buffer.len());
             if heard || left == 0 {
                 break;
             }
-            match transport.read_now(&mut self.buffer, SMALLEST_READ.min(left)) {
+            match transport.read_now(&mut self.incoming.buffer, SMALLEST_READ.min(left)) {
                 ReadOutcome::Closed => return true,
                 ReadOutcome::Nothing => return false,
                 ReadOutcome::Bytes(count) => self.count_read(count),
@@ -256,7 +314,7 @@ impl Task {
 
     /// Reads the socket's pending data once. Returns `false` if reading is not allowed now, so that unread data may remain.
     pub(super) fn drain(&mut self, transport: &mut impl Transport) -> bool {
-        if !self.may_read() {
+        if self.incoming.permit.is_some() || !self.may_read() {
             return false;
         }
         match self.permit() {

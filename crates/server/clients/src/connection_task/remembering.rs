@@ -127,7 +127,8 @@ impl Task {
     ) {
         let Some(client_id) = self.connection.client_id() else { return };
         let user = self.rights.user().or(self.connection.user_name()).map_or("", |user| user.as_str());
-        let event = RememberedEvent::new(happened, topic, user, self.peer.address, std::time::Instant::now());
+        let event =
+            RememberedEvent::new(happened, topic, user, self.arrival.peer.address, std::time::Instant::now());
         let event =
             RememberedEvent { times, cause, had_grants: self.connection.grants().is_loaded(), ..event };
         self.context.client_events.lock().add(client_id.as_str(), event);

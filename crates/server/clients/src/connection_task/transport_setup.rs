@@ -13,8 +13,9 @@ use std::sync::Arc;
 use quartet_host::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::event_loop::evicted;
 use super::unanswered_connect::UnansweredConnect;
-use super::{LINGER, Task, evicted};
+use super::{LINGER, Task};
 use quartet_edge::listener::{Listener, ListenerTls, OpenListener, Protocol, proxy_header};
 use quartet_edge::tls::{SerialId, TlsIdentity};
 use quartet_edge::transport::{HandshakeError, Plain, Stream, TlsSocket, WebSocket};
@@ -74,9 +75,9 @@ impl Task {
 
     /// Logs a client that speaks TLS to a listener without it. Otherwise it would look like a malformed CONNECT.
     pub(super) fn log_unexpected_tls(&self) {
-        if self.connection.client_id().is_none() && self.buffer.starts_with(&HANDSHAKE) {
+        if self.connection.client_id().is_none() && self.incoming.buffer.starts_with(&HANDSHAKE) {
             tracing::warn!(
-                client = %self.peer.address,
+                client = %self.arrival.peer.address,
                 "a client speaks TLS to a listener without it; write tls = true under that [[listener]], or let the client \
                  connect to one that has it"
             );
@@ -101,11 +102,11 @@ impl Task {
 
     /// Reads the PROXY header and returns whether it is valid. From then on, limits and logs use the address of the client.
     async fn read_proxy_header(&mut self, socket: &mut TcpStream) -> bool {
-        let proxy = self.peer.address;
+        let proxy = self.arrival.peer.address;
         let why = match self.before_connect(proxy_header::read(socket)).await {
             Ok(Ok(client)) => {
                 if let Some(client) = client {
-                    self.peer.address = client;
+                    self.arrival.peer.address = client;
                     // Release the slot taken under the proxy's address first. Otherwise the socket would count twice, and could evict
                     // another.
                     self.half_open = None;
@@ -131,7 +132,7 @@ impl Task {
         identity: &Arc<TlsIdentity>,
         secured: &ListenerTls,
     ) -> Option<TlsSocket> {
-        let client = self.peer.address;
+        let client = self.arrival.peer.address;
         let mut tls = match TlsSocket::new(socket, identity.server()) {
             Ok(tls) => tls,
             Err(error) => {
@@ -155,7 +156,7 @@ impl Task {
                 };
                 match wanted.of(certificate) {
                     Ok(name) => {
-                        self.peer.certificate = Some(name);
+                        self.arrival.peer.certificate = Some(name);
                         return Some(tls);
                     }
                     Err(error) => {

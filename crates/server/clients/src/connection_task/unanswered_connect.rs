@@ -14,10 +14,10 @@ impl UnansweredConnect {
     pub(super) async fn wait(self) {
         let mut task = self.task;
         loop {
-            if task.items.is_empty() {
-                task.mailbox.take(&mut task.items);
+            if task.taken.items.is_empty() {
+                task.mailbox.take(&mut task.taken.items);
             }
-            while let Some(item) = task.items.pop_front() {
+            while let Some(item) = task.taken.items.pop_front() {
                 task.open(task.context.instant(tokio::time::Instant::now()), item);
             }
             if task.connection.is_over() || task.connection.may_have_missed_connack() {
@@ -36,8 +36,8 @@ impl UnansweredConnect {
             disconnect(&task.context, task.id, session);
             return;
         }
-        task.mailbox.take(&mut task.items);
-        while let Some(item) = task.items.pop_front() {
+        task.mailbox.take(&mut task.taken.items);
+        while let Some(item) = task.taken.items.pop_front() {
             task.open(task.context.instant(tokio::time::Instant::now()), item);
         }
     }

@@ -24,7 +24,7 @@ impl Task {
         listener: &Listener,
     ) -> bool {
         // A client on this machine may use the loopback address or any other address of the listener.
-        let local = self.peer.address.ip().to_canonical().is_loopback();
+        let local = self.arrival.peer.address.ip().to_canonical().is_loopback();
         let rules = UpgradeRules {
             path: door.path.as_deref(),
             origins: &door.origins,
@@ -46,7 +46,7 @@ impl Task {
             Some(Err(refusal)) => {
                 let (status, _) = refusal.status();
                 self.context.metrics.upgrade_refused(status);
-                tracing::debug!(status, client = %self.peer.address, "no websocket: {refusal}");
+                tracing::debug!(status, client = %self.arrival.peer.address, "no websocket: {refusal}");
                 refuse(stream, &refusal).await;
                 false
             }

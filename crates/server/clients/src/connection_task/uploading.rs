@@ -54,24 +54,24 @@ impl Task {
     /// Requests, updates or releases the memory reservation, according to the size of the partly read packet.
     pub(super) fn follow_upload(&mut self, transport: &impl Transport) {
         let framed = transport.unfinished();
-        let here = self.buffer.len() + framed;
-        let size = match announced_size(&self.buffer) {
-            Some(size) if size > self.buffer.len() => size,
+        let here = self.incoming.buffer.len() + framed;
+        let size = match announced_size(&self.incoming.buffer) {
+            Some(size) if size > self.incoming.buffer.len() => size,
             // The packet's length is hidden in an incomplete WebSocket frame, so assume the maximum.
             _ if framed > SMALL => self.largest_packet(),
             _ => 0,
         };
         if size <= SMALL {
-            if self.uploading.is_large() {
-                self.uploading = Uploading::Small;
+            if self.incoming.uploading.is_large() {
+                self.incoming.uploading = Uploading::Small;
                 // Copy the leftover bytes to a new buffer, so that they do not keep the large packet's allocation alive.
-                if self.buffer.len() <= SMALL {
-                    self.buffer = self.buffer[..].into();
+                if self.incoming.buffer.len() <= SMALL {
+                    self.incoming.buffer = self.incoming.buffer[..].into();
                 }
             }
             return;
         }
-        match &self.uploading {
+        match &self.incoming.uploading {
             Uploading::Small => {
                 let memory = Arc::clone(&self.context.memory);
                 let place = async move {
@@ -80,19 +80,19 @@ impl Task {
                         memory.payloads.charge(Purpose::Upload, size),
                     )
                 };
-                self.uploading = Uploading::Waits(Box::pin(place));
+                self.incoming.uploading = Uploading::Waits(Box::pin(place));
             }
             Uploading::Waits(_) => {}
             Uploading::Flows(upload) => {
                 upload.0.has(here);
                 // Grow the buffer to the packet's size in one step instead of by doubling; pages use memory only once data arrives.
                 // `LARGEST_READ` leaves space for the bytes that follow the packet in the last read.
-                self.buffer.reserve(size.saturating_sub(here) + LARGEST_READ);
+                self.incoming.buffer.reserve(size.saturating_sub(here) + LARGEST_READ);
             }
         }
     }
 
     fn largest_packet(&self) -> usize {
-        usize::try_from(self.largest_packet).unwrap_or(usize::MAX)
+        usize::try_from(self.incoming.largest_packet).unwrap_or(usize::MAX)
     }
 }

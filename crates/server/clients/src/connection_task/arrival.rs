@@ -1,0 +1,47 @@
+//! From where a client has come, and through which listener.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quartet_edge::listener::{ClientPeer, Listener};
+use quartet_metrics::ProtocolLabel;
+
+use super::operator::OperatorLogin;
+
+/// What is known of a client before its CONNECT.
+pub(super) struct Arrival {
+    /// Address and certificate name of the client.
+    pub(super) peer: ClientPeer,
+    pub(super) protocol: ProtocolLabel,
+    /// Whether the listener admits clients without credentials.
+    pub(super) anonymous: bool,
+    /// The tenant that the listener assigns to its clients, if any.
+    pub(super) listener_tenant: Option<Arc<str>>,
+    pub(super) requires_tenant: bool,
+    /// The operator's identity, if the connection comes through the HTTP API.
+    pub(super) operator: Option<Box<OperatorLogin>>,
+}
+
+impl Arrival {
+    pub(super) fn at_listener(listener: &Listener, address: SocketAddr) -> Self {
+        Self {
+            peer: ClientPeer { address, certificate: None },
+            protocol: listener.protocol.label(),
+            anonymous: listener.anonymous,
+            listener_tenant: listener.tenant.clone(),
+            requires_tenant: listener.requires_tenant,
+            operator: None,
+        }
+    }
+
+    pub(super) fn of_operator(login: OperatorLogin, address: SocketAddr) -> Self {
+        Self {
+            peer: ClientPeer { address, certificate: None },
+            protocol: ProtocolLabel::WebSocket,
+            anonymous: false,
+            listener_tenant: None,
+            requires_tenant: false,
+            operator: Some(Box::new(login)),
+        }
+    }
+}

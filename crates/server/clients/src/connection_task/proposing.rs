@@ -1,0 +1,73 @@
+//! Hands a connection's commands to the Raft log, after the checks that only its node can make.
+
+use quartet_broker::ConnectionCommand;
+use quartet_connection::{Input, Output};
+use quartet_replica::ProposalPermit;
+
+use super::{Task, operator};
+use crate::trace::packet_text;
+
+impl Task {
+    /// Adds the client's address to Connect commands and the reason to Disconnect commands. Only `$events` messages need these fields.
+    pub(super) fn add_event_fields(&self, outputs: &mut [Output]) {
+        for output in outputs {
+            if let Output::Propose(ConnectionCommand::Connect(connect)) = output {
+                connect.address = self.arrival.peer.address.to_string().try_into().ok().map(Box::new)
+            } else if let Output::Propose(ConnectionCommand::Disconnect(disconnect)) = output {
+                disconnect.reason = self
+                    .connection
+                    .disconnect_reason()
+                    .and_then(|disconnect_reason| disconnect_reason.name().try_into().ok())
+            }
+        }
+    }
+
+    /// Proposes a command to the Raft log. For a CONNECT that is deferred or rejected instead, returns the input that tells the connection
+    /// why.
+    pub(super) fn propose(
+        &mut self,
+        mut command: ConnectionCommand,
+        permit: Option<&mut ProposalPermit>,
+    ) -> Option<Input<'static>> {
+        if let Some(login) = &self.arrival.operator {
+            operator::restrict(&mut command, login.reads_only);
+        }
+        if let ConnectionCommand::Connect(connect) = command {
+            return self.connect(connect, permit);
+        }
+        // Trace the command before the ACL check, which strips the payload from a denied PUBLISH.
+        self.trace(|| packet_text::of_command(&command));
+        self.submit(command, permit);
+        None
+    }
+
+    /// Checks a command whose packet has been traced, and hands it to the Raft log.
+    pub(super) fn submit(&mut self, mut command: ConnectionCommand, permit: Option<&mut ProposalPermit>) {
+        let mut update = None;
+        if let ConnectionCommand::Publish(publish) = &mut command {
+            self.judge(publish);
+            update = self.count_proposed(publish);
+        }
+        self.remember_command(&command);
+        self.keep_order(&command);
+        if let ConnectionCommand::Subscribe(subscribe) = &mut command {
+            self.judge_workers(subscribe);
+        }
+        let permit = match (&command, permit) {
+            (ConnectionCommand::Disconnect(_), _) => {
+                self.session = None;
+                None
+            }
+            (ConnectionCommand::Subscribe(subscribe), _)
+                if self.context.panics_at.get() == Some(&subscribe.packet_id) =>
+            {
+                panic!("a test asks for it")
+            }
+            (_, permit) => permit,
+        };
+        let now = self.topic_sampler.time();
+        let urgency = self.handshakes.note_command(&command, update, now, &self.context.metrics.handshakes);
+        let permit = permit.unwrap_or(&mut self.end_permit);
+        self.context.replica.propose_as(urgency, permit, &command, self.will_topic.as_ref());
+    }
+}
