@@ -13,7 +13,7 @@ use crate::stage::Stage;
 pub(crate) const CASES: &[Case] = cases![
     V5: the_clients_receive_maximum_is_kept, a_released_message_holds_its_place, without_a_receive_maximum_many_messages_are_in_flight,
         nothing_else_waits_for_the_window, extra_acknowledgements_do_not_enlarge_the_window, a_resume_fills_the_window_first,
-        the_brokers_receive_maximum_is_enforced;
+        a_client_beyond_the_brokers_receive_maximum_is_served;
     V311: a_client_that_never_answers_is_bounded;
     BOTH: a_slow_subscriber_delays_no_other_client, keep_alive_holds_for_a_client_that_does_not_read;
 ];
@@ -187,8 +187,8 @@ async fn a_resume_fills_the_window_first(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A client with more unreleased QoS 2 messages than the broker's Receive Maximum is closed with 0x93 `[MQTT-3.3.4-7]`.
-async fn the_brokers_receive_maximum_is_enforced(stage: Stage) -> Result<()> {
+/// Common libraries ignore the broker's Receive Maximum, so by default a client with more unreleased QoS 2 messages is not closed.
+async fn a_client_beyond_the_brokers_receive_maximum_is_served(stage: Stage) -> Result<()> {
     if !stage.is_ours() {
         return Ok(());
     }
@@ -212,11 +212,7 @@ async fn the_brokers_receive_maximum_is_enforced(stage: Stage) -> Result<()> {
     client.send(&frame::publish(Version::V5, &topic, [], 2, Some(1), true)).await?;
     client.receive_ack(AckKind::PubRec, 1).await?;
     client.send(&frame::publish(Version::V5, &topic, [], 2, Some(maximum + 1), false)).await?;
-    // A resumed session is only slowed down, since paho sends its whole backlog at once.
-    if client.session_present() {
-        return client.receive_ack(AckKind::PubRec, maximum + 1).await.map(drop);
-    }
-    stage.closes(&mut client, &[0x93]).await
+    client.receive_ack(AckKind::PubRec, maximum + 1).await.map(drop)
 }
 
 /// A 3.1.1 client, which has no Receive Maximum, never answers: the number of messages in flight to it is limited, its own packets are

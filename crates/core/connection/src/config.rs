@@ -25,9 +25,9 @@ pub struct Config {
     /// The server's Receive Maximum: the limit on QoS 1 and 2 messages in flight from one client. It bounds the packet identifiers held in
     /// the session and, for all MQTT versions, the uncommitted commands of one connection.
     pub receive_maximum: NonZeroU16,
-    /// Whether a resumed session that exceeds the Receive Maximum is slowed down, as before MQTT 5.0, instead of being closed. paho sends
-    /// its whole backlog before it reads, so it would be closed each time.
-    pub throttles_resumed_sessions: bool,
+    /// Whether a client that exceeds the Receive Maximum is slowed down, as before MQTT 5.0, instead of being closed. Common libraries
+    /// ignore that limit, so a burst or a resent backlog would close them, and a clean session would then publish its messages twice.
+    pub throttles_bursts: bool,
     /// The maximum number of topic aliases that a client may set; 0 disables them. Each alias stores a topic name of up to 64 KiB.
     pub topic_alias_maximum: u16,
     /// The maximum number of topic aliases that the server sets, further capped by the client's limit and by [`MAX_OUTBOUND_ALIASES`]. 0
@@ -71,7 +71,7 @@ impl Default for Config {
             connect_timeout: Duration::from_secs(10),
             maximum_packet_size: 1 << 20,
             receive_maximum: NonZeroU16::new(1024).unwrap_or(NonZeroU16::MAX),
-            throttles_resumed_sessions: true,
+            throttles_bursts: true,
             topic_alias_maximum: 16,
             outbound_alias_maximum: 16,
             payload_format_check: false,

@@ -261,7 +261,7 @@ impl Connection {
             true => self.in_flight.publish_qos2(packet_id),
             false => self.in_flight.publish_qos1(),
         }
-        let is_throttled = !self.is_v5() || self.is_resumed && self.config.throttles_resumed_sessions;
+        let is_throttled = !self.is_v5() || self.config.throttles_bursts;
         if !is_throttled && self.in_flight.exceeds_receive_maximum() {
             return Err(Error::ReceiveMaximum(self.config.receive_maximum.get()));
         }

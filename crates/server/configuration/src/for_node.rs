@@ -107,7 +107,7 @@ impl Config {
             connection: Arc::new(quartet_connection::Config {
                 connect_timeout: limits.connect_timeout.0,
                 maximum_packet_size: limits.packet_size(),
-                throttles_resumed_sessions: !limits.is_receive_maximum_set,
+                throttles_bursts: !limits.is_receive_maximum_set,
                 receive_maximum: NonZeroU16::new(limits.receive_maximum).unwrap_or(NonZeroU16::MIN),
                 topic_alias_maximum: limits.topic_alias_maximum,
                 outbound_alias_maximum: limits.outbound_alias_maximum,

@@ -88,7 +88,7 @@ impl Config {
             is_receive_maximum_set: section.peek::<u16>("receive_maximum").is_some(),
             receive_maximum: section.key("receive_maximum", NextConnection,
                 "Maximum number of QoS 1 and 2 messages that one client may have in flight to the node. MQTT 5.0 clients learn it from \
-                 CONNACK, and are closed beyond it. Unless this key is set, one that has resumed its session is slowed down instead.")
+                 CONNACK. If this key is set, they are closed beyond it. Otherwise they are slowed down, as older clients are.")
                 .or_if(1024, |value| match value {
                     0 => Err("the standard forbids 0; write 1 to 65535".to_owned()),
                     _ => Ok(()),

@@ -17,7 +17,7 @@ const BOTH: [Version; 2] = [Version::V3_1_1, Version::V5];
 fn small_window(receive_maximum: u16) -> Config {
     Config {
         receive_maximum: NonZeroU16::new(receive_maximum).expect("not 0"),
-        throttles_resumed_sessions: false,
+        throttles_bursts: false,
         ..Config::default()
     }
 }
@@ -528,7 +528,7 @@ fn resent_pubrels_do_not_reduce_the_count_of_pending_responses() {
 
 /// paho sends its whole backlog before it reads, so its PUBRELs stand behind that backlog.
 #[test]
-fn backlog_beyond_the_receive_maximum_is_slowed_down_only_for_a_resumed_session() {
+fn backlog_beyond_the_receive_maximum_is_slowed_down_whatever_the_session() {
     for is_resumed in [true, false] {
         let (mut pair, mut answer) = (Pair::new(Version::V5, Config::default()), connack(300));
         if let ServerPacket::ConnAck { session_present, .. } = &mut answer {
@@ -539,10 +539,6 @@ fn backlog_beyond_the_receive_maximum_is_slowed_down_only_for_a_resumed_session(
         pair.forget();
         (1..=3000).for_each(|packet_id| pair.send(publish(2, packet_id, "t")));
         pair.send(Packet::PubRel(PubRel::new(id(1))));
-        if !is_resumed {
-            assert_eq!(pair.disconnect_code(), Some(0x93));
-            continue;
-        }
         assert_eq!((pair.proposed.len(), pair.connection.reading()), (2048, Reading::Paused));
         (1..=3000)
             .for_each(|packet_id| pair.deliver(ServerPacket::PubRec(id(packet_id), ReasonCode::Success)));
