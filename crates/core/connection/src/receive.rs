@@ -65,6 +65,7 @@ impl Connection {
             }
             Packet::PubRel(ack) => {
                 self.in_flight.release(ack.packet_id);
+                self.wind_down.iter_mut().for_each(|wind_down| wind_down.read_pubrel(now, ack.packet_id));
                 self.acknowledgements.push(AckKind::PubRel, ack.packet_id, ack.reason);
                 Ok(())
             }

@@ -45,6 +45,9 @@ impl Connection {
             }
             ServerPacket::PubRec(packet_id, reason) => {
                 self.in_flight.received(packet_id, reason.is_error(), &mut self.faults);
+                if let Some(wind_down) = self.wind_down.as_mut().filter(|_| !reason.is_error()) {
+                    wind_down.wrote_pubrec(now, packet_id);
+                }
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let pubrec =
                     PubRec { reason_string, user_properties, ..PubRec::with_reason(packet_id, reason) };

@@ -9,7 +9,7 @@
 //! client that leaves no gap between its handshakes is skipped.
 //!
 //! A session that ends with its connection may go on getting messages, and its client is less likely to resend. So it is skipped only at
-//! the very end.
+//! the very end, which is the earlier the longer its PUBREL takes.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -23,8 +23,8 @@ use crate::{Connection, DisconnectReason, MonotonicTime, Output, StopReason};
 /// How long a client is still served after its deliveries, until it has no handshake open. Several handshakes of a distant client fit.
 const FOR_A_GAP: Duration = Duration::from_millis(500);
 
-/// The end of the time-out in which a session that ends with its connection is skipped: enough to commit what it has sent.
-const FOR_LAST_COMMIT: Duration = Duration::from_millis(100);
+/// The last milliseconds of the time-out, in which even a near client is skipped: enough to commit what it has sent.
+const FOR_LAST_COMMIT: u64 = 100;
 
 const STOPPING: DisconnectReason = DisconnectReason::Stopped(StopReason::ServerStopping);
 
@@ -33,12 +33,17 @@ const STOPPING: DisconnectReason = DisconnectReason::Stopped(StopReason::ServerS
 pub(crate) struct WindDown {
     stage: Stage,
     closes_at: MonotonicTime,
+    /// The PUBREC whose PUBREL is being timed, and when it was written.
+    timed: Option<(PacketId, MonotonicTime)>,
+    /// The longest time from a PUBREC to its PUBREL, in milliseconds.
+    round_trip: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     AwaitsDeliveries,
     AwaitsGap { until: MonotonicTime },
+    AwaitsLastMoment,
     Skips { has_skipped: bool },
 }
 
@@ -46,7 +51,21 @@ impl WindDown {
     pub(crate) fn deadline(&self) -> MonotonicTime {
         match self.stage {
             Stage::AwaitsGap { until } => until,
+            // The last handshake needs one round trip, and the second one is its margin.
+            Stage::AwaitsLastMoment => {
+                MonotonicTime(self.closes_at.0.saturating_sub(FOR_LAST_COMMIT + 2 * self.round_trip))
+            }
             Stage::AwaitsDeliveries | Stage::Skips { .. } => self.closes_at,
+        }
+    }
+
+    pub(crate) fn wrote_pubrec(&mut self, now: MonotonicTime, packet_id: PacketId) {
+        self.timed.get_or_insert((packet_id, now));
+    }
+
+    pub(crate) fn read_pubrel(&mut self, now: MonotonicTime, packet_id: PacketId) {
+        if let Some((_, written)) = self.timed.take_if(|(timed, _)| *timed == packet_id) {
+            self.round_trip = self.round_trip.max(now.0.saturating_sub(written.0));
         }
     }
 }
@@ -54,8 +73,8 @@ impl WindDown {
 impl Connection {
     pub(crate) fn begin_wind_down(&mut self, now: MonotonicTime, timeout: Duration) {
         self.acknowledgements.push(AckKind::CloseWindow, PacketId::MIN, ReasonCode::Success);
-        self.wind_down =
-            Some(Box::new(WindDown { stage: Stage::AwaitsDeliveries, closes_at: now.plus(timeout) }));
+        let (stage, closes_at) = (Stage::AwaitsDeliveries, now.plus(timeout));
+        self.wind_down = Some(Box::new(WindDown { stage, closes_at, timed: None, round_trip: 0 }));
         self.end_wait_for_turn();
     }
 
@@ -66,8 +85,8 @@ impl Connection {
             return;
         };
         let left = Duration::from_millis(wind_down.closes_at.0.saturating_sub(now.0));
-        let wait = if has_no_expiry { left.saturating_sub(FOR_LAST_COMMIT) } else { FOR_A_GAP.min(left / 2) };
-        wind_down.stage = Stage::AwaitsGap { until: now.plus(wait) };
+        let until = now.plus(FOR_A_GAP.min(left / 2));
+        wind_down.stage = if has_no_expiry { Stage::AwaitsLastMoment } else { Stage::AwaitsGap { until } };
     }
 
     /// Whether a PUBLISH at QoS 1 or 2 is skipped now. QoS 0 never is: it needs no answer, and nobody would resend it.
@@ -102,7 +121,9 @@ impl Connection {
 
     pub(crate) fn wake_wind_down(&mut self, now: MonotonicTime, outputs: &mut Vec<Output>) {
         let Some(wind_down) = &mut self.wind_down else { return };
-        if matches!(wind_down.stage, Stage::AwaitsGap { until } if until <= now) {
+        if matches!(wind_down.stage, Stage::AwaitsGap { .. } | Stage::AwaitsLastMoment)
+            && wind_down.deadline() <= now
+        {
             wind_down.stage = Stage::Skips { has_skipped: false };
         }
         if wind_down.closes_at <= now {

@@ -136,3 +136,30 @@ fn clean_session_is_served_until_nothing_is_open_or_nearly_to_the_end() {
         assert_eq!(pair.disconnect_code(), Some(0x8B));
     }
 }
+
+#[test]
+fn distant_publisher_of_a_clean_session_has_the_time_for_its_last_pubrel() {
+    let (step, round_trip) = (SECOND / 20, 6);
+    let mut pair = Pair::connected(Version::V5, Config::default(), Connect::new(Version::V5, text("c")));
+    pair.input(Input::WindDown { timeout: 2 * SECOND, server_reference: None });
+    let mut accepted = Vec::new();
+    for time in 1..40 {
+        pair.forget();
+        pair.send(publish(2, time, "t"));
+        if !pair.proposed.is_empty() {
+            pair.deliver(ServerPacket::PubRec(id(time), ReasonCode::Success));
+            accepted.push(time);
+        }
+        if time == 1 {
+            pair.deliver(ServerPacket::WindowEmpty);
+        }
+        if accepted.first().is_some_and(|first| first + round_trip == time) {
+            let released = id(accepted.remove(0));
+            pair.send(Packet::PubRel(PubRel::new(released)));
+            pair.deliver(ServerPacket::PubComp(released, ReasonCode::Success));
+        }
+        assert!(time > 20 || pair.disconnect_reason.is_none(), "it is served as long as possible");
+        pair.pass(step);
+    }
+    assert_eq!((accepted, pair.disconnect_reason.is_some()), (Vec::new(), true));
+}
