@@ -63,6 +63,9 @@ impl Connection {
         {
             self.acknowledgements.push(AckKind::Batch, batch, ReasonCode::Success);
         }
+        if let Some(limit) = self.answer_window.as_mut().and_then(|window| window.take_report()) {
+            self.acknowledgements.push(AckKind::AnswerWindow, limit, ReasonCode::Success);
+        }
         self.acknowledgements.flush(self.id, session, reader_window, outputs);
     }
 

@@ -13,6 +13,7 @@ use quartet_broker::{
 use quartet_packet::{Decoder, DecoderRole, Packet, Utf8String};
 
 use crate::acknowledgements::Acknowledgements;
+use crate::answer_window::AnswerWindow;
 use crate::authentication::AuthenticationExchange;
 use crate::backed_up::BackedUp;
 use crate::client::Client;
@@ -87,6 +88,8 @@ pub struct Connection {
     pub(crate) follows_reader: bool,
     /// Adapts the limit on open outbound QoS 2 handshakes to the client's speed. Created with the first QoS 2 message.
     pub(crate) reader_window: Option<Box<ReaderWindow>>,
+    /// Holds the deliveries to the pace of the client's own messages. Created when it publishes while it owes an acknowledgement.
+    pub(crate) answer_window: Option<Box<AnswerWindow>>,
     /// What the session knew about its client at CONNACK. `None` if the cluster version keeps no habits.
     pub(crate) habits: Option<Habits>,
     pub(crate) freed_ids: FreedIds,
@@ -148,6 +151,7 @@ impl Connection {
             in_flight: InFlight::new(config.receive_maximum.get()),
             follows_reader: false,
             reader_window: None,
+            answer_window: None,
             habits: None,
             freed_ids: FreedIds::default(),
             pause: ReadPause::default(),
@@ -525,6 +529,8 @@ impl Connection {
         if self.is_connected() {
             self.deferred.wake(now, outputs);
             self.wake_freed_ids(now);
+            let is_idle = !self.backed_up.awaits_acknowledgement();
+            self.answer_window.iter_mut().for_each(|window| window.wake(now, is_idle));
             self.wake_reader_window(now, drained, outputs);
             self.wake_wind_down(now, outputs);
         }
@@ -615,6 +621,7 @@ impl Connection {
                     self.pause.until,
                     self.deferred.due,
                     reader_window,
+                    self.answer_window.as_ref().and_then(|window| window.deadline()),
                     self.freed_ids.deadline(),
                     self.wind_down.as_ref().map(|wind_down| wind_down.deadline()),
                 ]

@@ -41,6 +41,8 @@ pub(crate) struct InFlight {
     /// The packet identifiers of inbound QoS 2 messages that await PUBREL. The value says whether the identifier was already in use when
     /// its latest PUBLISH arrived.
     qos2: PagedMap<PacketId, bool>,
+    /// The number of PUBRELs from the client that await their PUBCOMP.
+    completing: u32,
     /// The QoS 2 packet identifiers that earlier connections left unreleased, until this connection uses them in a PUBLISH or PUBREL. They
     /// do not count towards the Receive Maximum, which starts anew with each connection (MQTT 5.0, 4.9), because a restarted client will
     /// never release them.
@@ -69,6 +71,7 @@ impl InFlight {
             receive_maximum,
             qos1: 0,
             qos2,
+            completing: 0,
             inherited,
             qos0: 0,
             behind: 0,
@@ -151,7 +154,14 @@ impl InFlight {
     pub(crate) fn release(&mut self, packet_id: PacketId) {
         self.qos2.remove(&packet_id);
         self.inherited.remove(&packet_id);
+        self.completing = self.completing.saturating_add(1);
         self.owe();
+    }
+
+    /// Records that a PUBCOMP is sent to the client.
+    pub(crate) fn completed(&mut self, faults: &mut Faults) {
+        self.completing = self.completing.saturating_sub(1);
+        self.answered(faults);
     }
 
     /// Records that a PUBACK is sent to the client.
@@ -212,8 +222,16 @@ impl InFlight {
 
     /// Whether more messages are in flight than CONNACK allows.
     pub(crate) fn exceeds_receive_maximum(&self) -> bool {
-        let qos2 = u32::try_from(self.qos2.len()).unwrap_or(u32::MAX);
-        self.qos1.saturating_add(qos2) > u32::from(self.receive_maximum)
+        self.unreleased() > u32::from(self.receive_maximum)
+    }
+
+    /// The client's messages that have not got the last packet of their handshake yet.
+    pub(crate) fn unanswered(&self) -> u32 {
+        self.unreleased().saturating_add(self.completing)
+    }
+
+    fn unreleased(&self) -> u32 {
+        self.qos1.saturating_add(u32::try_from(self.qos2.len()).unwrap_or(u32::MAX))
     }
 
     /// Whether reading must pause until answers are delivered.

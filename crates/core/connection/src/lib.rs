@@ -28,6 +28,7 @@
 extern crate alloc;
 
 mod acknowledgements;
+mod answer_window;
 mod authentication;
 mod backed_up;
 mod client;

@@ -4,17 +4,20 @@
 //! still proposed, marked as rejected, because only the replicated state knows whether its packet identifier is in use. If MQTT has no
 //! response for the rejection, the connection ends instead.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use quartet_broker::{
-    AckKind, ConnectionCommand, FilterRequest, QUEUE_PREFIX, SessionSlot, Subscribe, Unsubscribe, mutant,
+    AckKind, Capability, ConnectionCommand, FilterRequest, QUEUE_PREFIX, SessionSlot, Subscribe, Unsubscribe,
+    mutant,
 };
 use quartet_packet::{
     self as packet, Disconnect, Packet, PingResp, PubAck, PubComp, PubRel, ReasonCode, SubscriptionOptions,
     SubscriptionRequest, UserProperties,
 };
 
+use crate::answer_window::AnswerWindow;
 use crate::reserved_topics::{is_event, is_system};
 use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output, RefusalOf};
 
@@ -43,9 +46,17 @@ impl Connection {
                 self.freed_ids.completed(now, packet_id);
             }
             self.reader_window.iter_mut().for_each(|window| window.answered(now, packet_id, is_end));
+            if let Some(window) = &mut self.answer_window {
+                window.read_ack(now, packet_id, is_end, self.in_flight.unanswered());
+            }
         }
         let result = match packet {
-            Packet::Publish(publish) => self.publish(session, publish, outputs),
+            Packet::Publish(publish) => {
+                if publish.packet_id.is_some() {
+                    self.count_result(now);
+                }
+                self.publish(session, publish, outputs)
+            }
             Packet::PubAck(ack) => {
                 self.acknowledgements.push(AckKind::PubAck, ack.packet_id, ack.reason);
                 Ok(())
@@ -92,6 +103,18 @@ impl Connection {
         if let Err(error) = result {
             self.end(DisconnectReason::Broken(error), outputs);
         }
+    }
+
+    /// Shows a PUBLISH at QoS 1 or 2 to the answer window, which begins with the first one that may be the result of a delivery.
+    fn count_result(&mut self, now: MonotonicTime) {
+        if self.answer_window.is_none()
+            && self.backed_up.awaits_acknowledgement()
+            && self.follows_reader
+            && self.facts.has(Capability::AnswerWindow)
+        {
+            self.answer_window = Some(Box::new(AnswerWindow::new(now)));
+        }
+        self.answer_window.iter_mut().for_each(|window| window.read_publish());
     }
 
     fn subscribe(&mut self, session: SessionSlot, subscribe: packet::Subscribe, outputs: &mut Vec<Output>) {

@@ -28,6 +28,9 @@ impl Connection {
         message: Option<&Cleared>,
         outputs: &mut Vec<Output>,
     ) {
+        if let Some(window) = self.answer_window.as_mut().filter(|_| ends_handshake(&packet)) {
+            window.wrote_answer();
+        }
         let result = match packet {
             // `deliver` handles both of these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
             ServerPacket::ConnAck { .. } | ServerPacket::Deferred { .. } => Err(self.fault()),
@@ -58,16 +61,16 @@ impl Connection {
                 if !is_resumed && !reason.is_error() {
                     self.reader_window(now).into_iter().for_each(|window| window.released(now, packet_id));
                 }
-                self.backed_up.wrote_request();
+                self.wrote_request(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
             ServerPacket::FreeId(packet_id) => {
                 self.freed_ids.wrote(now, packet_id);
-                self.backed_up.wrote_request();
+                self.wrote_request(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::new(packet_id)))
             }
             ServerPacket::PubComp(packet_id, reason) => {
-                self.in_flight.answered(&mut self.faults);
+                self.in_flight.completed(&mut self.faults);
                 self.write(&Packet::PubComp(PubComp::with_reason(packet_id, reason)))
             }
             ServerPacket::SubAck(packet_id, mut reasons) => {
@@ -113,6 +116,14 @@ impl Connection {
         if let Err(error) = result {
             self.end(DisconnectReason::Broken(error), outputs);
         }
+    }
+
+    /// Records a PUBLISH or PUBREL that the client has to acknowledge.
+    fn wrote_request(&mut self, now: MonotonicTime, packet_id: PacketId) {
+        if let Some(window) = &mut self.answer_window {
+            window.wrote_request(now, packet_id, !self.backed_up.awaits_acknowledgement());
+        }
+        self.backed_up.wrote_request();
     }
 
     /// Before 5.0 an acknowledgement always means success, so a refused message ends the connection [MQTT3-3.3.5-2].
@@ -228,7 +239,7 @@ impl Connection {
             }
             self.traffic.sent_publish(message.payload.len());
             if let Some(packet_id) = packet_id {
-                self.backed_up.wrote_request();
+                self.wrote_request(now, *packet_id);
                 let is_qos2 = *qos == QoS::ExactlyOnce;
                 let window =
                     if is_qos2 { self.reader_window(now) } else { self.reader_window.as_deref_mut() };
@@ -319,6 +330,12 @@ impl Connection {
             }
         })
     }
+}
+
+/// Whether this is the last packet of the handshake for one of the client's messages.
+fn ends_handshake(packet: &ServerPacket) -> bool {
+    matches!(packet, ServerPacket::PubAck(..) | ServerPacket::PubComp(..))
+        || matches!(packet, ServerPacket::PubRec(_, reason) if reason.is_error())
 }
 
 /// Size of the whole packet in bytes, as the client's Maximum Packet Size limits it [MQTT-3.1.2-24].

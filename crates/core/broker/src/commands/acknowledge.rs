@@ -121,6 +121,7 @@ impl Acknowledge {
             may_guess: broker.cluster.has(Capability::GuessedIds),
             closes_to: closes_window.then(|| broker.receivers.what_a_stop_holds_back(self.session)),
             keeps_habits: broker.cluster.has(Capability::Habits),
+            has_answer_window: broker.cluster.has(Capability::AnswerWindow),
             passes_on: broker.cluster.has(Capability::PassingOn),
             returns_denied: broker.cluster.has(Capability::Grants),
             confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
@@ -286,6 +287,7 @@ struct Rules {
     may_guess: bool,
     closes_to: Option<ClosedTo>,
     keeps_habits: bool,
+    has_answer_window: bool,
     confirms_repeated_pubrel: bool,
 }
 
@@ -316,7 +318,14 @@ impl Ack {
     /// Advances the handshake that this acknowledgement belongs to.
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
         let Rules {
-            mutants, passes_on, may_guess, closes_to, keeps_habits, confirms_repeated_pubrel, ..
+            mutants,
+            passes_on,
+            may_guess,
+            closes_to,
+            keeps_habits,
+            has_answer_window,
+            confirms_repeated_pubrel,
+            ..
         } = rules;
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
@@ -351,6 +360,11 @@ impl Ack {
                 session.habits.batch = if keeps_habits { self.packet_id.get() } else { 0 };
                 return Step::Nothing;
             }
+            AckKind::AnswerWindow if has_answer_window => {
+                outbound.follow_answers(self.packet_id);
+                return Step::Done(None);
+            }
+            AckKind::AnswerWindow => return Step::Nothing,
             AckKind::PubAck => outbound.puback(self.packet_id),
             AckKind::PubRec => outbound.pubrec(self.packet_id, self.reason),
             AckKind::PubComp => {

@@ -39,6 +39,9 @@ pub enum AckKind {
     CloseWindow,
     /// Not an MQTT packet: the node reports the client's [batch](crate::Habits::batch), in place of a packet identifier.
     Batch,
+    /// Not an MQTT packet: the node reports the client's [answer window](crate::WindowLimits::answer_window), in place of a packet
+    /// identifier. 65,535 removes it.
+    AnswerWindow,
 }
 
 impl AckKind {
@@ -48,7 +51,12 @@ impl AckKind {
             Self::PubAck | Self::PubRec | Self::PubComp | Self::Discard | Self::Withheld | Self::LeftOut => {
                 true
             }
-            Self::PubRel | Self::Replayed | Self::Overdue | Self::CloseWindow | Self::Batch => false,
+            Self::PubRel
+            | Self::Replayed
+            | Self::Overdue
+            | Self::CloseWindow
+            | Self::Batch
+            | Self::AnswerWindow => false,
         }
     }
 }
@@ -78,6 +86,7 @@ impl Ack {
             | AckKind::Replayed
             | AckKind::Overdue
             | AckKind::Batch
+            | AckKind::AnswerWindow
             | AckKind::CloseWindow => None,
         }
     }

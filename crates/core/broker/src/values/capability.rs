@@ -197,6 +197,8 @@ capabilities! {
     /// A payload that is published over HTTP with a key keeps its line ends. Older nodes turn them into `\n`, and would take a retry for
     /// another message.
     7 LineEnds,
+    /// The send window shrinks for a client whose own messages wait for answers that stand behind its deliveries.
+    8 AnswerWindow,
 }
 
 impl Capability {

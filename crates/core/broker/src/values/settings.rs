@@ -131,7 +131,8 @@ settings! {
     /// publish under `$sparkplug/`.
     40 sparkplug_aware: bool = false, Flag, since 5;
     /// Whether the number of QoS 2 messages in flight to a client adapts to how many it has recently handled, with a minimum of 20. This
-    /// limits what a restarting program loses from its library's memory. A change applies to new connections.
+    /// limits what a restarting program loses from its library's memory. From behaviour 8 on, a client that publishes results also gets
+    /// no more QoS 1 and 2 messages than it can answer. A change applies to new connections.
     41 window_follows_reader: bool = false => true, Flag, since 6;
     /// Whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. Otherwise it gets 0x92, as for a refused
     /// message, and paho cannot tell the two apart.

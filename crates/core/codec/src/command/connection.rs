@@ -303,6 +303,7 @@ pub(super) fn acknowledge(origin: Origin, reader: &mut Reader) -> Result<Acknowl
             32 => AckKind::Overdue,
             33 => AckKind::CloseWindow,
             34 => AckKind::Batch,
+            35 => AckKind::AnswerWindow,
             _ => return Err(reader.malformed("unknown acknowledgement flags")),
         };
         let mut packet_id = reader.packet_id()?;
@@ -334,6 +335,7 @@ fn ack_kind(kind: AckKind) -> u8 {
         AckKind::Overdue => 32,
         AckKind::CloseWindow => 33,
         AckKind::Batch => 34,
+        AckKind::AnswerWindow => 35,
     }
 }
 

@@ -144,6 +144,7 @@ fn ack() -> impl Strategy<Value = Ack> {
         Just(AckKind::Replayed),
         Just(AckKind::LeftOut),
         Just(AckKind::Batch),
+        Just(AckKind::AnswerWindow),
         Just(AckKind::CloseWindow),
         Just(AckKind::Withheld)
     ];

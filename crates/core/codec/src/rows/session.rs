@@ -385,6 +385,7 @@ mod tests {
             let (mut whole, mut row) = (empty_session(), BytesMut::new());
             whole.habits = quartet_broker::Habits { batch: 300, resends_aliases: true };
             whole.window_limits.closed_to = Some(closed_to);
+            whole.window_limits.answer_window = core::num::NonZeroU16::new(10);
             put_session(&whole, &mut row);
             assert_eq!(session(row.freeze()).expect("it reads"), whole);
         }

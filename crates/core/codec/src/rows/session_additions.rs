@@ -49,6 +49,7 @@ const HAS_BEEN_DENSE: u8 = 21;
 const WINDOW_CLOSED: u8 = 22;
 const HABITS: u8 = 23;
 const WINDOW_CLOSED_TO_JOBS: u8 = 24;
+const ANSWER_WINDOW: u8 = 25;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -112,6 +113,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     if let Some(units) = session.window_limits.byte_units {
         out.u8(WINDOW_BYTES);
         out.u16(units.get());
+    }
+    if let Some(most) = session.window_limits.answer_window {
+        out.u8(ANSWER_WINDOW);
+        out.u16(most.get());
     }
     match session.window_limits.closed_to {
         Some(ClosedTo::All) => out.u8(WINDOW_CLOSED),
@@ -180,6 +185,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                 }
             }
             WINDOW_BYTES => session.window_limits.byte_units = NonZeroU16::new(reader.u16()?),
+            ANSWER_WINDOW => session.window_limits.answer_window = NonZeroU16::new(reader.u16()?),
             WINDOW_CLOSED => session.window_limits.closed_to = Some(ClosedTo::All),
             WINDOW_CLOSED_TO_JOBS => session.window_limits.closed_to = Some(ClosedTo::Jobs),
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,

@@ -2,6 +2,7 @@
 //!
 //! The tests name the statements of the standard that they check. Time advances only when a test says so.
 
+mod answer_window;
 mod authentication;
 mod backed_up;
 mod batches;

@@ -51,6 +51,7 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
                     AckKind::Replayed => "written",
                     AckKind::Overdue => "overdue",
                     AckKind::Batch => "batch",
+                    AckKind::AnswerWindow => "answer-window",
                     AckKind::CloseWindow => "close-window",
                 };
                 json!({ "kind": kind, "packet_id": ack.packet_id.get(), "reason": ack.reason.value() })

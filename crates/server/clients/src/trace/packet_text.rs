@@ -40,6 +40,7 @@ pub fn of_command(command: &ConnectionCommand) -> String {
                     AckKind::Replayed => "(written)",
                     AckKind::Overdue => "(PUBCOMP overdue)",
                     AckKind::Batch => "(size of its batches)",
+                    AckKind::AnswerWindow => "(window that lets its results keep pace)",
                     AckKind::CloseWindow => "(the node stops: no new deliveries)",
                 };
                 let refusal = if ack.reason.is_error() && !kind.starts_with('(') {

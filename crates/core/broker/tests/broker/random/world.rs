@@ -362,6 +362,7 @@ impl World {
                     4 => AckKind::Discard,
                     5 => AckKind::Withheld,
                     6 if *id == 1 => AckKind::CloseWindow,
+                    6 if *id == 2 => AckKind::AnswerWindow,
                     _ => AckKind::Replayed,
                 };
                 ConnectionCommand::Acknowledge(Acknowledge {

@@ -20,6 +20,7 @@
 //! alice PUBLISH t "" dup stale_alias          a resend with a topic alias of an earlier connection
 //! alice PUBLISH t "" dup by_alias             a resend with only a topic alias, which this connection has defined
 //! alice BATCH 300                             alice's node reports that she acknowledges 300 messages at a time
+//! alice ANSWERWINDOW 10                       alice's node limits her to 10 open deliveries, so that her results keep pace
 //! alice CLOSEWINDOW                           alice's node stops
 //! alice WINDOW 3                              alice's node limits her to 3 open QoS 2 handshakes
 //! db TAKE [node=B] [window=2] [read_at=3]     a node starts to run the link `db`, which then acts as a connection

@@ -50,6 +50,7 @@ impl HandshakeClock {
                         | AckKind::LeftOut
                         | AckKind::Overdue
                         | AckKind::Batch
+                        | AckKind::AnswerWindow
                         | AckKind::CloseWindow
                         | AckKind::Replayed => {}
                     }

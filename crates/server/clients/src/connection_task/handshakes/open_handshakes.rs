@@ -49,6 +49,7 @@ impl OpenHandshakes {
                     AckKind::LeftOut
                     | AckKind::Overdue
                     | AckKind::Batch
+                    | AckKind::AnswerWindow
                     | AckKind::CloseWindow
                     | AckKind::Replayed => {}
                 }

@@ -18,6 +18,8 @@ pub(super) struct SendWindow {
     /// message.
     at_qos2: Option<u32>,
     has_qos2: bool,
+    /// The limit on all in-flight messages that lets the client's own messages keep pace, if it needs one.
+    answer_window: Option<u32>,
     /// Number of messages sent to the client whose handshake it has not completed.
     open: u32,
     /// Number of completed handshakes whose final acknowledgement may not have been proposed yet.
@@ -83,6 +85,9 @@ impl SendWindow {
                 AckKind::LeftOut | AckKind::Overdue | AckKind::Batch | AckKind::Replayed => {
                     urgency = Urgency::Urgent;
                 }
+                AckKind::AnswerWindow => {
+                    (urgency, self.answer_window) = (Urgency::Urgent, Some(ack.packet_id.get().into()));
+                }
                 AckKind::CloseWindow => self.is_always_urgent = true,
             }
         }
@@ -106,7 +111,8 @@ impl SendWindow {
     }
 
     fn is_half_full(&self) -> bool {
-        let size = self.at_qos2.filter(|_| self.has_qos2).map_or(self.size, |most| most.min(self.size));
+        let limits = [self.at_qos2.filter(|_| self.has_qos2), self.answer_window];
+        let size = limits.into_iter().flatten().fold(self.size, u32::min);
         self.open + self.delayed >= size / 2
             || self.bytes.is_some_and(|bytes| u64::from(bytes) >= SMALLEST_WINDOW_BYTES / 2)
     }
@@ -169,6 +175,12 @@ mod tests {
         let mut window = SendWindow { open: 1, bytes: Some(40_000), ..SendWindow::new(20, true) };
         assert_eq!(acknowledge(&mut window, AckKind::PubAck), Urgency::Urgent);
         assert_eq!(window.bytes, Some(0));
+    }
+
+    #[test]
+    fn acknowledgements_are_urgent_from_half_of_the_answer_window_on() {
+        let mut window = SendWindow { open: 9, answer_window: Some(10), ..SendWindow::new(1024, false) };
+        assert_eq!(acknowledge(&mut window, AckKind::PubAck), Urgency::Urgent);
     }
 
     #[test]

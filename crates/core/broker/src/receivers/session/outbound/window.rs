@@ -1,6 +1,6 @@
 //! Decides whether a session's send window has a free slot for another message.
 //!
-//! Four limits apply together:
+//! Five limits apply together:
 //!
 //! - The client's Receive Maximum counts every open handshake.
 //! - The broker's `maximum_inflight` does not count [resumed](crate::receivers::session::inflight::InflightMessage::is_resumed)
@@ -8,10 +8,14 @@
 //! - The *adaptive limit* for QoS 2 follows the client's speed. The client's node measures it (`connection/reader_window.rs`), and reports
 //!   it with [`Acknowledge`](crate::commands::acknowledge::Acknowledge). It does not delay the jobs of a work queue whose window an
 //!   operator has set.
+//! - The *answer window* holds a client that publishes results to the pace of those, at QoS 1 and 2. Its node measures that too
+//!   (`connection/answer_window.rs`). Jobs neither count in it nor wait for it, since a work queue has its own window.
 //! - Each session of a tenant may have an equal share of the tenant's storage quota in flight. Messages in flight cannot be evicted, so if
 //!   they were charged as stored bytes, one dead client could block its whole tenant. Jobs are charged to their work queues instead.
 
 use core::num::NonZeroU16;
+
+use quartet_packet::PacketId;
 
 use crate::receivers::session::outbound::Outbound;
 use crate::stores::cluster::ClusterState;
@@ -37,6 +41,8 @@ pub struct WindowLimits {
     pub for_resumed: u16,
     /// The maximum number of open QoS 2 handshakes, which adapts to the client's speed. `None` if the window does not adapt.
     pub at_qos2: Option<NonZeroU16>,
+    /// The maximum number of open deliveries of a client whose own messages wait for their answers. `None` for all other clients.
+    pub answer_window: Option<NonZeroU16>,
     /// The limit for unacknowledged bytes, in units of 64 KiB. No new message is sent at or above it. `None` means no limit.
     pub byte_units: Option<NonZeroU16>,
     /// Set while the connection's node stops.
@@ -104,6 +110,7 @@ impl WindowLimits {
         Self {
             for_resumed: spare.min(resumed),
             at_qos2: terms.follows_reader.then_some(SMALLEST_READER_WINDOW),
+            answer_window: None,
             byte_units: terms.byte_units,
             closed_to: None,
         }
@@ -111,7 +118,10 @@ impl WindowLimits {
 
     /// Adds the window's limits to a hash. Adds nothing for the default value, so that older releases get the same digest.
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        let Self { for_resumed, at_qos2, byte_units, closed_to } = self;
+        let Self { for_resumed, at_qos2, answer_window, byte_units, closed_to } = self;
+        // The offset keeps this word apart from that of `byte_units`.
+        let answer_window = answer_window.map(|most| u64::from(most.get()) << 16);
+        let mixer = answer_window.into_iter().fold(mixer, DigestHasher::word);
         let mixer = closed_to.map(|to| to == ClosedTo::All).into_iter().fold(mixer, DigestHasher::flag);
         let mixer =
             byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
@@ -137,7 +147,14 @@ impl Outbound {
     /// The free window slots for ordinary messages. The adaptive QoS 2 limit also holds back QoS 1 messages, so that they do not overtake.
     fn free_slots(&self) -> u64 {
         let free_at_qos2 = |max: NonZeroU16| u64::from(max.get()).saturating_sub(self.sent.held.at_qos2);
-        self.free_slots_for_jobs().min(self.window_limits.at_qos2.map_or(u64::MAX, free_at_qos2))
+        let free_for_answers = |max: NonZeroU16| {
+            let open =
+                self.active_inflight().saturating_sub(length(self.sent.owed.len()) + self.sent.held.jobs);
+            u64::from(max.get()).saturating_sub(open)
+        };
+        self.free_slots_for_jobs()
+            .min(self.window_limits.at_qos2.map_or(u64::MAX, free_at_qos2))
+            .min(self.window_limits.answer_window.map_or(u64::MAX, free_for_answers))
     }
 
     /// The bytes left under the window's byte limit. `None` if there is no limit, or if resends are pending: their bytes are already
@@ -223,5 +240,11 @@ impl Outbound {
     /// risen.
     pub(crate) fn follow_reader(&mut self, max: NonZeroU16) -> bool {
         self.window_limits.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, max) < max)
+    }
+
+    /// Sets the answer window that the client's node has reported, unless the window of this connection is fixed.
+    pub(crate) fn follow_answers(&mut self, reported: PacketId) {
+        let is_limit = self.window_limits.at_qos2.is_some() && reported.get() < u16::MAX;
+        self.window_limits.answer_window = NonZeroU16::new(reported.get()).filter(|_| is_limit);
     }
 }

@@ -254,6 +254,7 @@ impl Stage {
                     "LEFTOUT" => AckKind::LeftOut,
                     "REPLAYED" => AckKind::Replayed,
                     "BATCH" => AckKind::Batch,
+                    "ANSWERWINDOW" => AckKind::AnswerWindow,
                     "CLOSEWINDOW" => AckKind::CloseWindow,
                     _ => return Err(format!("no packet {verb}")),
                 };

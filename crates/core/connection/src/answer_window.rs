@@ -1,0 +1,208 @@
+//! Holds a client that publishes results to the pace of those results, at QoS 1 and 2.
+//!
+//! Libraries such as paho keep only a few of their own messages open, and queue the rest in memory. Our *answers* to them (PUBACK, PUBCOMP)
+//! stand in the socket behind our deliveries. With 1,024 deliveries in flight, a worker gets 20 results out for each 1,024 jobs that it
+//! acknowledges. The others pile up in its memory, and are lost there.
+//!
+//! A client reads in order. So each acknowledgement shows which answers it has read, and thus how many of its own messages it takes to be
+//! open. Its *own window* is full if that number never changes, because each answer is replaced at once by a new message.
+//!
+//! ```text
+//!   no limit ── own window stays full, and results fall behind ──► half of the own window
+//!      ▲                                                              │ own window not full: one more for each delivery
+//!      └──── grown past 1,024, or the limit has held the reader up ◄──┘
+//! ```
+//! A reader that acknowledges in batches can look the same, and must not wait for a batch that the limit holds back. So a long silence ends
+//! the limit, and so does a whole window that is acknowledged at once after a pause. The next limit then needs more evidence.
+//!
+//! This module only computes the limit. The broker enforces it, so further messages wait in their queue.
+
+use quartet_broker::PagedMap;
+use quartet_packet::PacketId;
+
+use crate::MonotonicTime;
+
+/// The smallest limit. A smaller own window is no evidence: such a client waits for each answer, and piles nothing up.
+const SMALLEST: u32 = 10;
+
+/// A limit that has grown beyond this is removed. It is the default of `maximum_inflight`.
+const LARGEST: u32 = 1024;
+
+/// The report that removes the limit.
+const NONE: u32 = 65_535;
+
+/// How often a full own window must have been refilled before the first limit. Less could be chance.
+const REFILLS: u32 = 5;
+
+/// Each limit that has held the reader up multiplies the refills that the next one needs by this.
+const DOUBT: u32 = 8;
+
+/// A limit that has served this many deliveries has proved right, which ends all doubt.
+const PROOF: u32 = 1000;
+
+/// The milliseconds without an acknowledgement that end the limit. A reader that waits for a full batch waits this long.
+const SILENCE: u64 = 30_000;
+
+/// A reader acknowledges on a timer if it is silent for `PAUSE` milliseconds, and then finishes its whole window within `AT_ONCE`. A
+/// distant worker is silent only for a round trip, and a slow one finishes its jobs one by one.
+const PAUSE: u64 = 1000;
+const AT_ONCE: u64 = 50;
+
+/// The acknowledgements in a row at which the client had the same number of its own messages open.
+#[derive(Clone, Copy, Debug, Default)]
+struct Streak {
+    open: u32,
+    /// How often the client has read answers, and replaced them all.
+    refills: u32,
+    /// The finished deliveries, less the client's messages.
+    behind: i64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Limit {
+    deliveries: u32,
+    own_window: u32,
+    finished: u32,
+}
+
+/// Watches one client that both reads and publishes at QoS 1 or 2.
+#[derive(Debug)]
+pub(crate) struct AnswerWindow {
+    /// The number of answers that were written, and of those that the client has evidently read.
+    written: u64,
+    read: u64,
+    /// `written` at the first PUBLISH or PUBREL behind each run of answers. The send window bounds this table.
+    marks: PagedMap<PacketId, u64>,
+    last_mark: u64,
+    streak: Streak,
+    refills_needed: u32,
+    limit: Option<Limit>,
+    reported: u32,
+    /// The last acknowledgement, or the first delivery after an idle time.
+    silent_since: MonotonicTime,
+    /// When the last pause ended, and how many deliveries were finished at once then.
+    after_pause: (MonotonicTime, u32),
+}
+
+impl AnswerWindow {
+    pub(crate) fn new(now: MonotonicTime) -> Self {
+        Self {
+            written: 0,
+            read: 0,
+            marks: PagedMap::default(),
+            last_mark: 0,
+            streak: Streak::default(),
+            refills_needed: REFILLS,
+            limit: None,
+            reported: NONE,
+            silent_since: now,
+            after_pause: (MonotonicTime(0), 0),
+        }
+    }
+
+    /// Records a PUBLISH of the client at QoS 1 or 2.
+    pub(crate) fn read_publish(&mut self) {
+        self.streak.behind -= 1;
+    }
+
+    /// Records the packet that ends the handshake of one of the client's messages.
+    pub(crate) fn wrote_answer(&mut self) {
+        self.written += 1;
+    }
+
+    /// Records a PUBLISH or PUBREL that the client has to acknowledge. `was_idle` means that it owed no acknowledgement before.
+    pub(crate) fn wrote_request(&mut self, now: MonotonicTime, packet_id: PacketId, was_idle: bool) {
+        if was_idle {
+            self.silent_since = now;
+        }
+        if self.written > self.last_mark {
+            self.marks.insert(packet_id, self.written);
+            self.last_mark = self.written;
+        }
+    }
+
+    /// Records a PUBACK, PUBREC or PUBCOMP of the client. `is_end` says whether it finishes the delivery. `unanswered` counts the client's
+    /// messages whose answer is not written yet.
+    pub(crate) fn read_ack(
+        &mut self,
+        now: MonotonicTime,
+        packet_id: PacketId,
+        is_end: bool,
+        unanswered: u32,
+    ) {
+        let read_before = self.read;
+        self.read = self.marks.remove(&packet_id).map_or(self.read, |mark| mark.max(self.read));
+        let open = unanswered.saturating_add(u32::try_from(self.written - self.read).unwrap_or(u32::MAX));
+        if open == self.streak.open {
+            self.streak.refills = self.streak.refills.saturating_add((self.read > read_before).into());
+        } else {
+            self.streak = Streak { open, ..Streak::default() };
+        }
+        if now.0.saturating_sub(self.silent_since.0) >= PAUSE {
+            self.after_pause = (now, 0);
+        }
+        self.silent_since = now;
+        if is_end {
+            self.finish_delivery(now);
+        }
+    }
+
+    fn finish_delivery(&mut self, now: MonotonicTime) {
+        self.streak.behind += 1;
+        self.after_pause.1 += u32::from(now.0.saturating_sub(self.after_pause.0.0) <= AT_ONCE);
+        let Streak { open, refills, behind } = self.streak;
+        if open >= SMALLEST && refills >= self.refills_needed && behind >= 2 * i64::from(open) {
+            let finished = self.limit.map_or(0, |limit| limit.finished);
+            self.limit = Some(Limit { deliveries: SMALLEST.max(open / 2), own_window: open, finished });
+            (self.streak, self.after_pause.1) = (Streak { open, ..Streak::default() }, 0);
+        }
+        let Some(limit) = &mut self.limit else { return };
+        limit.deliveries += u32::from(open != limit.own_window);
+        limit.finished = limit.finished.saturating_add(1);
+        if limit.finished >= PROOF {
+            self.refills_needed = REFILLS;
+        }
+        if limit.deliveries > LARGEST {
+            self.limit = None;
+        } else if self.after_pause.1 == limit.deliveries {
+            self.doubt();
+        }
+    }
+
+    /// Removes a limit that seems to hold the reader up.
+    fn doubt(&mut self) {
+        (self.limit, self.streak) = (None, Streak::default());
+        self.refills_needed = self.refills_needed.saturating_mul(DOUBT);
+    }
+
+    /// When silence ends the limit.
+    pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
+        self.limit.map(|_| MonotonicTime(self.silent_since.0.saturating_add(SILENCE)))
+    }
+
+    /// Handles the timer. `is_idle` means that the client owes no acknowledgement, so that its silence says nothing against the limit.
+    pub(crate) fn wake(&mut self, now: MonotonicTime, is_idle: bool) {
+        if self.deadline().is_none_or(|deadline| now < deadline) {
+            return;
+        }
+        if is_idle {
+            self.limit = None;
+        } else {
+            self.doubt();
+        }
+    }
+
+    /// The limit that the broker should enforce from now on, as `AckKind::AnswerWindow` carries it. A growing limit is reported in steps of
+    /// a quarter, since each report changes the session's row.
+    pub(crate) fn take_report(&mut self) -> Option<PacketId> {
+        let limit = self.limit.map_or(NONE, |limit| limit.deliveries);
+        if (self.reported..=self.reported + self.reported / 4).contains(&limit) {
+            return None;
+        }
+        self.reported = limit;
+        u16::try_from(limit).ok().and_then(PacketId::new)
+    }
+}
+
+#[cfg(test)]
+mod tests;
