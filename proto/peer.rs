@@ -563,7 +563,7 @@ pub struct ChosenConsumer {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QoS0Receipt {
-    /// The `last` of the batch that has asked for it.
+    /// The `last` of the batch that has asked for it. From 0.8.0 on, a receipt with 0 comes each second to show that the node is alive.
     #[prost(uint64, tag = "1")]
     pub last: u64,
 }

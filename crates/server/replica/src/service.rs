@@ -432,7 +432,7 @@ impl Peer for PeerService {
         let formed = self.formed()?;
         let from = formed.peers.admit(request.metadata(), request.extensions().get())?;
         let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), from, request.into_inner());
-        Ok(formed.peers.peer_check.answer(receipts.map(Ok).boxed()))
+        Ok(formed.peers.peer_check.answer(with_pulses(receipts.map(Ok).boxed()).boxed()))
     }
 }
 

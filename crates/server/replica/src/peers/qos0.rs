@@ -5,7 +5,8 @@
 //! delivered, and a peer that has not applied that entry delays the message (`qos0/receive.rs`).
 //!
 //! The peer sends receipts when it is asked. So the messages that a broken call may have lost are counted, and what a connection sends
-//! through the log can wait for its earlier direct messages.
+//! through the log can wait for its earlier direct messages. Between its receipts the peer sends pulses, which tell a slow line from a dead
+//! node.
 
 mod delayed_messages;
 pub(crate) mod inbox;
@@ -142,12 +143,17 @@ impl QoS0Sender {
         }
     }
 
-    /// A bounded wait until the peers have these messages. `None` if there is nothing to wait for.
-    pub(crate) fn arrival(&self, SentQoS0(sent): SentQoS0) -> Option<impl Future<Output = ()> + use<>> {
+    /// A bounded wait until the peers have these messages. A silent peer is given up after `patience`. `None` if there is nothing to wait
+    /// for.
+    pub(crate) fn arrival(
+        &self,
+        SentQoS0(sent): SentQoS0,
+        patience: Duration,
+    ) -> Option<impl Future<Output = ()> + use<>> {
         let queues = sent.into_iter().filter_map(|(node, last)| Some((last, self.queue(node)?)));
         let open = Vec::from_iter(queues.filter(|(last, queue)| queue.ask_for_receipt(*last)));
         (!open.is_empty()).then_some(async move {
-            join_all(open.iter().map(|(last, queue)| queue.wait_for(*last))).await;
+            join_all(open.iter().map(|(last, queue)| queue.wait_for(*last, patience))).await;
         })
     }
 

@@ -5,18 +5,18 @@
 //! ```
 
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::{cost, proto};
 
 /// The target size of a batch in bytes, including per-message overhead. A single message may be larger.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// The longest wait for a slow peer. A connection's acknowledgements wait as long. The call to a silent peer breaks sooner.
+/// The longest wait for a peer that is slow, but heard. A connection's acknowledgements wait as long.
 const LONGEST_WAIT: Duration = Duration::from_secs(4);
 
 #[derive(Default)]
@@ -38,6 +38,8 @@ struct State {
     asked: u64,
     /// When a receipt was first wanted after the last one.
     wanted_since: Option<Instant>,
+    /// The peer's last receipt or pulse.
+    heard_at: Option<Instant>,
     /// After a wait in vain, nobody waits again until the message with this number has its receipt.
     late: Option<u64>,
     /// The last call has broken, and no new one is answered yet. Nobody waits for such a peer.
@@ -99,18 +101,32 @@ impl PeerQueue {
         self.state.lock().is_broken = false;
     }
 
+    /// Records a receipt. One for the number 0 is a pulse, which only shows that the peer is alive.
     pub(super) fn note_receipt(&self, last: u64) {
         let mut state = self.state.lock();
+        state.heard_at = Some(Instant::now());
+        if last == 0 {
+            return;
+        }
         state.late.take_if(|late| *late <= last);
         state.wanted_since = None;
         // Still under the lock: a request in between would want a receipt that has already come.
         self.settled.send_modify(|settled| *settled = last.max(*settled));
     }
 
-    /// Waits until the messages up to `last` are settled, or until the peer proves too slow.
-    pub(super) async fn wait_for(&self, last: u64) {
-        let mut settled = self.settled.subscribe();
-        timeout(LONGEST_WAIT, settled.wait_for(|settled| *settled >= last)).await.ok();
+    /// Waits until the messages up to `last` are settled, until the peer proves too slow, or until it has been silent for `patience`. All
+    /// waits share that silence, so a dead peer costs it only once.
+    pub(super) async fn wait_for(&self, last: u64, patience: Duration) {
+        let (mut settled, begun) = (self.settled.subscribe(), Instant::now());
+        let gives_up_at = || {
+            let state = self.state.lock();
+            (state.wanted_since.max(state.heard_at).unwrap_or(begun) + patience).min(begun + LONGEST_WAIT)
+        };
+        while Instant::now() < gives_up_at() {
+            if timeout_at(gives_up_at(), settled.wait_for(|settled| *settled >= last)).await.is_ok() {
+                return;
+            }
+        }
         let mut state = self.state.lock();
         if *settled.borrow() < last {
             state.late = Some(state.queued);
