@@ -10,13 +10,15 @@
 #   tests/clients/setup.sh go        paho.mqtt.golang, paho.golang; needs Go 1.19 or newer, and fetches a later one if they ask for it
 #   tests/clients/setup.sh java      Paho's two clients and HiveMQ's; needs a JDK and Maven
 #   tests/clients/setup.sh c         Paho's; needs libpaho-mqtt-dev
+# And this builds the habits in Go, with the libraries of `go`, and prints their directory:
+#   tests/clients/setup.sh habits
 #
 # They are kept in ~/.cache/quartet/clients (QUARTET_CLIENTS moves it) in a directory named by what is pinned
 # or built, so that they are installed once, and again only when something of it changes.
 set -euo pipefail
 cd "$(dirname "$0")"
 
-sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|oidc|tahu|go|java|c}
+sort=${1:?usage: tests/clients/setup.sh python|node|node-red|browser|oidc|tahu|go|java|c|habits}
 cache=${QUARTET_CLIENTS:-$HOME/.cache/quartet/clients}
 examples=$PWD/../../docs/examples
 go_release=1.26.8
@@ -49,7 +51,8 @@ case $sort in
   oidc) pins="oidc-provider@8.8.1 --before=2026-12-24" ;;
   tahu) cd ../links/sparkplug; edge=(sparkplug-client@3.2.4 --before=2026-12-24); pins="${edge[*]} $(cat pom.xml Host.java)" ;;
   go | java | c) cd "answers/$sort"; pins=$(find . -type f | sort | xargs cat; for file in "${files[@]}"; do cat "$examples/$file"; done) ;;
-  *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, oidc, tahu, go, java or c" >&2; exit 1 ;;
+  habits) pins=$(cat habits/go/*.go answers/go/go.{mod,sum}) ;;
+  *) echo "quartet: $sort is no sort of client: python, node, node-red, browser, oidc, tahu, go, java, c or habits" >&2; exit 1 ;;
 esac
 quietly=(--silent --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund)
 directory=$cache/$sort-$(cksum <<<"$pins" | cut -d' ' -f1)
@@ -88,6 +91,11 @@ if [ ! -e "$directory/installed" ]; then
         "$GOROOT/bin/go" mod download >&2
         "$GOROOT/bin/go" build -o "$directory/" ./... >&2
         for file in "${files[@]}"; do "$GOROOT/bin/go" build -o "$directory/" "$directory/$file" >&2; done
+        ;;
+      habits)
+        cp habits/go/*.go answers/go/go.{mod,sum} "$directory"
+        go=$(./setup.sh go)/root/bin/go
+        GOMODCACHE=$cache/go-modules GOCACHE=$cache/go-build "$go" -C "$directory" build -buildvcs=false -o habits . >&2
         ;;
       java)
         mvn --quiet --batch-mode --file "$directory/pom.xml" dependency:copy-dependencies -DoutputDirectory="$directory" >&2
