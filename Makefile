@@ -26,7 +26,7 @@ endif
 TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint proto fix \
   test test-all test-long test-kubernetes test-install test-arm64 check-mac \
   bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-tenants bench-bounds \
-  bench-neighbours chaos-table screenshots clean
+  bench-neighbours chaos-table habits screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -188,6 +188,10 @@ chaos-table: $(MEASURED) ## The same faults against Quartet and others (docs/mea
 clients-table: setup-tests build-quick ## Client libraries behind HAProxy, while nodes are restarted and killed (docs/clients.md)
 	@$(CARGO) build --locked --example balanced-rumqttc
 	@python3 -B tests/clients/balanced/table.py $(ARGS)
+
+habits: setup-tests $(if $(QUARTET_BIN)$(findstring --program,$(ARGS)),,build-quick) ## Everyday programs beside Mosquitto
+	@benches/setup.sh mosquitto
+	@tests/clients/habits/run.py --beside-mosquitto $(ARGS)
 
 clean: ## Remove what was built
 	$(CARGO) clean

@@ -72,6 +72,15 @@ protocol_as_tenants() {
   QUARTET_TEST_TENANTS=1 cargo test --locked --test protocol -- --quiet --test-threads 32 "${ways[@]}"
 }
 
+habits() {
+  local share=()
+  if ! is_whole; then
+    share=(--share "$(git rev-parse HEAD)")
+    not_run "the habits outside this commit's share: \`make test-all\` runs them"
+  fi
+  tests/clients/habits/run.py "${share[@]}"
+}
+
 # Runs a function whose steps depend on no clock. It takes the processor time that the tests with processes leave.
 compute() {
   renice -n 10 -p $BASHPID >/dev/null
@@ -134,6 +143,7 @@ case $mode in
   "") not_run "the tests on Kubernetes: \`make test-kubernetes\` runs them" ;;
 esac
 step "the protocol as two tenants" protocol_as_tenants
+step habits habits
 wait
 cat "$steps"/{lints,simulation}
 report
