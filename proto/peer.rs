@@ -567,6 +567,11 @@ pub struct QoS0Receipt {
     #[prost(uint64, tag = "1")]
     pub last: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AppliedEntry {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+}
 /// Generated client implementations.
 pub mod peer_client {
     #![allow(
@@ -1078,6 +1083,31 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("quartet.peer.v1.Peer", "QoS0"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Each request is answered once this node has applied that entry, and so routes QoS 0 by its subscriptions. Unknown before 0.8.0.
+        pub async fn applied(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::AppliedEntry>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::AppliedEntry>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::peers::codec::SizedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quartet.peer.v1.Peer/Applied",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Applied"));
+            self.inner.streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1244,6 +1274,17 @@ pub mod peer_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::QoS0Batch>>,
         ) -> std::result::Result<tonic::Response<Self::QoS0Stream>, tonic::Status>;
+        /// Server streaming response type for the Applied method.
+        type AppliedStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::AppliedEntry, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Each request is answered once this node has applied that entry, and so routes QoS 0 by its subscriptions. Unknown before 0.8.0.
+        async fn applied(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::AppliedEntry>>,
+        ) -> std::result::Result<tonic::Response<Self::AppliedStream>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct PeerServer<T> {
@@ -2107,6 +2148,52 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = QoS0Svc(inner);
+                        let codec = crate::peers::codec::SizedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quartet.peer.v1.Peer/Applied" => {
+                    #[allow(non_camel_case_types)]
+                    struct AppliedSvc<T: Peer>(pub Arc<T>);
+                    impl<T: Peer> tonic::server::StreamingService<super::AppliedEntry>
+                    for AppliedSvc<T> {
+                        type Response = super::AppliedEntry;
+                        type ResponseStream = T::AppliedStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::AppliedEntry>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::applied(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AppliedSvc(inner);
                         let codec = crate::peers::codec::SizedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

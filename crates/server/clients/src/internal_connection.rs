@@ -52,7 +52,10 @@ impl InternalConnection {
         }
         match self.items.pop_front()? {
             MailboxItem::Packet { packet, .. } => Some(packet),
-            MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => None,
+            MailboxItem::Stored { .. }
+            | MailboxItem::AwaitRoutes(_)
+            | MailboxItem::Close(_)
+            | MailboxItem::Stop(_) => None,
         }
     }
 
@@ -92,7 +95,8 @@ impl InternalConnection {
                     MailboxItem::Packet { packet, .. } if let Some(found) = pick(packet) => {
                         return self.items.remove(place).map(|_| found);
                     }
-                    MailboxItem::Packet { .. } | MailboxItem::Stored { .. } => {}
+                    MailboxItem::Packet { .. } | MailboxItem::Stored { .. } | MailboxItem::AwaitRoutes(_) => {
+                    }
                     MailboxItem::Close(_) | MailboxItem::Stop(_) => return None,
                 }
             }

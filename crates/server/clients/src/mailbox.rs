@@ -61,6 +61,8 @@ pub(crate) enum MailboxItem {
     /// A PUBLISH whose message must be fetched before it is written. If `in_memory` is `None`, the message is on disk under
     /// `handle`. Otherwise its place is looked up.
     Stored { packet: ServerPacket, handle: MessageHandle, in_memory: Option<Weak<Message>> },
+    /// The following packets wait until the other nodes route QoS 0 by the subscriptions of this entry.
+    AwaitRoutes(LogIndex),
     /// The replicated state ends the connection.
     Close(CloseReason),
     /// The node ends the connection.
@@ -156,6 +158,7 @@ struct MailboxItems {
     /// Number of QoS 0 messages dropped because the mailbox was full.
     dropped: u64,
     overflowed: bool,
+    is_of_client: bool,
     /// While this is set, the QoS 0 items stay at the end of `queue`, and are not taken.
     awaits_connack: bool,
     /// Number of pending [`ServerPacket::Routed`] confirmations. Their order does not matter, so they are counted instead of queued.
@@ -210,7 +213,13 @@ impl Mailbox {
     /// Keeps QoS 0 messages back until the CONNACK is here. They bypass the log, so another node or thread can route one to this connection
     /// before its CONNECT has had its effects here.
     pub(crate) fn await_connack(&self) {
-        self.items.lock().awaits_connack = true;
+        let mut items = self.items.lock();
+        (items.is_of_client, items.awaits_connack) = (true, true);
+    }
+
+    /// Whether an MQTT client's CONNECT has been read. Links and other internal connections have mailboxes too.
+    pub(crate) fn is_of_client(&self) -> bool {
+        self.items.lock().is_of_client
     }
 
     /// Records the index of the log entry whose item is about to be pushed.
@@ -403,14 +412,14 @@ impl MailboxItem {
             Self::Packet { packet, .. } | Self::Stored { packet, .. } => {
                 matches!(packet, ServerPacket::Publish { packet_id: None, .. })
             }
-            Self::Close(_) | Self::Stop(_) => false,
+            Self::AwaitRoutes(_) | Self::Close(_) | Self::Stop(_) => false,
         }
     }
 
     pub(crate) fn message(&self) -> Option<&Arc<Message>> {
         match self {
             Self::Packet { message, .. } => message.as_ref(),
-            Self::Stored { .. } | Self::Close(_) | Self::Stop(_) => None,
+            Self::Stored { .. } | Self::AwaitRoutes(_) | Self::Close(_) | Self::Stop(_) => None,
         }
     }
 }

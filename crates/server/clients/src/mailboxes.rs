@@ -169,9 +169,18 @@ impl Mailboxes {
                     if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item {
                         mailbox.finish.connected(entry);
                     }
-                    self.count(mailbox.push_without_waking(item, self.backlog(), &mut reservation, || {
-                        filled.push(mailbox)
-                    }));
+                    let opens_route =
+                        matches!(&item, MailboxItem::Packet { packet, .. } if packet.opens_route());
+                    let wait =
+                        (opens_route && mailbox.is_of_client()).then_some(MailboxItem::AwaitRoutes(entry));
+                    for item in wait.into_iter().chain([item]) {
+                        self.count(mailbox.push_without_waking(
+                            item,
+                            self.backlog(),
+                            &mut reservation,
+                            || filled.push(mailbox),
+                        ));
+                    }
                 }
                 None => self.orphan(serial, item),
             }

@@ -22,6 +22,7 @@ pub(crate) mod pulse;
 pub(crate) mod qos0;
 pub(crate) mod rebuild;
 pub(crate) mod release;
+pub(crate) mod route_sync;
 pub(crate) mod snapshot_sender;
 pub(crate) mod strangers;
 mod transfers;

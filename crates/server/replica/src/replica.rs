@@ -236,6 +236,8 @@ impl Replica {
         let Some(formed) = self.formation.formed().filter(|formed| formed.node() != owner.node) else {
             return false;
         };
+        // If that node is dead, the CONNACK should not wait for it a second time.
+        formed.view.route_sync.ask(formed.view.applied());
         formed.member.wait(|ticket| Input::AwaitTakeoverDrain(ticket, owner)).await
     }
 

@@ -34,7 +34,7 @@ use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::pulse::{PULSE_KEY, with_pulses};
 use crate::peers::snapshot_sender::snapshot_part;
-use crate::peers::{proto, qos0, vitals, wire};
+use crate::peers::{proto, qos0, route_sync, vitals, wire};
 use crate::raft_rules::install_snapshot;
 use crate::tick::tick;
 
@@ -78,6 +78,7 @@ impl Peer for PeerService {
     type PulseStream = Answers<proto::PulseResponse>;
     type FetchBacklogStream = Answers<proto::BacklogBlock>;
     type QoS0Stream = Answers<proto::QoS0Receipt>;
+    type AppliedStream = Answers<proto::AppliedEntry>;
     type ProposeStream = Answers<proto::ProposeResponse>;
 
     async fn hello(
@@ -433,6 +434,14 @@ impl Peer for PeerService {
         let from = formed.peers.admit(request.metadata(), request.extensions().get())?;
         let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), from, request.into_inner());
         Ok(formed.peers.peer_check.answer(with_pulses(receipts.map(Ok).boxed()).boxed()))
+    }
+
+    async fn applied(
+        &self,
+        request: Request<Streaming<proto::AppliedEntry>>,
+    ) -> Result<Response<Self::AppliedStream>, Status> {
+        let (formed, _) = self.enter(&request)?;
+        Ok(formed.peers.peer_check.answer(route_sync::answers(&formed, request.into_inner()).boxed()))
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, broadcast, watch};
 
 use self::departures::Departures;
 use crate::long_work::SubscriptionCounts;
+use crate::peers::route_sync::RouteSync;
 use crate::state::Applier;
 use crate::state::roster::Roster;
 
@@ -41,6 +42,7 @@ pub(crate) struct View {
     /// The last entry that routed a QoS 0 message of this node's clients, or that emptied a session's queue. QoS 0 messages sent to peers
     /// outside the log from then on must be delivered after it there too.
     pub(crate) qos0_after: Arc<AtomicU64>,
+    pub(crate) route_sync: RouteSync,
     applied: AtomicU64,
     performed: AtomicU64,
     /// Notified when `applied` and `performed` have advanced.
@@ -82,6 +84,7 @@ impl View {
             serving,
             numbers,
             qos0_after,
+            route_sync: RouteSync::default(),
             applied,
             performed,
             advanced,

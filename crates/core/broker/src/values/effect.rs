@@ -204,6 +204,12 @@ pub enum ServerPacket {
 }
 
 impl ServerPacket {
+    /// Whether the packet tells its client that subscriptions lead to this connection from now on.
+    #[must_use]
+    pub fn opens_route(&self) -> bool {
+        matches!(self, Self::SubAck(..) | Self::ConnAck { session_present: true, .. })
+    }
+
     /// The message that the packet carries, if any.
     #[must_use]
     pub fn handle(&self) -> Option<MessageHandle> {

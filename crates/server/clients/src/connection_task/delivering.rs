@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use quartet_broker::{Cleared, CloseReason, Message, ServerPacket};
 use quartet_connection::{Input, MonotonicTime, Reading, StopReason};
 use tokio::time::Instant;
@@ -27,6 +29,8 @@ pub(super) struct Taken {
     pub(super) ends_at: Option<Instant>,
     /// The running disk read of the messages for the first `items`. No item is processed until it finishes.
     pub(super) fetching: Option<Fetching>,
+    /// The wait until the other nodes know the client's subscriptions. No item is processed until it ends.
+    pub(super) routes: Option<BoxFuture<'static, ()>>,
     /// The memory reservation for the small messages that were read from disk for `items`.
     pub(super) read_ahead: Option<Charge>,
     pub(super) download: Option<Box<Download>>,
@@ -35,9 +39,9 @@ pub(super) struct Taken {
 }
 
 impl Task {
-    /// Whether packets must wait: for the client to read, or for the disk.
+    /// Whether packets must wait: for the client to read, for the disk, or for the other nodes.
     pub(super) fn is_delivery_blocked(&self) -> bool {
-        self.outgoing.buffer.is_backed_up() || self.taken.fetching.is_some()
+        self.outgoing.buffer.is_backed_up() || self.taken.fetching.is_some() || self.taken.routes.is_some()
     }
 
     pub(super) fn handle_items(&mut self, transport: &mut impl Transport) {
@@ -53,7 +57,7 @@ impl Task {
         }
         self.outgoing.buffer.set_limit(self.context.memory.payloads.read_ahead());
         let now = self.context.instant(Instant::now());
-        while self.connection.disconnect_reason().is_none() && !self.outgoing.buffer.is_backed_up() {
+        while self.connection.disconnect_reason().is_none() && !self.is_delivery_blocked() {
             let Some(item) = self.next_item() else { break };
             if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item
                 && self.connection.reading() == Reading::Ahead
@@ -143,6 +147,12 @@ impl Task {
             MailboxItem::Packet { packet, message } => self.send(now, packet, message),
             // On an open socket, `next_item` has already turned a `Stored` item into a `Packet` with its message.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
+            // A client that has gone needs no route.
+            MailboxItem::AwaitRoutes(_) if self.connection.has_left() => {}
+            MailboxItem::AwaitRoutes(entry) => {
+                let mut wait = self.context.replica.wait_for_routes(entry).boxed();
+                self.taken.routes = (&mut wait).now_or_never().is_none().then_some(wait);
+            }
             MailboxItem::Close(CloseReason::Superseded) if self.tries_again() => {}
             MailboxItem::Close(reason) => {
                 self.session = None;

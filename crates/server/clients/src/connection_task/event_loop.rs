@@ -22,6 +22,8 @@ use super::uploading;
 enum Event {
     Mailbox,
     Fetched(Fetched),
+    /// The other nodes know the client's subscriptions.
+    RoutesKnown,
     Authenticated(AuthAnswer),
     Admitted(Result<ConnectPermit, ConnectRefusal>),
     /// A new connection of this client waits until this one is read to its end.
@@ -103,11 +105,12 @@ impl Task {
         tokio::select! {
             () = self.mailbox.arrived() => Event::Mailbox,
             fetched = fetching::wait(&mut self.taken.fetching), if self.taken.fetching.is_some() => Event::Fetched(fetched),
+            () = finished(&mut self.taken.routes), if self.taken.routes.is_some() => Event::RoutesKnown,
             answer = authenticating::wait(&mut self.authenticating) => Event::Authenticated(answer),
             way = connecting::wait(&mut self.connecting) => Event::Admitted(way),
             () = self.mailbox.finish.requested(), if !self.connection.is_awaited() => Event::DrainRequested,
             // Always poll a requested permit: if it were granted but never taken, its capacity would be unavailable to other connections.
-            permit = granted(&mut self.incoming.permit), if self.incoming.permit.is_some() => Event::Permit(permit),
+            permit = finished(&mut self.incoming.permit), if self.incoming.permit.is_some() => Event::Permit(permit),
             is_evicted = uploading::wait(&mut self.incoming.uploading), if self.incoming.uploading.is_large() => {
                 Event::Upload { is_evicted }
             }
@@ -122,6 +125,7 @@ impl Task {
         match event {
             Event::Mailbox => self.taken.has_missed_signal = self.is_delivery_blocked(),
             Event::Fetched(fetched) => self.found(fetched),
+            Event::RoutesKnown => self.taken.routes = None,
             Event::Authenticated(answer) => self.authenticated(answer),
             Event::Admitted(way) => self.admitted(transport, way),
             Event::DrainRequested => self.connection.set_awaited(true),
@@ -164,9 +168,9 @@ pub(super) async fn evicted(half_open: &Option<HalfOpenSocket>) {
     }
 }
 
-async fn granted(permit: &mut Option<BoxFuture<'static, ProposalPermit>>) -> ProposalPermit {
-    match permit {
-        Some(permit) => permit.await,
+async fn finished<T>(wait: &mut Option<BoxFuture<'static, T>>) -> T {
+    match wait {
+        Some(wait) => wait.await,
         None => std::future::pending().await,
     }
 }

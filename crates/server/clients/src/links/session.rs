@@ -289,9 +289,10 @@ impl LinkSession for TakenLink {
                         Ok(SessionEvent::Record(record(&replica, delivery, message)))
                     }
                     MailboxItem::Packet { packet, .. } => Ok(SessionEvent::Answer(packet)),
-                    MailboxItem::Stored { .. } | MailboxItem::Close(_) | MailboxItem::Stop(_) => {
-                        Err(LinkLost)
-                    }
+                    MailboxItem::Stored { .. }
+                    | MailboxItem::AwaitRoutes(_)
+                    | MailboxItem::Close(_)
+                    | MailboxItem::Stop(_) => Err(LinkLost),
                 })
                 .collect::<Result<_, _>>()?;
             self.complete(events.iter_mut().filter_map(|event| match event {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use quartet_broker::{ConnectionId, LogIndex, RouteChange, ServerPacket, SessionSlot};
+use quartet_broker::{ConnectionId, LogIndex, RouteChange, Routes, ServerPacket, SessionSlot};
 use quartet_raft_log::Poisoned;
 use quartet_replica_core::apply::{ConnectionEffect, EntryOutcome, Tally};
 
@@ -65,7 +65,14 @@ impl Performer {
             // Sending fails only if nobody is listening, which is harmless.
             view.ended.send(client_id).ok();
         }
-        let drained = self.follow(&outcome.routes);
+        let opens_route = outcome.deliveries.iter().any(opens_route);
+        if opens_route {
+            view.route_sync.ask(LogIndex(index));
+        }
+        let mut routes = (!outcome.routes.is_empty()).then(|| view.routes.write());
+        let drained = routes.as_mut().map(|routes| follow(routes, &outcome.routes)).unwrap_or_default();
+        // No QoS 0 message may take a new route before its connection has heard that retained messages come first.
+        let routes = routes.filter(|_| opens_route);
         if outcome.has_local_qos0 || !drained.is_empty() {
             view.qos0_after.store(index, Ordering::Release);
         }
@@ -73,6 +80,7 @@ impl Performer {
         if !outcome.deliveries.is_empty() {
             self.sink.perform(LogIndex(index), outcome.deliveries);
         }
+        drop(routes);
         view.set_performed(index);
         if outcome.routes.iter().any(changes_owner) {
             view.owner_changed.send_replace(LogIndex(index));
@@ -117,37 +125,37 @@ impl Performer {
             );
         }
     }
+}
 
-    /// Applies an entry's changes to the routing table, except for `Drained` (a session's queue became empty). Returns the drained sessions
-    /// for the caller to handle after delivery, omitting those attached or detached later in the same entry.
-    fn follow(&self, changes: &[RouteChange]) -> Vec<SessionSlot> {
-        let mut drained = Vec::new();
-        if changes.is_empty() {
-            return drained;
-        }
-        let mut routes = self.view.routes.write();
-        for change in changes {
-            match change {
-                RouteChange::Drained { session } => {
-                    drained.push(*session);
-                    continue;
-                }
-                RouteChange::Attached { session, .. } | RouteChange::Detached { session } => {
-                    drained.retain(|drained| drained != session);
-                }
-                RouteChange::Subscribed { .. }
-                | RouteChange::Unsubscribed { .. }
-                | RouteChange::NotGranted { .. }
-                | RouteChange::Link { .. }
-                | RouteChange::QueuesQos0(_)
-                | RouteChange::SparkplugAware(_)
-                | RouteChange::CopyForEachIdentifier(_)
-                | RouteChange::ControlCharactersInProperties(_) => {}
+/// Applies an entry's changes to the routing table, except for `Drained` (a session's queue became empty). Returns the drained sessions
+/// for the caller to handle after delivery, omitting those attached or detached later in the same entry.
+fn follow(routes: &mut Routes, changes: &[RouteChange]) -> Vec<SessionSlot> {
+    let mut drained = Vec::new();
+    for change in changes {
+        match change {
+            RouteChange::Drained { session } => {
+                drained.push(*session);
+                continue;
             }
-            routes.apply(change);
+            RouteChange::Attached { session, .. } | RouteChange::Detached { session } => {
+                drained.retain(|drained| drained != session);
+            }
+            RouteChange::Subscribed { .. }
+            | RouteChange::Unsubscribed { .. }
+            | RouteChange::NotGranted { .. }
+            | RouteChange::Link { .. }
+            | RouteChange::QueuesQos0(_)
+            | RouteChange::SparkplugAware(_)
+            | RouteChange::CopyForEachIdentifier(_)
+            | RouteChange::ControlCharactersInProperties(_) => {}
         }
-        drained
+        routes.apply(change);
     }
+    drained
+}
+
+fn opens_route(effect: &ConnectionEffect) -> bool {
+    matches!(effect, ConnectionEffect::Send { packet, .. } if packet.opens_route())
 }
 
 /// Whether a change gives a session to a connection or a link, or takes it away.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartet_broker::{Boot, Broker, NodeId, Standing};
+use quartet_broker::{Boot, Broker, NodeId, Origin, Standing};
 use quartet_raft_log::{LogId, MemberRecord, StoredMembership};
 use quartet_replica_core::sites::Lineage;
 
@@ -79,6 +79,17 @@ impl Roster {
             self.member(node)?.placement.is_standby
                 && !self.membership.voter_ids().any(|voter| voter == node.0),
         )
+    }
+
+    /// The running members other than `own` that take clients: neither standbys nor witnesses.
+    pub(crate) fn serving_peers(&self, own: NodeId) -> Vec<Origin> {
+        let serves = |node: NodeId| {
+            self.stands_by(node) == Some(false)
+                && self.member(node).is_some_and(|member| !member.placement.is_witness)
+        };
+        let running =
+            self.boots.iter().filter(|(node, (_, is_alive))| *is_alive && **node != own && serves(**node));
+        running.map(|(node, (boot, _))| Origin { node: *node, boot: *boot }).collect()
     }
 
     pub(crate) fn standing(&self) -> Standing {

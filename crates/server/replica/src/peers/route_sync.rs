@@ -1,0 +1,170 @@
+//! Finds out when the other nodes know a new subscription, so that its SUBACK can wait for that.
+//!
+//! Each node routes QoS 0 by its own copy of the subscriptions. A node that has not applied a SUBSCRIBE yet would lose a message that is
+//! published right after the SUBACK. So this node asks each peer that serves clients to answer once it has applied the entry.
+//!
+//! ```text
+//!   entry with a SUBACK ─► wanted ─► one call to each peer ─► answers ─► known ─► the connection writes the SUBACK
+//! ```
+//! One question covers all subscriptions of an entry, and the next one does not wait for its answer. `peer_progress.rs` decides how long a
+//! peer is waited for.
+
+mod peer_progress;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use quartet_broker::{LogIndex, Origin};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_stream::wrappers::WatchStream;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::{Code, Status, Streaming};
+
+use super::proto::AppliedEntry;
+use crate::formed::Formed;
+use peer_progress::PeerProgress;
+
+/// How long to wait before reopening a broken call.
+const BACKOFF: Duration = Duration::from_millis(200);
+
+/// The answers that may wait to be noted. A full channel only makes a call wait.
+const ANSWERS: usize = 64;
+
+/// How far the subscriptions of this node's clients are known to the other nodes.
+#[derive(Default)]
+pub(crate) struct RouteSync {
+    wanted: watch::Sender<LogIndex>,
+    known: watch::Sender<LogIndex>,
+}
+
+impl RouteSync {
+    /// Asks the peers whether they have applied this entry.
+    pub(crate) fn ask(&self, entry: LogIndex) {
+        self.wanted.send_modify(|wanted| *wanted = entry.max(*wanted));
+    }
+
+    /// Waits until each peer has applied an entry that was [asked](Self::ask) for, or is given up.
+    pub(crate) fn wait(&self, entry: LogIndex) -> impl Future<Output = ()> + use<> {
+        let mut known = self.known.subscribe();
+        async move {
+            known.wait_for(|known| *known >= entry).await.ok();
+        }
+    }
+}
+
+/// One run of a peer. After a restart it is another one, which has a clean record.
+struct Peer {
+    progress: PeerProgress,
+    questions: watch::Sender<LogIndex>,
+    _calls: AbortOnDropHandle<()>,
+}
+
+/// The entry that a peer has applied, or `None` if its call has broken.
+type Answer = (Origin, Option<LogIndex>);
+
+/// Asks the peers until the replica stops. Nobody waits after that.
+pub(crate) async fn run(formed: Arc<Formed>) {
+    formed.shutdown.stopping.run_until_cancelled(keep_asking(&formed)).await;
+    formed.view.route_sync.known.send_replace(LogIndex(u64::MAX));
+}
+
+async fn keep_asking(formed: &Arc<Formed>) {
+    let RouteSync { wanted, known } = &formed.view.route_sync;
+    let (mut wanted, mut asked) = (wanted.subscribe(), LogIndex(0));
+    let (answer, mut answers) = mpsc::channel::<Answer>(ANSWERS);
+    let mut peers = BTreeMap::<Origin, Peer>::new();
+    if *wanted.borrow() > asked {
+        wanted.mark_changed();
+    }
+    loop {
+        let now = Instant::now();
+        let awaited = peers.values().filter_map(|peer| peer.progress.awaited(now));
+        let (first_unknown, deadline) = (
+            awaited.clone().map(|question| question.entry).min(),
+            awaited.map(|question| question.until).min(),
+        );
+        let reached = first_unknown.map_or(asked, |entry| LogIndex(entry.0.saturating_sub(1)));
+        known.send_if_modified(|known| std::mem::replace(known, reached.max(*known)) < reached);
+        tokio::select! {
+            Ok(()) = wanted.changed() => {
+                asked = *wanted.borrow_and_update();
+                let serving = formed.view.roster.read().serving_peers(formed.node());
+                peers.retain(|origin, _| serving.contains(origin));
+                for origin in serving {
+                    let peer = peers.entry(origin).or_insert_with(|| Peer::start(formed, origin, asked, &answer));
+                    peer.progress.ask(asked, Instant::now());
+                    peer.questions.send_replace(asked);
+                }
+            }
+            Some((origin, entry)) = answers.recv() => {
+                if let Some(peer) = peers.get_mut(&origin) {
+                    peer.progress.note_answer(entry, Instant::now());
+                }
+            }
+            () = sleep_until(deadline.unwrap_or(now)), if deadline.is_some() => {}
+        }
+    }
+}
+
+impl Peer {
+    fn start(formed: &Arc<Formed>, origin: Origin, first: LogIndex, answer: &mpsc::Sender<Answer>) -> Self {
+        let (questions, asked) = watch::channel(first);
+        let calls = tokio::spawn(keep_calling(Arc::clone(formed), origin, asked, answer.clone()));
+        Self { progress: PeerProgress::default(), questions, _calls: AbortOnDropHandle::new(calls) }
+    }
+}
+
+/// Makes one call after another, until this run of the peer is over, or proves to be of an older release.
+async fn keep_calling(
+    formed: Arc<Formed>,
+    origin: Origin,
+    asked: watch::Receiver<LogIndex>,
+    answer: mpsc::Sender<Answer>,
+) {
+    loop {
+        let ended = call(&formed, origin, asked.clone(), &answer).await;
+        answer.send((origin, None)).await.ok();
+        let is_older = ended.is_err_and(|status| status.code() == Code::Unimplemented);
+        if is_older || formed.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
+            return;
+        }
+        sleep(BACKOFF).await;
+    }
+}
+
+async fn call(
+    formed: &Formed,
+    origin: Origin,
+    asked: watch::Receiver<LogIndex>,
+    answer: &mpsc::Sender<Answer>,
+) -> Result<(), Status> {
+    let peers = &formed.peers;
+    let member = peers.member(origin.node).ok_or_else(|| Status::not_found("it is no member"))?;
+    let mut client = peers.channels(origin.node, &member)?.control.clone();
+    let questions = WatchStream::new(asked).map(|entry| AppliedEntry { index: entry.0 });
+    let mut answers = peers.answer(origin.node, client.applied(peers.request(questions)).await)?;
+    while let Some(AppliedEntry { index }) = answers.message().await? {
+        answer.send((origin, Some(LogIndex(index)))).await.ok();
+    }
+    Ok(())
+}
+
+/// Answers each question of a peer once this node has applied its entry.
+pub(crate) fn answers(
+    formed: &Formed,
+    questions: Streaming<AppliedEntry>,
+) -> impl Stream<Item = Result<AppliedEntry, Status>> + use<> {
+    let view = Arc::clone(&formed.view);
+    let answers = questions.then(move |question| {
+        let view = Arc::clone(&view);
+        async move {
+            let question = question?;
+            view.wait_until_performed(LogIndex(question.index)).await;
+            Ok(question)
+        }
+    });
+    answers.take_until(formed.shutdown.stopping.clone().cancelled_owned())
+}
