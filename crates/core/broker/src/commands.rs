@@ -40,6 +40,7 @@ pub(crate) mod publish_saved;
 pub(crate) mod refill;
 pub(crate) mod registry;
 pub(crate) mod relay;
+mod retained_first;
 pub(crate) mod set_grants;
 pub(crate) mod sites;
 pub(crate) mod subscribe;

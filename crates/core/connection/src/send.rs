@@ -96,6 +96,8 @@ impl Connection {
                 self.in_flight.routed(&mut self.faults);
                 Ok(())
             }
+            // The node's mailbox acts on this.
+            ServerPacket::AwaitsRetained(_) => Ok(()),
             // The broker sends these results only to links (bridges) and to the HTTP API, never to an MQTT client.
             ServerPacket::Linked(_)
             | ServerPacket::Published(_)
@@ -167,6 +169,7 @@ impl Connection {
                 subscription_identifiers,
                 label,
                 handle,
+                is_replayed: _,
             },
             Some(cleared),
         ) = (packet, message)

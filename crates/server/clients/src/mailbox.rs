@@ -10,6 +10,9 @@
 //! In-flight windows limit messages, not bytes. So above a byte limit, a mailbox holds only the handles of QoS 1 and 2 messages. The store
 //! keeps their content until they are acknowledged, and may move it to disk.
 //!
+//! Live QoS 0 messages are *held* while the client has still to get its CONNACK, or the retained messages of a new subscription. They join the
+//! queue afterwards, in their order, and count against the same limits meanwhile.
+//!
 //! Two kinds of items are urgent, and do not wait behind the packets for a slow client: a request to close the connection, and the
 //! confirmation that one of the client's QoS 0 messages has been routed through the Raft log.
 
@@ -39,6 +42,9 @@ const KEPT: usize = 128 << 10;
 
 /// Maximum bytes of messages that the mailbox of a link (a bridge to another system) keeps in memory, enough for several batches.
 const KEPT_FOR_LINK: usize = 8 << 20;
+
+/// Bytes of replayed QoS 0 messages that fit even if the held ones have used up the budget: two batches. The held ones wait for them.
+const PASSING: usize = 2 << 20;
 
 /// Estimated bytes of overhead per message: the heap blocks of the message and its payload, and their reference counts.
 const BLOCKS: usize = 96;
@@ -159,12 +165,18 @@ struct MailboxItems {
     dropped: u64,
     overflowed: bool,
     is_of_client: bool,
-    /// While this is set, the QoS 0 items stay at the end of `queue`, and are not taken.
-    awaits_connack: bool,
+    held: Option<Box<Held>>,
     /// Number of pending [`ServerPacket::Routed`] confirmations. Their order does not matter, so they are counted instead of queued.
     routed: usize,
     /// Number of items in `queue` that end the connection.
     ends: usize,
+}
+
+/// The live QoS 0 items that wait for something else to be queued first. They count in `qos0` and `qos0_bytes`.
+#[derive(Debug, Default)]
+struct Held {
+    items: VecDeque<Waiting>,
+    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -205,7 +217,7 @@ impl Mailbox {
             since: *since,
             lacks_login: self.lacks_login.load(Ordering::Relaxed),
             blocked: self.blocked.load(Ordering::Relaxed),
-            unsent_packets: items.queue.len(),
+            unsent_packets: items.len(),
             dropped: items.dropped,
         })
     }
@@ -214,7 +226,14 @@ impl Mailbox {
     /// before its CONNECT has had its effects here.
     pub(crate) fn await_connack(&self) {
         let mut items = self.items.lock();
-        (items.is_of_client, items.awaits_connack) = (true, true);
+        items.is_of_client = true;
+        items.held.get_or_insert_default();
+    }
+
+    /// Lets the held messages go, although the retained ones are not all sent.
+    pub(crate) fn release_held(&self) {
+        self.items.lock().release_held();
+        self.wake();
     }
 
     /// Whether an MQTT client's CONNECT has been read. Links and other internal connections have mailboxes too.
@@ -272,12 +291,17 @@ impl Mailbox {
             }
             return PushOutcome::Kept;
         }
+        let holds = item.holds_live();
+        if holds == Some(items.held.is_some()) && !item.is_connack() {
+            return PushOutcome::Kept;
+        }
         let (mut parts, is_end) = (None, item.is_end());
         if item.is_qos0() {
             let cost = cost(size);
             if items.qos0_bytes + cost > SHARE {
                 match reservation.parts(&item, backlog, &items) {
                     Ok(reserved) => parts = Some(reserved),
+                    Err(_) if !item.is_live() && items.has_room_to_pass() => {}
                     Err(outcome) => {
                         items.dropped += 1;
                         return outcome;
@@ -286,8 +310,9 @@ impl Mailbox {
             }
             items.qos0 += 1;
             items.qos0_bytes += cost;
-        } else if items.queue.len() - items.qos0 >= self.capacity {
+        } else if items.len() - items.qos0 >= self.capacity {
             (items.overflowed, items.ends) = (true, 1);
+            items.held = None;
             items.queue.clear();
             items.queue.push_back(Waiting {
                 item: MailboxItem::Stop(StopReason::SlowPeer),
@@ -309,16 +334,21 @@ impl Mailbox {
                 (item, size) = (item.without_message(), 0);
             }
         }
-        let mut place = items.queue.len();
-        if items.awaits_connack && !item.is_qos0() {
-            place -= items.qos0;
-            items.awaits_connack =
-                !matches!(item, MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. });
+        if let Some(held) = items.held.as_mut().filter(|_| item.is_live()) {
+            held.bytes += cost(size);
+            held.items.push_back(Waiting { item, size, parts });
+            return PushOutcome::Kept;
         }
-        items.queue.insert(place, Waiting { item, size, parts });
+        let is_first = items.queue.is_empty();
+        items.queue.push_back(Waiting { item, size, parts });
+        match holds {
+            Some(true) => items.held = Some(Box::default()),
+            Some(false) => items.release_held(),
+            None => {}
+        }
         items.ends += usize::from(is_end);
         drop(items);
-        if place == 0 || is_end {
+        if is_first || is_end {
             was_empty();
         }
         PushOutcome::Kept
@@ -335,7 +365,6 @@ impl Mailbox {
         into.extend(std::iter::repeat_with(routed).take(std::mem::take(&mut items.routed)));
         let mut taken = 0;
         while taken < TAKEN
-            && !items.is_kept_back()
             && let Some(Waiting { item, size, parts }) = items.queue.pop_front()
         {
             drop(parts);
@@ -349,9 +378,6 @@ impl Mailbox {
             }
             items.ends -= usize::from(item.is_end());
             into.push_back(item);
-        }
-        if items.is_kept_back() {
-            return;
         }
         if !items.queue.is_empty() {
             return self.arrived.raise();
@@ -383,14 +409,42 @@ impl Mailbox {
 }
 
 impl MailboxItems {
-    fn is_kept_back(&self) -> bool {
-        self.awaits_connack && self.queue.front().is_some_and(|first| first.item.is_qos0())
+    fn len(&self) -> usize {
+        self.queue.len() + self.held.as_ref().map_or(0, |held| held.items.len())
+    }
+
+    fn has_room_to_pass(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| self.qos0_bytes - held.bytes < PASSING)
+    }
+
+    fn release_held(&mut self) {
+        if let Some(mut held) = self.held.take() {
+            self.queue.append(&mut held.items);
+        }
     }
 }
 
 impl MailboxItem {
     pub(crate) fn is_end(&self) -> bool {
         matches!(self, Self::Close(_) | Self::Stop(_))
+    }
+
+    fn is_connack(&self) -> bool {
+        matches!(self, Self::Packet { packet: ServerPacket::ConnAck { .. }, .. })
+    }
+
+    /// Whether live QoS 0 messages must be held after this item. `None` if it changes nothing about that.
+    fn holds_live(&self) -> Option<bool> {
+        match self {
+            Self::Packet { packet: ServerPacket::AwaitsRetained(awaits), .. } => Some(*awaits),
+            _ => self.is_connack().then_some(false),
+        }
+    }
+
+    /// Whether the item is a QoS 0 message that comes straight from its publisher.
+    fn is_live(&self) -> bool {
+        let (Self::Packet { packet, .. } | Self::Stored { packet, .. }) = self else { return false };
+        matches!(packet, ServerPacket::Publish { packet_id: None, is_replayed: false, .. })
     }
 
     pub(crate) fn is_routed(&self) -> bool {
@@ -514,6 +568,7 @@ mod tests {
             retain: false,
             message_expiry: None,
             subscription_identifiers: Vec::new(),
+            is_replayed: false,
         };
         MailboxItem::Packet { packet, message: Some(Arc::new(message)) }
     }
@@ -613,6 +668,51 @@ mod tests {
                 expected
             );
         }
+    }
+
+    fn awaits_retained(awaits: bool) -> MailboxItem {
+        MailboxItem::Packet { packet: ServerPacket::AwaitsRetained(awaits), message: None }
+    }
+
+    fn retained(size: usize) -> MailboxItem {
+        let mut item = qos0(size);
+        if let MailboxItem::Packet { packet: ServerPacket::Publish { is_replayed, .. }, .. } = &mut item {
+            *is_replayed = true;
+        }
+        item
+    }
+
+    fn payload_sizes(mailbox: &Mailbox) -> Vec<usize> {
+        let mut items = VecDeque::new();
+        while !mailbox.items.lock().queue.is_empty() {
+            mailbox.take(&mut items);
+        }
+        items.iter().filter_map(MailboxItem::message).map(|message| message.payload.len()).collect()
+    }
+
+    #[test]
+    fn live_qos0_waits_in_order_behind_retained_messages() {
+        let mailbox = Mailbox::new(&Config::default());
+        for item in [qos0(1), awaits_retained(true), qos0(4), retained(2), awaits_retained(true), qos0(5)] {
+            push(&mailbox, item);
+        }
+        assert_eq!(payload_sizes(&mailbox), [1, 2]);
+        for item in [retained(3), awaits_retained(false), qos0(6)] {
+            push(&mailbox, item);
+        }
+        assert_eq!(payload_sizes(&mailbox), [3, 4, 5, 6]);
+    }
+
+    #[test]
+    fn held_messages_are_bounded_and_leave_room_for_the_retained_ones() {
+        let (mailbox, backlog) = (Mailbox::new(&Config::default()), Qos0Backlog::new(1 << 20));
+        let push = |item| mailbox.push(item, &backlog, &mut MessageReservation::default());
+        push(awaits_retained(true));
+        let held = (0..100_000).take_while(|_| push(qos0(1000)) == PushOutcome::Kept).count();
+        let passed = (0..100_000).take_while(|_| push(retained(1001)) == PushOutcome::Kept).count();
+        assert!((100..2000).contains(&held) && (1000..2100).contains(&passed), "{held}, {passed}");
+        mailbox.release_held();
+        assert_eq!(payload_sizes(&mailbox), [vec![1001; passed], vec![1000; held]].concat());
     }
 
     #[test]

@@ -190,6 +190,7 @@ impl Qos0Router {
                 retain: false,
                 message_expiry: message.message_expiry,
                 subscription_identifiers,
+                is_replayed: false,
             };
             (serial, MailboxItem::Packet { packet, message: Some(Arc::clone(&message)) })
         });

@@ -188,6 +188,7 @@ impl Driver {
                     | ServerPacket::Routed
                     | ServerPacket::FreeId(_)
                     | ServerPacket::Replaying
+                    | ServerPacket::AwaitsRetained(_)
                     | ServerPacket::WindowEmpty
                     | ServerPacket::Deferred { .. }
                     | ServerPacket::Linked(_)

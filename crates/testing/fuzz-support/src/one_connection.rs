@@ -292,6 +292,7 @@ impl JudgedConnection {
             retain: message.retain,
             message_expiry: choices.flag().then_some(9),
             subscription_identifiers: vec![1; usize::from(choices.below(3))],
+            is_replayed: false,
         };
         self.deliver(packet, Some(Arc::new(message)));
     }

@@ -171,6 +171,7 @@ impl Broker {
         let mut work = WorkBudget { left: budget, ..WorkBudget::default() };
         let session = self.receivers.sessions.get(slot);
         let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
+        let awaited_retained = self.awaits_retained(slot);
         let live = session.and_then(|session| self.cluster.live(session));
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
@@ -204,6 +205,9 @@ impl Broker {
         });
         if held_qos0 && holds_qos0 == Some(false) {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
+        }
+        if awaited_retained {
+            self.follow_replays(slot, effects);
         }
         self.queues().count_matched(work.replayed);
         self.queues().count_delivered(work.sent_at_qos0);

@@ -194,6 +194,9 @@ impl Broker {
         if replays && has_retained && self.store.retained.len() > 0 {
             let below = self.store.retained.next_number();
             self.receivers.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));
+            if old.is_none() {
+                self.hold_live_for(slot, &filter, effects);
+            }
         }
         self.receivers.subscriptions.insert(&filter, slot, subscription);
         if filter.is_shared() {

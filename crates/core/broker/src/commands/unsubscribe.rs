@@ -83,6 +83,9 @@ impl Broker {
         let removed = self.receivers.subscriptions.remove(&filter, slot);
         self.counts.faults.require(removed, FaultKind::Subscription);
         let had_replay = self.receivers.sessions.change(slot, |session| session.outbound.end_replay(&filter));
+        if had_replay == Some(true) {
+            self.follow_replays(slot, effects);
+        }
         if filter.is_shared() {
             self.shared_groups().settle_group(&filter);
         }

@@ -15,6 +15,7 @@ mod filtered_share;
 mod full_links;
 mod matching;
 pub(crate) mod refusal;
+mod replaced;
 mod sharing;
 mod skipped;
 mod spreading;
@@ -294,6 +295,7 @@ impl FanOut {
     /// Sends the message to connected receivers, queues it for the others, and retains it if requested.
     pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
         self.count(broker);
+        self.send_replaced(broker, effects);
         let is_spread = self.is_spread(broker);
         let (handle, unstored) = self.bytes.identify(broker);
         self.retention.note_date(unstored.as_ref(), broker);

@@ -36,6 +36,7 @@ use siphasher::sip::SipHasher13;
 use crate::stores::retained::tenants::{Account, TenantRetained};
 use crate::stores::user_usage::{ANONYMOUS, UserUsage, Users};
 use crate::values::amount::Amount;
+use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::faults::{FaultKind, Faults};
 use crate::values::limit::Limit;
@@ -81,6 +82,17 @@ impl RetainedMessage {
     /// Whether the message has expired, though it may not be removed yet.
     pub(crate) fn expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
+    }
+
+    /// The copy for a new subscription. Its RETAIN is always 1, regardless of the subscription's options (MQTT 5.0 section 3.3.1.3).
+    pub(crate) fn delivery(&self, qos: QoS, subscription_identifiers: Vec<u32>) -> Delivery {
+        let (retain, expires_at) = (true, self.expires_at);
+        Delivery {
+            retain,
+            expires_at,
+            subscription_identifiers,
+            ..Delivery::new(self.handle, qos, self.size)
+        }
     }
 
     fn element(&self, key: &[u8]) -> u64 {
@@ -420,6 +432,11 @@ fn last_level_hash(text: &[u8], separator: u8) -> u64 {
 fn key(topic: &Topic) -> Vec<u8> {
     let bytes = topic.as_bytes().iter();
     bytes.map(|byte| if *byte == b'/' { SEPARATOR } else { *byte }).collect()
+}
+
+/// Whether a search that continues at `from` has still to reach this topic.
+pub(crate) fn is_ahead(topic: &Topic, from: &[u8]) -> bool {
+    key(topic).as_slice() >= from
 }
 
 fn topic(key: &[u8]) -> Topic {

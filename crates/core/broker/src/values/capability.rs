@@ -199,6 +199,9 @@ capabilities! {
     7 LineEnds,
     /// The send window shrinks for a client whose own messages wait for answers that stand behind its deliveries.
     8 AnswerWindow,
+    /// A connection is told to hold live QoS 0 messages back while it gets retained ones. A retained message that is replaced meanwhile
+    /// is still sent at QoS 0.
+    8 RetainedFirst,
 }
 
 impl Capability {

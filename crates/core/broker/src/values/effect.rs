@@ -151,6 +151,8 @@ pub enum ServerPacket {
         label: Label,
         /// The size of topic, properties and payload, in bytes. The node reserves this much memory before it loads the message.
         size: u32,
+        /// Whether this is a QoS 0 message that is not live: it comes from the queue or from a replay.
+        is_replayed: bool,
     },
     /// Answer to a QoS 1 PUBLISH. For an MQTT 3.x client, [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted
     /// although a queue is full: the client gets a plain PUBACK, and the node stops reading its socket for a while.
@@ -175,6 +177,9 @@ pub enum ServerPacket {
     /// Internal: marks the end of a batch of retained or queued QoS 0 messages. After writing the batch, the connection requests the next
     /// batch with [`AckKind::Replayed`](crate::values::ack::AckKind::Replayed).
     Replaying,
+    /// Internal: whether a new subscription has still to get retained messages. Live QoS 0 messages wait in the client's node meanwhile.
+    /// Either value may be repeated.
+    AwaitsRetained(bool),
     /// Internal: the send window is [closed](crate::values::ack::AckKind::CloseWindow), and the last delivery of the kind that it holds back
     /// is complete.
     WindowEmpty,

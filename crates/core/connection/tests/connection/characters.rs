@@ -193,6 +193,7 @@ fn dropped_qos_2_resend_still_releases_its_packet_identifier() {
         retain: false,
         message_expiry: None,
         subscription_identifiers: Vec::new(),
+        is_replayed: false,
     };
     pair.deliver_message(packet, &kept("a\r", PublishProperties::default()));
     assert_eq!(pair.acks().first().map(|ack| ack.kind), Some(AckKind::LeftOut));

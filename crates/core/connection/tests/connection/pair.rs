@@ -389,5 +389,6 @@ pub(crate) fn delivery(qos: u8, packet_id: u16) -> ServerPacket {
         retain: false,
         message_expiry: None,
         subscription_identifiers: Vec::new(),
+        is_replayed: false,
     }
 }

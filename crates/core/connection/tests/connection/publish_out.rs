@@ -24,6 +24,7 @@ fn outgoing_publish_has_the_fields_that_the_broker_set() {
             retain: false,
             message_expiry: Some(30),
             subscription_identifiers: vec![5, 6],
+            is_replayed: false,
         };
         pair.deliver_message(packet, &message(b"hi".to_vec()));
         let [Packet::Publish(publish)] = pair.received.as_slice() else { panic!("{:?}", pair.received) };
@@ -51,6 +52,7 @@ fn connection_acknowledges_each_step_of_a_retained_qos_0_replay() {
         retain: true,
         message_expiry: None,
         subscription_identifiers: Vec::new(),
+        is_replayed: false,
     };
     pair.deliver_message(packet, &message(b"hi".to_vec()));
     pair.deliver(ServerPacket::Replaying);
@@ -134,6 +136,7 @@ fn unauthorized_delivery_is_dropped_and_its_packet_identifier_released() {
                 retain,
                 message_expiry,
                 subscription_identifiers,
+                is_replayed: false,
             }
         }
         other => other,

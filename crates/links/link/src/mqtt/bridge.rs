@@ -372,6 +372,7 @@ impl Bridge {
             | ServerPacket::SubAck(..)
             | ServerPacket::UnsubAck(..)
             | ServerPacket::Replaying
+            | ServerPacket::AwaitsRetained(_)
             | ServerPacket::WindowEmpty
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(..)

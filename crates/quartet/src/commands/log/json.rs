@@ -209,6 +209,7 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
             json!({ "kind": "deferred", "packet_id": id(publish.packet_id) })
         }
         ServerPacket::FreeId(of) => answer("to-client-pubrel", of, &ReasonCode::Success),
+        ServerPacket::AwaitsRetained(awaits) => json!({ "kind": "awaits-retained", "awaits": awaits }),
         ServerPacket::WindowEmpty => json!({ "kind": "window-empty" }),
         ServerPacket::Replaying => json!({ "kind": "written" }),
     }

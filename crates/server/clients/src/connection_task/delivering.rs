@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -18,6 +19,10 @@ use crate::trace::packet_text;
 use quartet_edge::limits::payloads::Charge;
 use quartet_edge::transport::Transport;
 
+/// How long live QoS 0 messages wait for retained ones that make no progress. A client that does not acknowledge those would otherwise
+/// never get a live message again.
+const LONGEST_HOLD: Duration = Duration::from_secs(60);
+
 /// The items that the task has taken from its mailbox, and what they wait for.
 #[derive(Default)]
 pub(super) struct Taken {
@@ -27,6 +32,8 @@ pub(super) struct Taken {
     has_end: Option<bool>,
     /// If a close request is queued behind unsent packets: the deadline at which those packets are skipped and the connection ends.
     pub(super) ends_at: Option<Instant>,
+    /// While the mailbox holds live QoS 0 messages behind retained ones: when it stops doing so, unless another message is sent.
+    pub(super) holds_until: Option<Instant>,
     /// The running disk read of the messages for the first `items`. No item is processed until it finishes.
     pub(super) fetching: Option<Fetching>,
     /// The wait until the other nodes know the client's subscriptions. No item is processed until it ends.
@@ -121,6 +128,14 @@ impl Task {
             self.session = Some(*session);
             // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
             self.connection.set_facts(self.context.facts());
+        }
+        let holds = match packet {
+            ServerPacket::AwaitsRetained(awaits) => Some(awaits),
+            ServerPacket::Publish { .. } => self.taken.holds_until.map(|_| true),
+            _ => None,
+        };
+        if let Some(holds) = holds {
+            self.taken.holds_until = holds.then(|| self.context.at(now) + LONGEST_HOLD);
         }
         let bytes = message.as_ref().map_or(0, |message| message.size());
         let cleared = match message.map(|message| self.let_out(&packet, message)).transpose() {

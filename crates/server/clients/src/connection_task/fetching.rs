@@ -232,6 +232,7 @@ mod tests {
             retain: false,
             message_expiry: None,
             subscription_identifiers: Vec::new(),
+            is_replayed: false,
         };
         MailboxItem::Stored { packet, handle, in_memory: None }
     }

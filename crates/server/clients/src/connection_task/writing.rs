@@ -83,13 +83,16 @@ impl Task {
     pub(super) fn deadline(&self) -> Option<Instant> {
         let look = self.outgoing.stall.as_ref().map(|stall| stall.next_look(self.reloadable.write_timeout));
         let large = self.outgoing.large_packets.as_ref().and_then(|packets| packets.next_look());
-        [self.alarm, look, large, self.taken.ends_at].into_iter().flatten().min()
+        [self.alarm, look, large, self.taken.ends_at, self.taken.holds_until].into_iter().flatten().min()
     }
 
     pub(super) fn wake(&mut self, transport: &impl Transport, drained: bool) {
         let (now, timeout) = (Instant::now(), self.reloadable.write_timeout);
         if self.taken.ends_at.take_if(|at| now >= *at).is_some() {
             return self.skip_to_end();
+        }
+        if self.taken.holds_until.take_if(|until| now >= *until).is_some() {
+            self.mailbox.release_held();
         }
         if let Some(stall) = &mut self.outgoing.stall
             && now >= stall.next_look(timeout)

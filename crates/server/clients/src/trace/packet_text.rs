@@ -149,6 +149,8 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::FreeId(of) => {
             format!("{}, in case the lost cluster has used it", answer("PUBREL", of, &ReasonCode::Success))
         }
+        ServerPacket::AwaitsRetained(true) => "· live QoS 0 messages wait for the retained ones".to_owned(),
+        ServerPacket::AwaitsRetained(false) => "· all retained messages are sent".to_owned(),
         ServerPacket::WindowEmpty => "· all deliveries are complete".to_owned(),
         ServerPacket::Replaying => "· a queued QoS 0 message is written".to_owned(),
     }

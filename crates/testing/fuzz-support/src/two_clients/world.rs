@@ -227,6 +227,7 @@ impl TwoNodes {
             retain: false,
             message_expiry: message.message_expiry,
             subscription_identifiers,
+            is_replayed: false,
         };
         to.into_iter()
             .map(|(connection, identifiers)| (connection, packet(identifiers), Arc::clone(&message)))

@@ -459,6 +459,7 @@ impl ModelState {
             | ServerPacket::Routed
             | ServerPacket::FreeId(_)
             | ServerPacket::Replaying
+            | ServerPacket::AwaitsRetained(_)
             | ServerPacket::WindowEmpty
             | ServerPacket::Deferred { .. }
             | ServerPacket::Linked(_)

@@ -99,6 +99,7 @@ impl FanOutRun<'_> {
             message_expiry: self.message_expiry,
             subscription_identifiers: merged.subscription_identifiers,
             label,
+            is_replayed: false,
         };
         self.effects.push(send(to, packet));
     }

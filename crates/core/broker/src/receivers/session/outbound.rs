@@ -587,6 +587,7 @@ impl Outbound {
             message_expiry,
             subscription_identifiers: delivery.subscription_identifiers.clone(),
             label: delivery.label(),
+            is_replayed: false,
         }
     }
 

@@ -1,8 +1,8 @@
 //! The replays of a session. A *replay* sends the matching retained messages, or the stored messages of a stream, to a new subscription.
 //!
 //! A replay stores only its progress, not the messages. It has a position in the queue: after everything that was queued before its
-//! SUBSCRIBE, and before everything later. It sends the messages that were retained before that SUBSCRIBE and not replaced since. Messages
-//! that are retained later are queued after the replay.
+//! SUBSCRIBE, and before everything later. It sends the messages that were retained before that SUBSCRIBE and not replaced since
+//! (`gate/fan_out/replaced.rs` sends those that are). Messages that are retained later are queued after the replay.
 //!
 //! ```text
 //!            SUBSCRIBE                 all before it in the queue is sent
@@ -116,6 +116,11 @@ impl Replays {
     /// `queue_front`.
     pub(crate) fn is_due(&self, queue_front: u64) -> bool {
         self.due.first_key_value().is_some_and(|((position, _), _)| *position <= queue_front)
+    }
+
+    /// The filters that are still to get retained messages, each with its progress, in sending order.
+    pub(crate) fn of_retained(&self) -> impl Iterator<Item = (&TopicFilter, &Replay)> {
+        self.iter().filter(|(_, replay)| replay.reading.is_none())
     }
 
     /// The queue position of the last replay, or 0 if there is no replay.

@@ -577,7 +577,7 @@ impl World {
                 unanswered.push(ack(AckKind::PubRel, *id))
             }
             ServerPacket::PubRel(id, _) => unanswered.push(ack(AckKind::PubComp, *id)),
-            ServerPacket::WindowEmpty => {}
+            ServerPacket::AwaitsRetained(_) | ServerPacket::WindowEmpty => {}
             ServerPacket::Replaying => unanswered.push(ack(AckKind::Replayed, PacketId::MIN)),
             ServerPacket::PubAck(..)
             | ServerPacket::PubRec(..)

@@ -141,7 +141,7 @@ impl Subject {
                 ));
             }
             ServerPacket::Replaying => return Some(Seen::Replaying),
-            ServerPacket::WindowEmpty => return None,
+            ServerPacket::AwaitsRetained(_) | ServerPacket::WindowEmpty => return None,
             ServerPacket::SubAck(_, codes) => return Some(Seen::Accepted(!codes[0].is_error())),
             ServerPacket::Published(outcome) => {
                 return Some(Seen::Accepted(*outcome == PublishOutcome::Published));

@@ -78,6 +78,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
         }
         ServerPacket::Publish {
             size: _,
+            is_replayed: _,
             handle,
             packet_id,
             qos,
@@ -145,6 +146,8 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
         ServerPacket::Routed => "(routed)".into(),
         ServerPacket::Deferred { publish, .. } => format!("(deferred {:?})", text(&publish.message.payload)),
         ServerPacket::FreeId(id) => format!("PUBREL {id} (frees it)"),
+        ServerPacket::AwaitsRetained(true) => "(live QoS 0 waits)".into(),
+        ServerPacket::AwaitsRetained(false) => "(live QoS 0 goes on)".into(),
         ServerPacket::WindowEmpty => "(window empty)".into(),
         ServerPacket::Replaying => "(replaying)".into(),
     }

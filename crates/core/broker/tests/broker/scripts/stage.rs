@@ -29,6 +29,8 @@ pub(crate) struct Stage {
     /// The connections of each client, in order.
     connections: BTreeMap<String, Vec<ConnectionId>>,
     slots: BTreeMap<ConnectionId, SessionSlot>,
+    /// The connections that hold live QoS 0 back. Only changes are printed.
+    awaiting_retained: BTreeSet<ConnectionId>,
     serials: u64,
     /// The commands that each node has proposed, per start of its process and in sequence order. Scripts can send them again with `resend`
     /// or `replay`.
@@ -60,6 +62,7 @@ impl Stage {
             skips_checks: false,
             connections: BTreeMap::new(),
             slots: BTreeMap::new(),
+            awaiting_retained: BTreeSet::new(),
             serials: 0,
             proposed: BTreeMap::new(),
             store: BTreeMap::new(),
@@ -265,6 +268,15 @@ impl Stage {
             }
             if let Effect::Send { to, packet: ServerPacket::ConnAck { session, .. } } = effect {
                 self.slots.insert(*to, *session);
+            }
+            if let Effect::Send { to, packet: ServerPacket::AwaitsRetained(awaits) } = effect
+                && !(if *awaits {
+                    self.awaiting_retained.insert(*to)
+                } else {
+                    self.awaiting_retained.remove(to)
+                })
+            {
+                continue;
             }
             output.extend(show::effect(effect, |id| self.name(id), &self.store, self.trace));
             if let Effect::Release { handle } = effect {

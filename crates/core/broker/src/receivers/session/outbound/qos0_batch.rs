@@ -1,6 +1,6 @@
 //! Batches of QoS 0 messages from a queue or a replay. They have no window; instead the connection confirms when it has written a batch
 //! ([`ServerPacket::Replaying`]), and the next one follows. So a slow client only slows itself, and its mailbox never holds more than one
-//! batch. Live QoS 0 messages that bypass the log may overtake a replay.
+//! batch. Live QoS 0 messages wait in the client's node meanwhile (`commands/retained_first.rs`).
 
 use quartet_packet::QoS;
 
@@ -8,6 +8,7 @@ use crate::receivers::session::pump_context::PumpContext;
 use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
 use crate::values::effect::{ServerPacket, send};
+use crate::values::timestamp::Timestamp;
 
 /// The maximum number of messages in a batch. It is well below the capacity of a connection's mailbox, yet large enough that confirming
 /// each batch through the log costs little.
@@ -39,17 +40,24 @@ impl Qos0Batch {
         context.work.sent_at_qos0 += 1;
         self.messages += 1;
         self.bytes += u64::from(delivery.size);
-        let packet = ServerPacket::Publish {
-            size: delivery.size,
-            handle: delivery.handle,
+        context.effects.push(send(to, delivery.replayed_at_qos0(context.now)));
+    }
+}
+
+impl Delivery {
+    /// The packet for a QoS 0 message that is not live.
+    pub(crate) fn replayed_at_qos0(self, now: Timestamp) -> ServerPacket {
+        ServerPacket::Publish {
+            size: self.size,
+            handle: self.handle,
             packet_id: None,
             qos: QoS::AtMostOnce,
             dup: false,
-            retain: delivery.retain,
-            message_expiry: delivery.remaining(context.now),
-            label: delivery.label(),
-            subscription_identifiers: delivery.subscription_identifiers,
-        };
-        context.effects.push(send(to, packet));
+            retain: self.retain,
+            message_expiry: self.remaining(now),
+            label: self.label(),
+            subscription_identifiers: self.subscription_identifiers,
+            is_replayed: true,
+        }
     }
 }

@@ -10,9 +10,8 @@ use crate::receivers::session::replays::Replay;
 use crate::stores::retained::RetainedMessage;
 use crate::stores::retained::lookup::LookupStep;
 use crate::values::connection_id::ConnectionId;
-use crate::values::delivery::{Delivery, ExtraLifetime};
+use crate::values::delivery::Delivery;
 use crate::values::faults::FaultKind;
-use crate::values::mark::Mark;
 use crate::values::subscription::Subscription;
 
 /// Why a replay of retained or stream messages has stopped sending.
@@ -91,8 +90,7 @@ impl Outbound {
         }
     }
 
-    /// Sends one retained message. Returns false if the window or the QoS 0 batch is full. RETAIN is always 1 here, regardless of the
-    /// subscription's options (MQTT 5.0 section 3.3.1.3).
+    /// Sends one retained message. Returns false if the window or the QoS 0 batch is full.
     fn send_retained(
         &mut self,
         to: ConnectionId,
@@ -102,17 +100,10 @@ impl Outbound {
         batch: &mut Qos0Batch,
     ) -> bool {
         let identifiers = subscription.identifier.iter().map(|id| id.get());
+        let qos = self.qos(retained.qos, subscription.options.qos);
         let delivery = Delivery {
-            handle: retained.handle,
-            qos: self.qos(retained.qos, subscription.options.qos),
-            retain: true,
-            expires_at: retained.expires_at,
-            size: retained.size,
-            subscription_identifiers: identifiers.collect(),
             link_time: self.link_time(context.now),
-            passed_on: false,
-            extra_lifetime: ExtraLifetime::NONE,
-            mark: Mark::None,
+            ..retained.delivery(qos, identifiers.collect())
         };
         match delivery.qos {
             QoS::AtMostOnce => {
