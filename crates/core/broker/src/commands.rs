@@ -37,6 +37,7 @@ pub(crate) mod publish_batch;
 pub(crate) mod publish_due;
 pub(crate) mod publish_once;
 pub(crate) mod publish_saved;
+pub(crate) mod publish_superseded;
 pub(crate) mod refill;
 pub(crate) mod registry;
 pub(crate) mod relay;
@@ -69,6 +70,7 @@ use crate::commands::publish_batch::PublishBatch;
 use crate::commands::publish_due::PublishDue;
 use crate::commands::publish_once::PublishOnce;
 use crate::commands::publish_saved::PublishSaved;
+use crate::commands::publish_superseded::PublishSuperseded;
 use crate::commands::refill::Refill;
 use crate::commands::registry::ChangeRegistry;
 use crate::commands::relay::Relay;
@@ -111,6 +113,8 @@ pub enum ConnectionCommand {
     Relay(Relay),
     /// Replaces the topic permissions that a connection has from its token.
     SetGrants(SetGrants),
+    /// A client whose CONNECT was superseded publishes at QoS 0.
+    PublishSuperseded(PublishSuperseded),
 }
 
 /// A command that belongs to no connection. It may be lost, so the proposer checks whether it was applied, and proposes it again if not.
@@ -188,6 +192,7 @@ impl ConnectionCommand {
             Self::Unsubscribe(command) => command.connection,
             Self::Relay(command) => command.connection,
             Self::SetGrants(command) => command.connection,
+            Self::PublishSuperseded(command) => command.connection,
         }
     }
 
@@ -242,7 +247,8 @@ impl ConnectionCommand {
             | Self::Subscribe(_)
             | Self::Unsubscribe(_)
             | Self::Relay(_)
-            | Self::SetGrants(_) => return Cow::Borrowed(self),
+            | Self::SetGrants(_)
+            | Self::PublishSuperseded(_) => return Cow::Borrowed(self),
         })
     }
 }

@@ -88,6 +88,7 @@ pub use commands::publish_batch::PublishBatch;
 pub use commands::publish_due::PublishDue;
 pub use commands::publish_once::{KeyScope, PublishOnce};
 pub use commands::publish_saved::{PublishSaved, SavedMessage};
+pub use commands::publish_superseded::PublishSuperseded;
 pub use commands::refill::{Refill, RefillPart};
 pub use commands::registry::switch::Switch;
 pub use commands::registry::tenants::TenantEdit;

@@ -265,6 +265,7 @@ impl Connection {
                 Phase::AwaitConnect { .. }
                 | Phase::Deferred
                 | Phase::AwaitConnAck
+                | Phase::Superseded(_)
                 | Phase::Orphaned
                 | Phase::Closed,
                 _,

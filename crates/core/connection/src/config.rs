@@ -65,6 +65,12 @@ pub struct Config {
     pub mutants: Mutants,
 }
 
+impl Config {
+    pub(crate) fn largest_packet(&self) -> usize {
+        usize::try_from(self.maximum_packet_size).unwrap_or(usize::MAX)
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         Self {

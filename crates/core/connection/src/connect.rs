@@ -99,8 +99,7 @@ impl Connection {
         self.keep_alive = KeepAlive::new(client.keep_alive, now);
         self.outbound_aliases =
             OutboundAliases::new(client.topic_alias_maximum, self.config.outbound_alias_maximum);
-        let limit = usize::try_from(self.config.maximum_packet_size).unwrap_or(usize::MAX);
-        self.decoder.set_maximum_packet_size(limit);
+        self.decoder.set_maximum_packet_size(self.config.largest_packet());
         let mut connack = client.connack(&self.config, session_present, session_expiry, self.facts.uses_keys);
         // Aliases are still accepted, since the client may have stored messages with them.
         if self.habits.is_some_and(|habits| habits.resends_aliases) {

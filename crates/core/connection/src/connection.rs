@@ -31,6 +31,7 @@ use crate::read_budget::{COMMAND_COST, READ_BUDGET, cost};
 use crate::read_pause::ReadPause;
 use crate::reader_window::ReaderWindow;
 use crate::refusals::Refusals;
+use crate::superseded::SUPERSEDED;
 use crate::tenancy::TenantClient;
 use crate::traffic::ConnectionTraffic;
 use crate::wind_down::WindDown;
@@ -244,15 +245,17 @@ impl Connection {
                 Some(_) | None => Reading::Buffered,
             },
             Phase::Deferred | Phase::AwaitConnAck => Reading::Ahead,
-            Phase::Connected { .. }
+            Phase::Connected { .. } | Phase::Superseded(_)
                 if self.in_flight.is_full()
                     || self.pause.until.is_some()
                     || self.deferred.pauses_reading() =>
             {
                 Reading::Paused
             }
-            Phase::Connected { .. } if self.may_hold_packets => self.unless_backed_up(Reading::Buffered),
-            Phase::Connected { .. } => self.unless_backed_up(Reading::Open),
+            Phase::Connected { .. } | Phase::Superseded(_) if self.may_hold_packets => {
+                self.unless_backed_up(Reading::Buffered)
+            }
+            Phase::Connected { .. } | Phase::Superseded(_) => self.unless_backed_up(Reading::Open),
             Phase::Orphaned | Phase::Closed => Reading::Closed,
         }
     }
@@ -402,7 +405,7 @@ impl Connection {
             if self.may_hold_packets {
                 return;
             }
-            if self.is_connected() && self.leaves_unread(now, buffer) {
+            if (self.is_connected() || self.is_superseded()) && self.leaves_unread(now, buffer) {
                 self.may_hold_packets = true;
                 return;
             }
@@ -428,6 +431,13 @@ impl Connection {
                         return self.end(DisconnectReason::Broken(error), outputs);
                     }
                     self.packet(now, session, packet, outputs);
+                }
+                (Phase::Superseded(_), packet) => {
+                    self.may_hold_packets = true;
+                    match self.limit_rate(now, size, &packet, outputs) {
+                        Ok(()) => self.superseded_packet(packet, outputs),
+                        Err(error) => self.end(DisconnectReason::Broken(error), outputs),
+                    }
                 }
                 (Phase::AwaitConnect { .. }, Packet::Connect(connect)) => {
                     self.connect(now, &connect, applied, outputs);
@@ -505,7 +515,7 @@ impl Connection {
             }
             // Ignore late packets for a connection that has ended. An orphaned connection (closed while awaiting CONNACK) can get them if
             // it missed that CONNACK.
-            (Phase::Orphaned | Phase::Closed, _) => {}
+            (Phase::Superseded(_) | Phase::Orphaned | Phase::Closed, _) => {}
             // The broker never sends another packet before CONNACK, so this is an internal error.
             (
                 Phase::AwaitConnect { .. } | Phase::AwaitAuth { .. } | Phase::Deferred | Phase::AwaitConnAck,
@@ -538,6 +548,7 @@ impl Connection {
             return;
         }
         match self.phase {
+            Phase::Superseded(_) => self.end(SUPERSEDED, outputs),
             Phase::AwaitConnect { stopping: true, .. } => {
                 self.end(DisconnectReason::Stopped(StopReason::ServerStopping), outputs);
             }
@@ -595,6 +606,7 @@ impl Connection {
             | Phase::Deferred
             | Phase::AwaitConnAck
             | Phase::Connected { .. }
+            | Phase::Superseded(_)
             | Phase::Orphaned
             | Phase::Closed => self.end(DisconnectReason::Stopped(stop), outputs),
         }
@@ -611,6 +623,9 @@ impl Connection {
     fn deadline(&self) -> Option<MonotonicTime> {
         match self.phase {
             Phase::AwaitConnect { deadline, .. } => Some(deadline),
+            Phase::Superseded(ref superseded) => {
+                self.pause.until.into_iter().chain((!self.has_left()).then_some(superseded.until)).min()
+            }
             Phase::AwaitAuth { .. } => self.exchange.as_ref().and_then(|exchange| exchange.deadline()),
             Phase::Connected { .. } => {
                 let exchange = self.exchange.as_ref().and_then(|exchange| exchange.deadline());

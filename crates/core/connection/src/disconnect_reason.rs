@@ -17,6 +17,7 @@ use quartet_broker::{CloseReason, ConnectionCommand, Disconnect, Limit, Revocati
 use quartet_packet::{ConnAck, Packet, PacketType, ReasonCode, Utf8String};
 
 use crate::phase::Phase;
+use crate::superseded::SUPERSEDED;
 use crate::{ConnectRefusal, Connection, Error, Output, StopReason};
 
 /// Why a connection ended.
@@ -130,6 +131,7 @@ impl Connection {
     pub(crate) fn end(&mut self, disconnect_reason: DisconnectReason, outputs: &mut Vec<Output>) {
         match core::mem::replace(&mut self.phase, Phase::Closed) {
             Phase::Closed => return,
+            Phase::Superseded(_) => return self.close(SUPERSEDED, outputs),
             Phase::Orphaned => {
                 if !disconnect_reason.is_known_to_the_state() {
                     self.phase = Phase::Orphaned;

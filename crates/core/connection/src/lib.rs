@@ -66,6 +66,7 @@ mod refusals;
 mod reserved_topics;
 mod response_information;
 mod send;
+mod superseded;
 mod tenancy;
 mod tenant_rate;
 mod traffic;

@@ -57,6 +57,8 @@ pub enum DropReason {
     PropertiesTooLarge,
     /// A QoS 0 PUBLISH that was unread at a takeover, while its tenant was far ahead of its rate.
     TenantQuota,
+    /// A PUBLISH that was sent before CONNACK, and that nobody will resend, on a connection that has ended without it.
+    NotConnected,
     /// A message under `$SYS` to a client that may not receive it, but subscribed through another listener. At QoS 1 and 2 it counts as
     /// delivered.
     SystemTopic,

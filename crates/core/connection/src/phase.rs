@@ -27,12 +27,15 @@
 //!
 //! A proposed CONNECT is applied even if the socket closes meanwhile. The connection then stays in `Orphaned` until it learns its session,
 //! and proposes a Disconnect. So exactly one Disconnect follows each accepted CONNECT, unless the broker ended the connection itself.
+//!
+//! A CONNECT that another one has superseded may lead to `Superseded` on its way to `Closed` (`superseded.rs`).
 
 use alloc::boxed::Box;
 
 use quartet_broker::{Connect, SessionSlot};
 
 use crate::MonotonicTime;
+use crate::superseded::Superseded;
 
 /// The phase of a connection.
 #[derive(Debug)]
@@ -54,6 +57,8 @@ pub(crate) enum Phase {
     Connected {
         session: SessionSlot,
     },
+    /// The CONNECT has got no session, but the QoS 0 messages behind it are still published.
+    Superseded(Box<Superseded>),
     Orphaned,
     Closed,
 }

@@ -108,8 +108,24 @@ impl Connection {
         publish: packet::Publish,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
-        let (qos, packet_id, dup) = (publish.qos, publish.packet_id, publish.dup);
-        let checked = self.check(publish, outputs)?;
+        let dup = publish.dup;
+        match (publish.qos, publish.packet_id) {
+            (QoS::AtMostOnce, _) => {
+                if let Some(message) = self.admit_at_most_once(publish, outputs)? {
+                    self.publish_at_most_once(session, message, dup, outputs);
+                }
+                Ok(())
+            }
+            (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {
+                let checked = self.check(publish, outputs)?;
+                self.note_objection(&checked, Some(packet_id));
+                self.begin_handshake(session, checked, packet_id, dup, outputs)
+            }
+            (QoS::AtLeastOnce | QoS::ExactlyOnce, None) => Err(self.fault()),
+        }
+    }
+
+    fn note_objection(&mut self, checked: &Checked, packet_id: Option<PacketId>) {
         // Remember the rejected topic for diagnostics. At QoS 0 the node collects only these two kinds of rejection, so any other would
         // stay in `refusals` for ever.
         if let Some(objection) = checked.objection
@@ -123,13 +139,6 @@ impl Connection {
                 topic.as_str(),
                 objection.cause(topic),
             );
-        }
-        match (qos, packet_id) {
-            (QoS::AtMostOnce, _) => self.publish_at_most_once(session, checked, dup, outputs),
-            (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {
-                self.begin_handshake(session, checked, packet_id, dup, outputs)
-            }
-            (QoS::AtLeastOnce | QoS::ExactlyOnce, None) => Err(self.fault()),
         }
     }
 
@@ -204,22 +213,29 @@ impl Connection {
         Ok(Checked { message, key: None, marks, objection, fatal: None })
     }
 
-    /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. Its idempotency key is ignored: the message
-    /// may be lost, and a retry must not then be rejected as a duplicate.
+    /// Checks a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. `None` if it is dropped. Its idempotency key is
+    /// ignored: the message may be lost, and a retry must not then be rejected as a duplicate.
+    pub(crate) fn admit_at_most_once(
+        &mut self,
+        publish: packet::Publish,
+        outputs: &mut Vec<Output>,
+    ) -> Result<Option<Message>, Error> {
+        let checked = self.check(publish, outputs)?;
+        self.note_objection(&checked, None);
+        if let Some(error) = checked.fatal {
+            return Err(error);
+        }
+        outputs.extend(checked.objection.and_then(Objection::drop_reason).map(Output::Dropped));
+        Ok(checked.objection.is_none().then_some(checked.message))
+    }
+
     fn publish_at_most_once(
         &mut self,
         session: SessionSlot,
-        Checked { mut message, objection, fatal, key: _, marks: _ }: Checked,
+        mut message: Message,
         dup: bool,
         outputs: &mut Vec<Output>,
-    ) -> Result<(), Error> {
-        if let Some(error) = fatal {
-            return Err(error);
-        }
-        if let Some(objection) = objection {
-            outputs.extend(objection.drop_reason().map(Output::Dropped));
-            return Ok(());
-        }
+    ) {
         // While disk space is short, a retained message goes through the log only if it makes an existing one obsolete. Only the node can
         // look that up, so the message is handed to it for routing.
         let (verdict, retains) = (
@@ -244,7 +260,6 @@ impl Connection {
             detach(&mut message);
             outputs.push(Output::Route { session, message });
         }
-        Ok(())
     }
 
     fn begin_handshake(

@@ -266,7 +266,7 @@ fn pack(
 /// Estimates the work of applying a command, in steps. One step is the cost of one delivery. The caller adds a step for each receiver.
 fn steps(command: &ConnectionCommand) -> u64 {
     match command {
-        ConnectionCommand::Publish(_) => 1,
+        ConnectionCommand::Publish(_) | ConnectionCommand::PublishSuperseded(_) => 1,
         ConnectionCommand::Acknowledge(command) => command.acks.len() as u64,
         ConnectionCommand::Relay(command) => command.steps.len() as u64,
         ConnectionCommand::Connect(_)

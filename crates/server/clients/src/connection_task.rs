@@ -15,6 +15,7 @@
 mod admitting;
 mod arrival;
 mod authenticating;
+mod connect_wait;
 mod connecting;
 mod counting_topics;
 mod delivering;
@@ -237,6 +238,10 @@ impl Task {
             CountedAs::Socket => {}
             CountedAs::Client => self.context.metrics.client_gone(),
             CountedAs::Closed => return,
+        }
+        if let Some(client_id) = self.connection.client_id().filter(|_| self.connection.has_ended_in_order())
+        {
+            self.context.connect_limiter.ended_in_order(client_id.as_bytes(), std::time::Instant::now());
         }
         self.place = None;
         self.context.metrics.closed(self.arrival.protocol, self.connection.disconnect_reason());

@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::client_events::ClientEventMemory;
 use crate::cluster_overrides::ClusterOverrides;
+use crate::connect_lines::ConnectLines;
 use crate::finish::RecentConnections;
 use crate::loans::Loans;
 use crate::mailboxes::Mailboxes;
@@ -61,6 +62,7 @@ pub struct ClientContext {
     pub(crate) connect_limiter: Arc<ConnectLimiter>,
     pub(crate) half_open: Arc<HalfOpenSockets>,
     pub(crate) recent: RecentConnections,
+    pub(crate) connect_lines: Arc<ConnectLines>,
     pub(crate) loans: Arc<Loans>,
     /// Limits the concurrent disk reads of messages to `DISK_READS`.
     pub(crate) disk_reads: Semaphore,
@@ -125,6 +127,7 @@ impl ClientContext {
             connect_limiter,
             half_open,
             recent: RecentConnections::default(),
+            connect_lines: Arc::default(),
             loans: Arc::default(),
             disk_reads: Semaphore::new(DISK_READS),
             refusal_events: RefusalEvents::default(),

@@ -59,6 +59,8 @@ pub enum RefusedRequest {
     Message(ReasonCode),
     /// A published message was rejected because of its idempotency key.
     Key(ReasonCode, KeyRefusal),
+    /// A message that the client sent before CONNACK was discarded with its connection.
+    NotConnected,
     /// A message for the client that is larger than its maximum packet size.
     TooLarge,
     /// An HTTP publish request, or one of its messages, was rejected.
@@ -158,6 +160,7 @@ impl RefusedRequest {
                 Self::Message(ReasonCode::QuotaExceeded)
             }
             DropReason::TooLargeForClient => Self::TooLarge,
+            DropReason::NotConnected => Self::NotConnected,
             _ => return None,
         })
     }
@@ -175,6 +178,11 @@ impl RefusedRequest {
                 ReasonCode::NotAuthorized,
                 why_message_is_refused(ReasonCode::NotAuthorized),
             ),
+            Self::NotConnected => {
+                return "message discarded: it was sent before CONNACK, and the connection was not accepted; let the program wait for \
+                        CONNACK, or give each run its own client id"
+                    .to_owned();
+            }
             Self::TooLarge => {
                 return "message not delivered: it is larger than the maximum packet size that the client announced"
                     .to_owned();

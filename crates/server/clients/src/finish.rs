@@ -127,7 +127,7 @@ impl FinishHandle {
     }
 }
 
-/// The last connection of each client on this node.
+/// The last connection of each client whose CONNECT this node has proposed.
 #[derive(Debug, Default)]
 pub(crate) struct RecentConnections {
     hasher: RandomState,
@@ -141,7 +141,7 @@ struct Table {
     order: VecDeque<(u64, u64)>,
 }
 
-/// A connection whose CONNECT this node has recently read.
+/// A connection whose CONNECT this node has recently proposed.
 #[derive(Clone, Debug)]
 pub(crate) struct RecentConnection {
     /// The connection's serial number. Connections accepted later have higher numbers.
@@ -150,11 +150,15 @@ pub(crate) struct RecentConnection {
 }
 
 impl RecentConnections {
-    /// Notes the connection of a client, and returns its previous one.
-    pub(crate) fn see(&self, client_id: &[u8], seen: RecentConnection) -> Option<RecentConnection> {
+    pub(crate) fn last(&self, client_id: &[u8]) -> Option<RecentConnection> {
+        let client = self.hasher.hash_one(client_id);
+        self.table.lock().by_client.get(&client).cloned()
+    }
+
+    pub(crate) fn note(&self, client_id: &[u8], seen: RecentConnection) {
         let (client, serial) = (self.hasher.hash_one(client_id), seen.serial);
         let mut table = self.table.lock();
-        let before = table.by_client.insert(client, seen);
+        table.by_client.insert(client, seen);
         table.order.push_back((client, serial));
         if table.order.len() > REMEMBERED
             && let Some((client, serial)) = table.order.pop_front()
@@ -162,7 +166,6 @@ impl RecentConnections {
         {
             table.by_client.remove(&client);
         }
-        before
     }
 }
 
@@ -192,7 +195,9 @@ mod tests {
         let all = RecentConnections::default();
         let see = |client: usize, serial: usize| {
             let seen = RecentConnection { serial: serial as u64, finish: Arc::default() };
-            all.see(&client.to_be_bytes(), seen).map(|seen| seen.serial)
+            let before = all.last(&client.to_be_bytes());
+            all.note(&client.to_be_bytes(), seen);
+            before.map(|seen| seen.serial)
         };
         assert_eq!((see(0, 1), see(0, 2), see(1, 3)), (None, Some(1), None));
         for client in 2..REMEMBERED + 2 {

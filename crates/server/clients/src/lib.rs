@@ -15,6 +15,7 @@
 pub mod accept;
 pub mod client_events;
 pub(crate) mod cluster_overrides;
+mod connect_lines;
 pub mod connection_task;
 pub mod context;
 pub mod disconnects;

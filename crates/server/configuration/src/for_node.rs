@@ -140,6 +140,7 @@ impl Config {
                 disk_reserve: self.storage.disk_reserve.0,
                 connects: connects::ConnectLimits {
                     of_client: (limits.connects_per_second, limits.connect_burst),
+                    counts_every_connect: limits.is_connects_per_second_set,
                     takeovers: (limits.takeovers_per_second, limits.takeover_burst),
                     of_address: (limits.address_connects_per_second, limits.address_connect_burst),
                     connections_of_address: limits.maximum_connections_per_address,

@@ -26,6 +26,7 @@ pub struct Config {
     pub(crate) maximum_half_open: u32,
     pub(crate) memory_mark: Option<ByteSize>,
     pub(crate) connects_per_second: u32,
+    pub(crate) is_connects_per_second_set: bool,
     pub(crate) connect_burst: u32,
     pub(crate) takeovers_per_second: u32,
     pub(crate) takeover_burst: u32,
@@ -149,7 +150,10 @@ impl Config {
                     0 => Err("zero would refuse every client; leave the key out for the usual mark".to_owned()),
                     _ => Ok(()),
                 }),
-            connects_per_second: section.key("connects_per_second", Restart, "Maximum CONNECTs per second with one client id, on average.")
+            is_connects_per_second_set: section.peek::<u32>("connects_per_second").is_some(),
+            connects_per_second: section.key("connects_per_second", Restart,
+                "Maximum CONNECTs per second with one client id, on average. Unless this key is set, a connection that the client ends with \
+                 DISCONNECT does not count. 0: no limit.")
                 .or(10),
             connect_burst: section.key("connect_burst", Restart, "Largest burst of CONNECTs with one client id.").or_if(20, some_client),
             takeovers_per_second: section.key("takeovers_per_second", Restart,

@@ -206,6 +206,8 @@ pub enum MessageDropped {
     PropertiesTooLarge,
     /// A QoS 0 message was beyond a quota of its tenant.
     TenantQuota,
+    /// The message was sent before CONNACK, and its connection was not accepted.
+    NotConnected,
     /// The topic or a property has a character that would make many subscribers close their connection.
     DisallowedCharacter,
     /// The stored message was damaged, and could not be read during a recovery.
@@ -252,6 +254,7 @@ impl From<DropReason> for MessageDropped {
             DropReason::TenantQuota => Self::TenantQuota,
             DropReason::PropertiesTooLarge => Self::PropertiesTooLarge,
             DropReason::DisallowedCharacter => Self::DisallowedCharacter,
+            DropReason::NotConnected => Self::NotConnected,
             DropReason::Damaged => Self::Damaged,
             DropReason::TooLargeForClient => Self::TooLargeForClient,
         }

@@ -156,6 +156,7 @@ impl View {
         let of_will = || will.map_or(0, |topic| count(topic, None));
         match command {
             ConnectionCommand::Publish(publish) => of(&publish.message),
+            ConnectionCommand::PublishSuperseded(publish) => of(&publish.message),
             ConnectionCommand::Relay(relay) => {
                 relay.steps.iter().flat_map(|step| &step.messages).map(of).sum()
             }

@@ -49,6 +49,7 @@ impl Broker {
                 ConnectionCommand::Unsubscribe(unsubscribe) => unsubscribe.apply(self, effects),
                 ConnectionCommand::Relay(relay) => relay.apply(self, effects),
                 ConnectionCommand::SetGrants(set) => set.apply(self, effects),
+                ConnectionCommand::PublishSuperseded(publish) => publish.apply(self, effects),
             },
             Command::Cluster(command) => match command {
                 ClusterCommand::NodeUp(node_up) => node_up.apply(self, effects),

@@ -71,7 +71,9 @@ impl Broker {
 fn is_use(command: &Command) -> bool {
     use ClusterCommand as C;
     match command {
-        Command::Connection(command) => matches!(command, ConnectionCommand::Connect(_)),
+        Command::Connection(command) => {
+            matches!(command, ConnectionCommand::Connect(_) | ConnectionCommand::PublishSuperseded(_))
+        }
         Command::Cluster(C::LoadAccess(load)) => !load.from_file,
         Command::Cluster(C::ChangeRegistry(command)) => match &command.change {
             RegistryChange::Record => {

@@ -55,6 +55,8 @@ pub(crate) enum Publisher {
     Http,
     /// A user, over HTTP. The user's name is in the message's `published_by`.
     HttpUser(Login),
+    /// A client without a session, at QoS 0, since its CONNECT was superseded. Its names are in the message's `published_by`.
+    Superseded(Login),
     /// An operator who republishes a message recovered from a lost site. If `checks_rights` is set, the rights of the original publisher
     /// are checked. Unless `is_delivered` is set, subscribers get nothing, and only the retained message changes.
     Saved { checks_rights: bool, is_delivered: bool },
@@ -146,6 +148,7 @@ impl Publisher {
             | Self::Moved { .. }
             | Self::Http
             | Self::HttpUser(_)
+            | Self::Superseded(_)
             | Self::Saved { .. }
             | Self::Event
             | Self::Certificate { .. }
@@ -160,6 +163,7 @@ impl Publisher {
             | Self::Moved { .. }
             | Self::Http
             | Self::HttpUser(_)
+            | Self::Superseded(_)
             | Self::Saved { .. } => AtFullQueue::Refuse,
             Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
             // Queue the message even beyond the limit: it was already acknowledged to its publisher, and already uses disk space.
@@ -201,7 +205,11 @@ impl Broker {
                 }
                 if matches!(
                     publisher,
-                    Publisher::Client(_) | Publisher::Http | Publisher::HttpUser(_) | Publisher::Saved { .. }
+                    Publisher::Client(_)
+                        | Publisher::Http
+                        | Publisher::HttpUser(_)
+                        | Publisher::Superseded(_)
+                        | Publisher::Saved { .. }
                 ) && let Some(delay) = self.cluster.delay_of(&message.topic)
                 {
                     return self.store_delayed(publisher, &delay, message, effects);
@@ -319,6 +327,7 @@ impl Broker {
             Publisher::Client(_)
             | Publisher::Will(_)
             | Publisher::HttpUser(_)
+            | Publisher::Superseded(_)
             | Publisher::Delayed { .. }
             | Publisher::Saved { checks_rights: true, .. }
                 if self.cluster.settings.sparkplug_aware && sparkplug::is_of_broker(topic) =>
@@ -332,17 +341,21 @@ impl Broker {
             Publisher::Will(slot) => {
                 self.revocation(slot).is_none_or(|why| why == Revocation::SecretEnded) && by_acl(slot)
             }
-            Publisher::HttpUser(login) => by.is_some_and(|PublishedBy { client_id, user, .. }| {
-                let client = ClientIdentity {
-                    principal: &Principal(user.clone()),
-                    client_id,
-                    kind: ReceiverKind::Client,
-                    grants: None,
-                    tenant: login.tenant,
-                };
-                self.registry.refusal(client_id.as_str(), user.as_str(), login, self.cluster.date()).is_none()
-                    && self.rights().may_publish(client, topic)
-            }),
+            Publisher::HttpUser(login) | Publisher::Superseded(login) => {
+                by.is_some_and(|PublishedBy { client_id, user, .. }| {
+                    let client = ClientIdentity {
+                        principal: &Principal(user.clone()),
+                        client_id,
+                        kind: ReceiverKind::Client,
+                        grants: None,
+                        tenant: login.tenant,
+                    };
+                    self.registry
+                        .refusal(client_id.as_str(), user.as_str(), login, self.cluster.date())
+                        .is_none()
+                        && self.rights().may_publish(client, topic)
+                })
+            }
             Publisher::Saved { checks_rights, .. } => {
                 by.filter(|_| checks_rights).is_none_or(|by| self.may_still_publish(by, None, None, topic))
             }
@@ -436,6 +449,7 @@ impl Broker {
             // These messages are already stored, so publishing them frees as much disk space as it takes.
             Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
             Publisher::Will(_)
+            | Publisher::Superseded(_)
             | Publisher::Event
             | Publisher::System
             | Publisher::Certificate { .. }
@@ -472,7 +486,7 @@ impl Broker {
     ) -> Result<Accepted, Refusal> {
         let session = publisher.session().and_then(|slot| self.receivers.sessions.get(slot));
         message.published_by = message.published_by.or_else(|| session.map(Session::as_publisher));
-        let login = if let Publisher::HttpUser(login) = publisher {
+        let login = if let Publisher::HttpUser(login) | Publisher::Superseded(login) = publisher {
             Some(login)
         } else {
             session.map(|session| session.login)
@@ -507,7 +521,10 @@ impl Broker {
                 let user = self.named_user(&message);
                 FanOut::only_retained(self, message).retained_for(user)
             }
-            Publisher::Delayed { .. } | Publisher::HttpUser(_) | Publisher::Saved { .. } => {
+            Publisher::Delayed { .. }
+            | Publisher::HttpUser(_)
+            | Publisher::Superseded(_)
+            | Publisher::Saved { .. } => {
                 let user = self.named_user(&message);
                 FanOut::of_message(self, message, None).retained_for(user)
             }

@@ -202,6 +202,8 @@ capabilities! {
     /// A connection is told to hold live QoS 0 messages back while it gets retained ones. A retained message that is replaced meanwhile
     /// is still sent at QoS 0.
     8 RetainedFirst,
+    /// The QoS 0 messages of a clean session are published although its CONNECT is superseded.
+    8 SupersededPublishes,
 }
 
 impl Capability {

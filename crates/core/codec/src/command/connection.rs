@@ -12,6 +12,7 @@
 //!                request = options(1) filter, or 0xff reason(1)
 //!   Unsubscribe  serial slot packet-id(2) count filter*
 //!   SetGrants    serial slot grants
+//!   PublishSuperseded  serial login message
 //! ```
 
 use alloc::boxed::Box;
@@ -20,8 +21,8 @@ use core::num::{NonZeroU16, NonZeroU32};
 
 use quartet_broker::{
     Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, IDEMPOTENCY_KEY, LogIndex,
-    Login, Origin, Principal, Publish, PublishMarks, PublishVerdict, SessionSlot, SetGrants, Subscribe,
-    Unsubscribe, Will,
+    Login, Origin, Principal, Publish, PublishMarks, PublishSuperseded, PublishVerdict, SessionSlot,
+    SetGrants, Subscribe, Unsubscribe, Will,
 };
 use quartet_packet::{PacketId, QoS, ReasonCode, Version};
 
@@ -141,6 +142,25 @@ pub(super) fn put_set_grants(out: &mut Writer<'_>, SetGrants { connection, sessi
 
 pub(super) fn set_grants(origin: Origin, reader: &mut Reader) -> Result<SetGrants, Malformed> {
     Ok(SetGrants { connection: connection(origin, reader)?, session: slot(reader)?, grants: grants(reader)? })
+}
+
+pub(super) fn put_publish_superseded(out: &mut Writer<'_>, command: &PublishSuperseded) {
+    let PublishSuperseded { connection, login, message } = command;
+    out.u8(kind::PUBLISH_SUPERSEDED);
+    out.u64(connection.serial);
+    put_login(out, *login);
+    put_message(out, message);
+}
+
+pub(super) fn publish_superseded(
+    origin: Origin,
+    reader: &mut Reader,
+) -> Result<PublishSuperseded, Malformed> {
+    Ok(PublishSuperseded {
+        connection: connection(origin, reader)?,
+        login: login(reader)?,
+        message: message(reader)?,
+    })
 }
 
 pub(super) fn put_disconnect(out: &mut Writer<'_>, command: &Disconnect) {

@@ -75,6 +75,9 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
             });
             json!({ "kind": "relay", "steps": steps.collect::<Vec<_>>() })
         }
+        ConnectionCommand::PublishSuperseded(publish) => {
+            json!({ "kind": "publish-superseded", "topic": publish.message.topic.as_str() })
+        }
         ConnectionCommand::SetGrants(set) => json!({ "kind": "set-grants", "grants": set.grants.text() }),
         ConnectionCommand::Unsubscribe(unsubscribe) => {
             let filters: Vec<&str> = unsubscribe.filters.iter().map(|filter| filter.as_str()).collect();

@@ -74,6 +74,10 @@ impl Task {
                     self.input(Input::PeerClosed);
                 }
             }
+            if matches!(item, MailboxItem::Close(CloseReason::Superseded)) {
+                // What becomes of the connection depends on whether the client has sent more.
+                self.has_left(transport);
+            }
             self.open(now, item);
         }
         self.taken.read_ahead.take_if(|_| self.taken.items.is_empty());
@@ -168,7 +172,7 @@ impl Task {
                 let mut wait = self.context.replica.wait_for_routes(entry).boxed();
                 self.taken.routes = (&mut wait).now_or_never().is_none().then_some(wait);
             }
-            MailboxItem::Close(CloseReason::Superseded) if self.tries_again() => {}
+            MailboxItem::Close(CloseReason::Superseded) if self.connecting.is_some() => self.superseded(),
             MailboxItem::Close(reason) => {
                 self.session = None;
                 self.count_closed(reason);

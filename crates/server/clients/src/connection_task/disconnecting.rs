@@ -37,7 +37,7 @@ impl Task {
     }
 }
 
-async fn wait_until_detached(replica: &Replica, client_id: &Utf8String, connection: ConnectionId) {
+pub(super) async fn wait_until_detached(replica: &Replica, client_id: &Utf8String, connection: ConnectionId) {
     loop {
         replica.wait_while_crowded().await;
         // Read the index before the owner, so that an entry between the two reads is not missed.

@@ -13,7 +13,8 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Task;
 use super::authenticating::{self, AuthAnswer};
-use super::connecting::{self, ConnectPermit};
+use super::connect_wait::ConnectPermit;
+use super::connecting;
 use super::fetching::{self, Fetched};
 use super::unanswered_connect::UnansweredConnect;
 use super::uploading;
@@ -62,6 +63,10 @@ impl Task {
                 self.handle_event(&mut transport, event);
             }
         }
+        // The next connection of this client must not wait for the last bytes of this one.
+        self.connecting = None;
+        self.connection.discard_early_messages(&mut self.incoming.buffer, &mut self.outputs);
+        self.carry_out(None);
         if self.connection.is_over() {
             self.mailbox.finish.end();
         }

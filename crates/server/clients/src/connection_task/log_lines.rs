@@ -40,6 +40,8 @@ impl Task {
             RefusedRequest::Message(code) | RefusedRequest::Key(code, _) => ("publish", code),
             // Publish no `$events/refused` event for a will, which is not rejected until it is due.
             RefusedRequest::Will => return,
+            // The refused CONNECT has had its event.
+            RefusedRequest::NotConnected => return,
             // Publish no event: an event about an oversized message could itself be too large for the client, and trigger another.
             RefusedRequest::TooLarge | RefusedRequest::Http(_) => return,
         };

@@ -2,6 +2,7 @@
 
 use quartet_broker::ConnectionCommand;
 use quartet_connection::{Input, Output};
+use quartet_metrics::MessageDropped;
 use quartet_replica::ProposalPermit;
 
 use super::{Task, operator};
@@ -22,8 +23,7 @@ impl Task {
         }
     }
 
-    /// Proposes a command to the Raft log. For a CONNECT that is deferred or rejected instead, returns the input that tells the connection
-    /// why.
+    /// Proposes a command to the Raft log. A CONNECT is deferred or rejected instead, and the returned input tells the connection which.
     pub(super) fn propose(
         &mut self,
         mut command: ConnectionCommand,
@@ -33,7 +33,7 @@ impl Task {
             operator::restrict(&mut command, login.reads_only);
         }
         if let ConnectionCommand::Connect(connect) = command {
-            return self.connect(connect, permit);
+            return Some(self.connect(connect));
         }
         // Trace the command before the ACL check, which strips the payload from a denied PUBLISH.
         self.trace(|| packet_text::of_command(&command));
@@ -47,6 +47,12 @@ impl Task {
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
             update = self.count_proposed(publish);
+        }
+        if let ConnectionCommand::PublishSuperseded(publish) = &command {
+            if !self.may_publish(&publish.message) {
+                return self.context.metrics.dropped(MessageDropped::NotAuthorized);
+            }
+            self.count_topic(&publish.message);
         }
         self.remember_command(&command);
         self.keep_order(&command);

@@ -300,12 +300,12 @@ impl Task {
         let heard = transport.has_heard_close();
         for _ in 0..LOOKS {
             let left = MAX_PIPELINED.saturating_sub(self.incoming.buffer.len());
-            if heard || left == 0 {
+            if left == 0 {
                 break;
             }
             match transport.read_now(&mut self.incoming.buffer, SMALLEST_READ.min(left)) {
                 ReadOutcome::Closed => return true,
-                ReadOutcome::Nothing => return false,
+                ReadOutcome::Nothing => break,
                 ReadOutcome::Bytes(count) => self.count_read(count),
             }
         }

@@ -61,6 +61,7 @@ pub fn of_command(command: &ConnectionCommand) -> String {
             });
             format!("← SUBSCRIBE{} {}", id(Some(subscribe.packet_id)), filters.collect::<Vec<_>>().join(", "))
         }
+        ConnectionCommand::PublishSuperseded(publish) => of_qos0(&publish.message),
         ConnectionCommand::SetGrants(_) => "· the cluster gets the topics that its token allows".to_owned(),
         ConnectionCommand::Relay(relay) => format!("· the link relays {} messages", relay.steps.len()),
         ConnectionCommand::Unsubscribe(unsubscribe) => {
@@ -93,6 +94,7 @@ pub(crate) fn of_dropped(reason: DropReason) -> String {
         DropReason::PropertiesTooLarge => "its properties are too large",
         DropReason::SystemTopic => "this listener does not show $SYS and $events",
         DropReason::NotAuthorized => "the ACL or the client's token denies its topic",
+        DropReason::NotConnected => "it was sent before a CONNACK that never came",
         DropReason::Damaged => "a recovery could not read it",
         DropReason::DisallowedCharacter => "it has a character at which clients close their connection",
         DropReason::TooLargeForClient => "it is larger than the client's maximum packet size",

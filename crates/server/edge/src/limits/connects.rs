@@ -28,6 +28,8 @@ use crate::limits::rate::RateLimit;
 pub struct ConnectLimits {
     /// The CONNECT rate and burst allowed for each client id. CONNECTs are limited because each one is written to the Raft log.
     pub of_client: (u32, u32),
+    /// Whether `of_client` counts every CONNECT. Otherwise it leaves out those whose connection has ended in order.
+    pub counts_every_connect: bool,
     /// How often a client id may lose its session to another connection on this node.
     pub takeovers: (u32, u32),
     /// The CONNECT rate and burst allowed for each IP address.
@@ -40,6 +42,7 @@ pub struct ConnectLimits {
 #[derive(Debug)]
 pub struct ConnectLimiter {
     of_client: RateLimit,
+    counts_every_connect: bool,
     takeovers: RateLimit,
     of_address: RateLimit,
     /// The CONNECT rate limit for all clients together. It admits the clients that reconnect after a failover, but not a flood.
@@ -63,6 +66,7 @@ impl ConnectLimiter {
         let rate = |(per_second, burst)| RateLimit::new(per_second, burst);
         Self {
             of_client: rate(limits.of_client),
+            counts_every_connect: limits.counts_every_connect,
             takeovers: rate(limits.takeovers),
             of_address: rate(limits.of_address),
             in_all: ArcSwap::from_pointee(rate((capacity.connects_per_second, capacity.connect_burst))),
@@ -116,6 +120,14 @@ impl ConnectLimiter {
         Ok(Some(AddressSlot { all: Arc::clone(self), address }))
     }
 
+    /// Takes back the CONNECT of a client that has done its work and left. The rate of a client id is meant for one that fails in a loop,
+    /// not for a program that connects for each message.
+    pub fn ended_in_order(&self, client_id: &[u8], now: Instant) {
+        if !self.counts_every_connect {
+            self.of_client.refund(client_id, now);
+        }
+    }
+
     /// Counts a connection that lost its session to another one with its client id.
     pub fn taken_over(&self, client_id: &[u8], now: Instant) {
         // Consume a takeover token. When none is left, `admit` refuses further CONNECTs with this client id.
@@ -141,8 +153,13 @@ mod tests {
 
     use super::*;
 
-    const NONE: ConnectLimits =
-        ConnectLimits { of_client: (0, 1), takeovers: (0, 1), of_address: (0, 1), connections_of_address: 0 };
+    const NONE: ConnectLimits = ConnectLimits {
+        of_client: (0, 1),
+        counts_every_connect: false,
+        takeovers: (0, 1),
+        of_address: (0, 1),
+        connections_of_address: 0,
+    };
 
     fn address(text: &str) -> IpAddr {
         text.parse().expect("an address")
@@ -177,6 +194,17 @@ mod tests {
         assert_eq!(limits.admit(b"a", from, now).map(|_| ()), Err(ConnectRefusal::TakenOverTooOften));
         assert!(limits.admit(b"b", from, now).is_ok());
         assert!(limits.admit(b"a", from, now + Duration::from_secs(1)).is_ok());
+    }
+
+    #[test]
+    fn connection_that_ends_in_order_does_not_count_unless_every_connect_does() {
+        let (now, from) = (Instant::now(), address("192.0.2.1"));
+        for (counts_every_connect, expected) in [(false, 100), (true, 2)] {
+            let limits = ConnectLimits { of_client: (1, 2), counts_every_connect, ..NONE };
+            let limits = Arc::new(ConnectLimiter::new(limits, Capacity::FIXED));
+            let runs = (0..100).filter(|_| limits.admit(b"a", from, now).is_ok());
+            assert_eq!(runs.inspect(|_| limits.ended_in_order(b"a", now)).count(), expected);
+        }
     }
 
     #[test]

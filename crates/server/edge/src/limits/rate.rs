@@ -53,6 +53,17 @@ impl RateLimit {
         admitted
     }
 
+    /// Gives back the token of an event that turns out not to count.
+    pub(crate) fn refund(&self, key: impl Hash, now: Instant) {
+        let key = self.buckets.key(key);
+        let mut buckets = self.buckets.lock();
+        if let Some(before) = buckets.get(key).copied()
+            && let Some(bucket) = buckets.remember(key, before, now, |_| true)
+        {
+            bucket.tokens += 1.0;
+        }
+    }
+
     /// Returns whether an event would be allowed for `key`, without consuming a token.
     pub(crate) fn would_admit(&self, key: impl Hash, now: Instant) -> bool {
         let key = self.buckets.key(key);

@@ -229,6 +229,10 @@ fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent
         Happened::Refused(RefusedRequest::Will) => {
             (ClientEventKind::WillDenied, code(ReasonCode::NotAuthorized, None))
         }
+        Happened::Refused(RefusedRequest::NotConnected) => (
+            ClientEventKind::PublishRefused,
+            "it was sent before CONNACK, and the connection was not accepted".to_owned(),
+        ),
         Happened::Refused(RefusedRequest::TooLarge) => (ClientEventKind::TooLarge, String::new()),
     };
     let is_denial = matches!(

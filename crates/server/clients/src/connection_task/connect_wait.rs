@@ -1,0 +1,220 @@
+//! What a CONNECT waits for before it is proposed: its turn among those of its client id, admission by the node and its limits, and the
+//! last input of the client's other connections.
+
+use std::net::IpAddr;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quartet_broker::ConnectionId;
+use quartet_connection::{CONNECT_PATIENCE, ConnectRefusal, Connection, DisconnectReason};
+use quartet_edge::limits::connects::AddressSlot;
+use quartet_metrics::limits_reached;
+use quartet_packet::Utf8String;
+use quartet_replica::{ProposalPermit, Serving};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::disconnecting::wait_until_detached;
+use crate::connect_lines::PlaceInLine;
+use crate::context::ClientContext;
+use crate::finish::RecentConnection;
+
+/// Interval between attempts to admit a CONNECT that the node cannot accept yet.
+const AGAIN: Duration = Duration::from_millis(100);
+
+/// How long a CONNECT waits until the remaining packets of the client's previous connection are proposed. This is far longer than a healthy
+/// node needs, and shorter than clients' timeouts.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Replaces `FINISH_TIMEOUT` once the previous connection's node has said that it is busy. The replica then decides when to give up, and on
+/// a loaded node its decision may be seconds late.
+const BUSY_PEER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a connection may finish its work if it got the session only while this CONNECT waited. It may be an earlier run of the same
+/// program, which needs a few commits, and would have been done by now on a broker without a log.
+const GRACE: Duration = Duration::from_millis(250);
+
+/// A CONNECT, as far as its wait needs to know it.
+pub(super) struct ConnectWait {
+    pub(super) context: Arc<ClientContext>,
+    pub(super) serial: u64,
+    pub(super) address: IpAddr,
+    pub(super) client_id: Utf8String,
+    pub(super) clean_start: bool,
+    pub(super) will_bytes: usize,
+    pub(super) has_left: bool,
+    /// The owner of the session when the wait began.
+    pub(super) first_owner: Option<ConnectionId>,
+}
+
+/// The resources that a waiting CONNECT has acquired, and with which it can now be proposed.
+pub(super) struct ConnectPermit {
+    pub(super) permit: ProposalPermit,
+    pub(super) place: Option<AddressSlot>,
+    /// The previous connection of the client on this node.
+    pub(super) before: Option<RecentConnection>,
+    /// The connection that owned the session, and whose remaining packets this CONNECT has waited for.
+    pub(super) finished: Option<ConnectionId>,
+}
+
+impl ConnectWait {
+    /// The wait of a CONNECT that has just been read. Its turn and its admission together take [`CONNECT_PATIENCE`] at most.
+    pub(super) async fn first(self, in_line: Arc<PlaceInLine>) -> Result<ConnectPermit, ConnectRefusal> {
+        let until = Instant::now() + CONNECT_PATIENCE;
+        // Sockets that were accepted together may be read in any order, so let the others join the line.
+        tokio::task::yield_now().await;
+        if !in_line.take_turn() {
+            let refusal = || {
+                let of_node = self.context.refusal(&self.client_id, self.clean_start);
+                of_node.unwrap_or(ConnectRefusal::ConnectionRateExceeded)
+            };
+            // A client that has left cannot try again, so it waits without a slot.
+            let _held = if self.has_left { None } else { Some(self.context.hold().ok_or_else(refusal)?) };
+            timeout_at(until, in_line.wait_for_turn()).await.map_err(|_| refusal())?;
+        }
+        let place = self.admission(until).await?;
+        Ok(ConnectPermit { place, ..self.again().await? })
+    }
+
+    /// The wait of a CONNECT that is admitted.
+    pub(super) async fn again(self) -> Result<ConnectPermit, ConnectRefusal> {
+        let before =
+            self.context.recent.last(self.client_id.as_bytes()).filter(|seen| seen.serial != self.serial);
+        let finished = self.finish_others(before.as_ref()).await;
+        let permit = self.context.replica.permit(Connection::permit_size(self.will_bytes)).await;
+        Ok(ConnectPermit { permit, place: None, before, finished })
+    }
+
+    async fn admission(&self, until: Instant) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        let refusal = match self.admit() {
+            Ok(place) => return Ok(place),
+            Err(refusal) => refusal,
+        };
+        let _held = self.context.hold().ok_or(refusal)?;
+        if let Some(limit) = limits_reached::limit(DisconnectReason::Refused(refusal)) {
+            self.context.metrics.limit_reached(limit);
+        }
+        loop {
+            sleep(AGAIN).await;
+            let admitted = self.admit();
+            if admitted.is_ok() || Instant::now() >= until {
+                return admitted;
+            }
+        }
+    }
+
+    fn admit(&self) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        let Self { context, client_id, address, .. } = self;
+        match context.refusal(client_id, self.clean_start) {
+            Some(refusal) => Err(refusal),
+            None => context.connect_limiter.admit(client_id.as_bytes(), *address, std::time::Instant::now()),
+        }
+    }
+
+    /// Waits until other connections with this client id have proposed all their input. The timeout is extended while their commands wait
+    /// in the fair queue, which paces publishes with many receivers. Returns the last session owner that was waited for.
+    async fn finish_others(&self, before: Option<&RecentConnection>) -> Option<ConnectionId> {
+        let (context, replica) = (&self.context, &self.context.replica);
+        let is_finishing_here = || {
+            let owner =
+                replica.owner_of(&self.client_id).filter(|owner| Some(owner.origin()) == context.origin());
+            owner.is_some_and(|owner| replica.is_finishing(owner.serial))
+        };
+        let mut patience = FINISH_TIMEOUT;
+        loop {
+            match timeout(patience, self.ask_others(before)).await {
+                Ok(ControlFlow::Break(finished)) => return finished,
+                Err(_) if !is_finishing_here() => return replica.owner_of(&self.client_id),
+                Ok(ControlFlow::Continue(())) => patience = BUSY_PEER_TIMEOUT,
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Asks the client's other connections to propose their remaining input, as one round of `finish_others`. Returns `Continue` if another
+    /// node must be asked again.
+    async fn ask_others(&self, before: Option<&RecentConnection>) -> ControlFlow<Option<ConnectionId>> {
+        let (context, replica) = (&self.context, &self.context.replica);
+        if let Some(seen) = before {
+            seen.finish.request().await;
+            replica.wait_for_turns(seen.serial, 0).await;
+        }
+        // Loop, because another CONNECT with this client id may be applied during the wait and change the session's owner.
+        let mut finished = None;
+        while let Some(owner) = replica.owner_of(&self.client_id).filter(|owner| finished != Some(*owner)) {
+            let is_here = Some(owner.origin()) == context.origin();
+            let finish = is_here.then(|| context.mailboxes.finish(owner.serial)).flatten();
+            let is_over = is_here && finish.as_ref().is_none_or(|finish| finish.is_over());
+            if Some(owner) != self.first_owner
+                && !is_over
+                && timeout(GRACE, wait_until_detached(replica, &self.client_id, owner)).await.is_ok()
+            {
+                continue;
+            }
+            if let Some(finish) = finish {
+                finish.request().await;
+            }
+            if is_here {
+                replica.wait_for_turns(owner.serial, 0).await;
+            } else if replica.finish_connection(owner).await {
+                return ControlFlow::Continue(());
+            }
+            finished = Some(owner);
+        }
+        ControlFlow::Break(finished)
+    }
+}
+
+impl ClientContext {
+    /// Returns why this node cannot accept a CONNECT now, if so. A client that resumes a session is admitted even when memory is short,
+    /// because it will drain its queue.
+    fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
+        let resumes = || !clean_start && self.replica.has_lasting_session(client_id);
+        match (
+            self.serves() && !self.replica.read(quartet_broker::Broker::awaits_first_acl),
+            self.memory.refuses_connects(),
+        ) {
+            (false, _) => Some(ConnectRefusal::NotServing),
+            (true, true) if !resumes() => Some(ConnectRefusal::Memory),
+            (true, _) => None,
+        }
+    }
+
+    /// Like `refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants, because
+    /// the client's session is not known yet.
+    pub(super) fn early_refusal(&self, client_id: &Utf8String) -> Option<ConnectRefusal> {
+        let is_certain = |refusal: &ConnectRefusal| {
+            *refusal != ConnectRefusal::Memory
+                || self.replica.read(|broker| broker.registry().tenants().is_empty())
+        };
+        self.refusal(client_id, false).filter(is_certain)
+    }
+
+    /// Waits until this client could be accepted again, for at most [`CONNECT_PATIENCE`].
+    pub(super) async fn wait_until_accepting(&self, client_id: &Utf8String) -> Result<(), ConnectRefusal> {
+        let until = Instant::now() + CONNECT_PATIENCE;
+        while let Some(refusal) = self.early_refusal(client_id) {
+            if Instant::now() >= until {
+                return Err(refusal);
+            }
+            sleep(AGAIN).await;
+        }
+        Ok(())
+    }
+
+    /// Reserves a slot for a CONNECT to wait until this node can accept it. `None` if too many are waiting, or if the client should try
+    /// another node because this one is unhealthy or a standby.
+    pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
+        if matches!(*self.replica.serving().borrow(), Serving::Sick(_))
+            || self.replica.stands_by() && !self.serves()
+        {
+            return None;
+        }
+        let place = Arc::clone(&self.held).try_acquire_owned().ok();
+        if place.is_none() {
+            self.metrics.limit_reached("held_connects");
+        }
+        place
+    }
+}
