@@ -563,7 +563,7 @@ pub struct ChosenConsumer {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QoS0Receipt {
-    /// The `last` of the batch that has asked for it. From 0.8.0 on, a receipt with 0 comes each second to show that the node is alive.
+    /// The `last` of the batch that has asked for it. A caller that asks for pulses also gets a 0 each second. Unknown before 0.8.0.
     #[prost(uint64, tag = "1")]
     pub last: u64,
 }

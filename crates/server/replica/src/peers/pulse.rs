@@ -13,7 +13,7 @@ use super::channels::Peers;
 use super::proto::{self, peer_client::PeerClient};
 use crate::tick::tick;
 
-/// The metadata key with which the caller of Append says that it accepts pulses (empty answers that show liveness).
+/// The metadata key with which the caller of Append or QoS0 says that it accepts pulses (empty answers that show liveness).
 pub(crate) const PULSE_KEY: &str = "quartet-pulse";
 
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -32,6 +32,7 @@ use tonic::Status;
 
 use super::channels::{PeerChannels, Peers};
 use super::proto;
+use super::pulse::PULSE_KEY;
 use crate::ChosenConsumer;
 use crate::counters::Counters;
 use crate::tick::tick;
@@ -253,7 +254,9 @@ async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
     };
     let call = async {
         let mut client = channels.proposals.clone();
-        let response = client.qo_s0(peers.request(ReceiverStream::new(outbound))).await;
+        let mut request = peers.request(ReceiverStream::new(outbound));
+        request.metadata_mut().insert(PULSE_KEY, 1.into());
+        let response = client.qo_s0(request).await;
         let mut receipts = peers.answer(channels.node, response)?;
         queue.note_answer();
         while let Some(proto::QoS0Receipt { last }) = receipts.message().await? {
