@@ -237,7 +237,7 @@ impl Replica {
             return false;
         };
         // If that node is dead, the CONNACK should not wait for it a second time.
-        formed.view.route_sync.ask(formed.view.applied());
+        formed.view.known_routes.ask(formed.view.applied());
         formed.member.wait(|ticket| Input::AwaitTakeoverDrain(ticket, owner)).await
     }
 

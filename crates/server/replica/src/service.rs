@@ -432,8 +432,14 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::QoS0Stream>, Status> {
         let formed = self.formed()?;
         let from = formed.peers.admit(request.metadata(), request.extensions().get())?;
+        let wants_pulses = request.metadata().contains_key(PULSE_KEY);
         let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), from, request.into_inner());
-        Ok(formed.peers.peer_check.answer(with_pulses(receipts.map(Ok).boxed()).boxed()))
+        let receipts = receipts.map(Ok).boxed();
+        Ok(formed.peers.peer_check.answer(if wants_pulses {
+            with_pulses(receipts).boxed()
+        } else {
+            receipts
+        }))
     }
 
     async fn applied(
@@ -441,7 +447,9 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::AppliedEntry>>,
     ) -> Result<Response<Self::AppliedStream>, Status> {
         let (formed, _) = self.enter(&request)?;
-        Ok(formed.peers.peer_check.answer(route_sync::answers(&formed, request.into_inner()).boxed()))
+        let answers = route_sync::answers(Arc::clone(&formed.view), request.into_inner());
+        let stopping = formed.shutdown.stopping.clone().cancelled_owned();
+        Ok(formed.peers.peer_check.answer(answers.take_until(stopping).boxed()))
     }
 }
 

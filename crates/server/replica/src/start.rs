@@ -35,7 +35,7 @@ use crate::peers::client::PeerNetworkFactory;
 use crate::peers::peer_identity::PeerCheck;
 use crate::peers::qos0::QoS0Sender;
 use crate::peers::qos0::receive::QoS0Receiver;
-use crate::peers::route_sync;
+use crate::peers::route_sync::{self, RouteSync};
 use crate::peers::strangers::Strangers;
 use crate::proposing::gates::Gates;
 use crate::proposing::handle::MemberHandle;
@@ -277,7 +277,8 @@ async fn start(
     // These tasks wait for rare events, and then call peers.
     tokio::spawn(others_led::run(formed.clone()));
     tokio::spawn(leader_gone::run(formed.clone()));
-    tokio::spawn(route_sync::run(formed.clone()));
+    let sync = RouteSync { node: formed.node(), peers: formed.peers.clone(), view: formed.view.clone() };
+    tokio::spawn(route_sync::run(sync, formed.shutdown.stopping.clone()));
     tokio::spawn(announce::run(formed.clone()));
     tokio::spawn(complete_changes::run(formed.clone()));
     Ok(formed)

@@ -1,6 +1,7 @@
 //! What this node publishes of its state, for readers that must not wait for the entry that is being applied.
 
 mod departures;
+pub(crate) mod known_routes;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,8 +17,8 @@ use quartet_replica_core::{CLUSTER_COMMANDS, Serving, WIDE};
 use tokio::sync::{Notify, broadcast, watch};
 
 use self::departures::Departures;
+use self::known_routes::KnownRoutes;
 use crate::long_work::SubscriptionCounts;
-use crate::peers::route_sync::RouteSync;
 use crate::state::Applier;
 use crate::state::roster::Roster;
 
@@ -42,7 +43,7 @@ pub(crate) struct View {
     /// The last entry that routed a QoS 0 message of this node's clients, or that emptied a session's queue. QoS 0 messages sent to peers
     /// outside the log from then on must be delivered after it there too.
     pub(crate) qos0_after: Arc<AtomicU64>,
-    pub(crate) route_sync: RouteSync,
+    pub(crate) known_routes: KnownRoutes,
     applied: AtomicU64,
     performed: AtomicU64,
     /// Notified when `applied` and `performed` have advanced.
@@ -84,7 +85,7 @@ impl View {
             serving,
             numbers,
             qos0_after,
-            route_sync: RouteSync::default(),
+            known_routes: KnownRoutes::default(),
             applied,
             performed,
             advanced,

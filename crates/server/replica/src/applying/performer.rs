@@ -67,7 +67,7 @@ impl Performer {
         }
         let opens_route = outcome.deliveries.iter().any(opens_route);
         if opens_route {
-            view.route_sync.ask(LogIndex(index));
+            view.known_routes.ask(LogIndex(index));
         }
         let mut routes = (!outcome.routes.is_empty()).then(|| view.routes.write());
         let drained = routes.as_mut().map(|routes| follow(routes, &outcome.routes)).unwrap_or_default();

@@ -16,15 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use quartet_broker::{LogIndex, Origin};
+use quartet_broker::{LogIndex, NodeId, Origin};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::WatchStream;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status, Streaming};
 
+use super::channels::Peers;
 use super::proto::AppliedEntry;
-use crate::formed::Formed;
+use crate::view::View;
+use crate::view::known_routes::KnownRoutes;
 use peer_progress::PeerProgress;
 
 /// How long to wait before reopening a broken call.
@@ -33,26 +36,11 @@ const BACKOFF: Duration = Duration::from_millis(200);
 /// The answers that may wait to be noted. A full channel only makes a call wait.
 const ANSWERS: usize = 64;
 
-/// How far the subscriptions of this node's clients are known to the other nodes.
-#[derive(Default)]
+/// What the questions need.
 pub(crate) struct RouteSync {
-    wanted: watch::Sender<LogIndex>,
-    known: watch::Sender<LogIndex>,
-}
-
-impl RouteSync {
-    /// Asks the peers whether they have applied this entry.
-    pub(crate) fn ask(&self, entry: LogIndex) {
-        self.wanted.send_modify(|wanted| *wanted = entry.max(*wanted));
-    }
-
-    /// Waits until each peer has applied an entry that was [asked](Self::ask) for, or is given up.
-    pub(crate) fn wait(&self, entry: LogIndex) -> impl Future<Output = ()> + use<> {
-        let mut known = self.known.subscribe();
-        async move {
-            known.wait_for(|known| *known >= entry).await.ok();
-        }
-    }
+    pub(crate) node: NodeId,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) view: Arc<View>,
 }
 
 /// One run of a peer. After a restart it is another one, which has a clean record.
@@ -66,13 +54,14 @@ struct Peer {
 type Answer = (Origin, Option<LogIndex>);
 
 /// Asks the peers until the replica stops. Nobody waits after that.
-pub(crate) async fn run(formed: Arc<Formed>) {
-    formed.shutdown.stopping.run_until_cancelled(keep_asking(&formed)).await;
-    formed.view.route_sync.known.send_replace(LogIndex(u64::MAX));
+pub(crate) async fn run(sync: RouteSync, stopping: CancellationToken) {
+    let sync = Arc::new(sync);
+    stopping.run_until_cancelled(keep_asking(&sync)).await;
+    sync.view.known_routes.known.send_replace(LogIndex(u64::MAX));
 }
 
-async fn keep_asking(formed: &Arc<Formed>) {
-    let RouteSync { wanted, known } = &formed.view.route_sync;
+async fn keep_asking(sync: &Arc<RouteSync>) {
+    let KnownRoutes { wanted, known } = &sync.view.known_routes;
     let (mut wanted, mut asked) = (wanted.subscribe(), LogIndex(0));
     let (answer, mut answers) = mpsc::channel::<Answer>(ANSWERS);
     let mut peers = BTreeMap::<Origin, Peer>::new();
@@ -91,10 +80,10 @@ async fn keep_asking(formed: &Arc<Formed>) {
         tokio::select! {
             Ok(()) = wanted.changed() => {
                 asked = *wanted.borrow_and_update();
-                let serving = formed.view.roster.read().serving_peers(formed.node());
+                let serving = sync.view.roster.read().serving_peers(sync.node);
                 peers.retain(|origin, _| serving.contains(origin));
                 for origin in serving {
-                    let peer = peers.entry(origin).or_insert_with(|| Peer::start(formed, origin, asked, &answer));
+                    let peer = peers.entry(origin).or_insert_with(|| Peer::start(sync, origin, asked, &answer));
                     peer.progress.ask(asked, Instant::now());
                     peer.questions.send_replace(asked);
                 }
@@ -110,25 +99,25 @@ async fn keep_asking(formed: &Arc<Formed>) {
 }
 
 impl Peer {
-    fn start(formed: &Arc<Formed>, origin: Origin, first: LogIndex, answer: &mpsc::Sender<Answer>) -> Self {
+    fn start(sync: &Arc<RouteSync>, origin: Origin, first: LogIndex, answer: &mpsc::Sender<Answer>) -> Self {
         let (questions, asked) = watch::channel(first);
-        let calls = tokio::spawn(keep_calling(Arc::clone(formed), origin, asked, answer.clone()));
+        let calls = tokio::spawn(keep_calling(Arc::clone(sync), origin, asked, answer.clone()));
         Self { progress: PeerProgress::default(), questions, _calls: AbortOnDropHandle::new(calls) }
     }
 }
 
 /// Makes one call after another, until this run of the peer is over, or proves to be of an older release.
 async fn keep_calling(
-    formed: Arc<Formed>,
+    sync: Arc<RouteSync>,
     origin: Origin,
     asked: watch::Receiver<LogIndex>,
     answer: mpsc::Sender<Answer>,
 ) {
     loop {
-        let ended = call(&formed, origin, asked.clone(), &answer).await;
+        let ended = call(&sync, origin, asked.clone(), &answer).await;
         answer.send((origin, None)).await.ok();
         let is_older = ended.is_err_and(|status| status.code() == Code::Unimplemented);
-        if is_older || formed.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
+        if is_older || sync.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
             return;
         }
         sleep(BACKOFF).await;
@@ -136,12 +125,12 @@ async fn keep_calling(
 }
 
 async fn call(
-    formed: &Formed,
+    sync: &RouteSync,
     origin: Origin,
     asked: watch::Receiver<LogIndex>,
     answer: &mpsc::Sender<Answer>,
 ) -> Result<(), Status> {
-    let peers = &formed.peers;
+    let peers = &sync.peers;
     let member = peers.member(origin.node).ok_or_else(|| Status::not_found("it is no member"))?;
     let mut client = peers.channels(origin.node, &member)?.control.clone();
     let questions = WatchStream::new(asked).map(|entry| AppliedEntry { index: entry.0 });
@@ -154,17 +143,15 @@ async fn call(
 
 /// Answers each question of a peer once this node has applied its entry.
 pub(crate) fn answers(
-    formed: &Formed,
+    view: Arc<View>,
     questions: Streaming<AppliedEntry>,
-) -> impl Stream<Item = Result<AppliedEntry, Status>> + use<> {
-    let view = Arc::clone(&formed.view);
-    let answers = questions.then(move |question| {
+) -> impl Stream<Item = Result<AppliedEntry, Status>> {
+    questions.then(move |question| {
         let view = Arc::clone(&view);
         async move {
             let question = question?;
-            view.wait_until_performed(LogIndex(question.index)).await;
+            view.wait_until_persync(LogIndex(question.index)).await;
             Ok(question)
         }
-    });
-    answers.take_until(formed.shutdown.stopping.clone().cancelled_owned())
+    })
 }

@@ -23,7 +23,7 @@ impl Replica {
     /// Waits until the other nodes route by the subscriptions of `entry`, in which a packet opens a route to a
     /// client of this node. That takes a round trip, and half a second at most.
     pub fn wait_for_routes(&self, entry: LogIndex) -> impl Future<Output = ()> + use<> {
-        self.parts.view.route_sync.wait(entry)
+        self.parts.view.known_routes.wait(entry)
     }
 
     /// Sends a QoS 0 message to a peer, at most once. `chosen` are the peer's connections that were chosen for shared subscriptions. The
