@@ -1,6 +1,7 @@
 //! Golden tests with the expected bytes of every command. These bytes are stored in Raft logs, so changing them requires a new format
 //! version.
 
+mod habits;
 mod restarts;
 mod tenants;
 

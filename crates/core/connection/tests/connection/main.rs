@@ -20,6 +20,7 @@ mod publish_in;
 mod publish_out;
 mod read_pause;
 mod subscribe;
+mod superseded;
 mod system;
 mod tenants;
 mod traffic;

@@ -189,7 +189,7 @@ impl Pair {
         self.input(Input::Timer { drained: false });
     }
 
-    fn take(&mut self, outputs: Vec<Output>) {
+    pub(crate) fn take(&mut self, outputs: Vec<Output>) {
         let faults = self.connection.faults();
         assert!(faults.is_empty() || self.is_at_fault, "an error of this server: {faults}");
         for output in outputs {

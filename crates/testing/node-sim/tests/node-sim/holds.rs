@@ -89,3 +89,24 @@ fn disconnect_is_not_held_until_the_client_has_returned_beyond_a_cut() {
         Ok(())
     })
 }
+
+#[test]
+fn frozen_follower_holds_a_client_once_and_no_longer_than_an_election() {
+    on_stage(3, "", async |cluster| -> Result<()> {
+        let [_, healthy, frozen] = cluster.roles();
+        let (_logger, mut device) = (
+            client(cluster, frozen, "logger", "#").await?,
+            client(cluster, healthy, "device", "none").await?,
+        );
+        send_data_and_state(&mut device, "data").await?;
+        cluster.pause(frozen);
+        let begun = now();
+        for id in 1..=5 {
+            send_data_and_state(&mut device, "data").await?;
+            device.publish("alarm", "x", 1, id).await?;
+        }
+        ensure!(now() - begun < SECOND * 3 / 2, "{:?}", now() - begun);
+        cluster.go_on(frozen);
+        Ok(())
+    })
+}

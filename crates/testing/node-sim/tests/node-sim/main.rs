@@ -17,8 +17,10 @@ mod qos0;
 mod returning;
 mod seeds;
 mod session_expiry;
+mod short_connections;
 mod status;
 mod stops;
+mod subscribing;
 mod wills;
 
 use std::time::Duration;

@@ -19,6 +19,7 @@
 //! alice REPLAYED                              alice's node has written the last batch of retained messages at QoS 0
 //! alice PUBLISH t "" dup stale_alias          a resend with a topic alias of an earlier connection
 //! alice PUBLISH t "" dup by_alias             a resend with only a topic alias, which this connection has defined
+//! alice SUPERSEDED t "x" [principal=x]        a QoS 0 PUBLISH behind a CONNECT that was superseded
 //! alice BATCH 300                             alice's node reports that she acknowledges 300 messages at a time
 //! alice ANSWERWINDOW 10                       alice's node limits her to 10 open deliveries, so that her results keep pace
 //! alice CLOSEWINDOW                           alice's node stops

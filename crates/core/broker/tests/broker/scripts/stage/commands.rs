@@ -6,10 +6,10 @@ use quartet_broker::{
     Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest,
     LinkChange, LinkNote, LoadAccess, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown,
     NodeGauges, NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishMarks, PublishOnce,
-    PublishSystem, PublishVerdict, QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay,
-    RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder,
-    SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade,
-    VoteDigest, WhenQueueFull, Will,
+    PublishSuperseded, PublishSystem, PublishVerdict, PublishedBy, QueueRule, RaiseBudget, Refill,
+    RefillPart, RefillRequest, Relay, RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk,
+    ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe,
+    TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -172,6 +172,13 @@ impl Stage {
             _ => {}
         }
         let connection = self.connection(client)?;
+        if verb == "SUPERSEDED" {
+            let (client_id, user) = (text(client)?, text(line.text("principal").unwrap_or_default())?);
+            let by = PublishedBy { client_id, user, is_republished: false, saved_at: None, key: None };
+            let message = Message { published_by: Some(by.into()), ..message(line)? };
+            let publish = PublishSuperseded { connection, login: Default::default(), message };
+            return Ok(ConnectionCommand::PublishSuperseded(publish).into());
+        }
         let session = self.slots.get(&connection).copied();
         let session = session.ok_or_else(|| format!("{client} has no CONNACK"))?;
         match verb {
