@@ -550,3 +550,22 @@ fn every_subcommand_mentioned_in_docs_or_error_messages_exists() -> Result<()> {
     }
     none(faults)
 }
+
+/// Git for Windows checks text out with CRLF unless told otherwise, and no script runs then. A source archive has no Git.
+#[test]
+fn git_checks_no_file_out_with_crlf() -> Result<()> {
+    if !root().join(".git").exists() {
+        return Ok(());
+    }
+    let listed =
+        std::process::Command::new("git").args(["ls-files", "--eol"]).current_dir(root()).output()?;
+    let listed = String::from_utf8_lossy(&listed.stdout);
+    let is_safe = |line: &&str| line.contains("eol=lf") || line.contains("-text");
+    none(
+        listed
+            .lines()
+            .filter(|line| !is_safe(line))
+            .map(|line| format!("{line}: see .gitattributes"))
+            .collect(),
+    )
+}
