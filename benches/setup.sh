@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the newest Mosquitto (from Debian sid), NATS (with Go) and RabbitMQ (with micromamba) for `make bench`, once, into
 # ~/.cache/quartet/peers (QUARTET_PEERS moves it). The table leaves out a broker that this machine cannot have.
+# With the argument `mosquitto` it installs only that.
 set -euo pipefail
 peers=${QUARTET_PEERS:-$HOME/.cache/quartet/peers}
 
@@ -33,6 +34,7 @@ if [ ! -x "$peers/mosquitto/mosquitto" ]; then
   command -v apt-get >/dev/null && install_mosquitto ||
     echo "quartet: the newest Mosquitto is not installed: that needs Debian, and sid on its mirror. Name one with --mosquitto" >&2
 fi
+[[ ${1:-} != mosquitto ]] || exit 0
 if [ ! -x "$peers/nats/nats-server" ]; then
   # The latest release may need a newer Go. The other one builds with Go 1.26.
   command -v go >/dev/null && { install_nats latest || install_nats v2.15.3; } ||

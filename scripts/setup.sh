@@ -83,7 +83,7 @@ if [ ${#packages[@]} -gt 0 ]; then
 fi
 
 if [ "$what" = tests ]; then
-  for sort in python node node-red browser oidc tahu go java c; do
+  for sort in python node node-red browser oidc tahu go java c habits; do
     "$(dirname "$0")/../tests/clients/setup.sh" "$sort" >/dev/null
   done
   "$(dirname "$0")/../tests/links/setup-kafka.sh" >/dev/null
