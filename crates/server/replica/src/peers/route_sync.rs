@@ -150,7 +150,7 @@ pub(crate) fn answers(
         let view = Arc::clone(&view);
         async move {
             let question = question?;
-            view.wait_until_persync(LogIndex(question.index)).await;
+            view.wait_until_performed(LogIndex(question.index)).await;
             Ok(question)
         }
     })
