@@ -17,7 +17,10 @@ import servers
 BUILT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", servers.ROOT / "target")) / "debug/quartet"
 
 # So many runs take about two minutes on two cores, with the quick build.
-SHARE = 150
+SHARE = 250
+
+# Seconds. Dozens of runs wait in vain on Mosquitto, and a false alarm there fails nothing.
+PATIENCE_WITH_MOSQUITTO = 15
 
 
 def arguments():
@@ -39,8 +42,10 @@ def failures_on(server, runs, options):
 
     def perform(number, run):
         began = time.monotonic()
-        return run, run.perform(server.ports[0], f"habit{number}", options.patience), time.monotonic() - began
+        return run, run.perform(server.ports[0], f"habit{number}", patience), time.monotonic() - began
 
+    is_quartet = isinstance(server, servers.Quartet)
+    patience = options.patience if is_quartet else min(options.patience, PATIENCE_WITH_MOSQUITTO)
     failures, began = {}, time.monotonic()
     print(f"\n{server.name} {server.version()}: {len(runs)} runs of {len({run.habit for run in runs})} habits", flush=True)
     pool = concurrent.futures.ThreadPoolExecutor(options.jobs)
@@ -48,7 +53,7 @@ def failures_on(server, runs, options):
         try:
             for done in concurrent.futures.as_completed([pool.submit(perform, *each) for each in enumerate(runs * options.repeat)]):
                 run, said, seconds = done.result()
-                verdict = "ok" if said is None else "differs" if run.accepted_difference else "FAILED"
+                verdict = "ok" if said is None else "FAILED" if is_quartet and not run.accepted_difference else "differs"
                 print(f"{verdict:>7} {seconds:5.1f} s  {run}", flush=True)
                 if said is not None:
                     failures[run] = said.splitlines()[-1]
@@ -57,7 +62,7 @@ def failures_on(server, runs, options):
             pool.shutdown(wait=False, cancel_futures=True)
             for process in list(catalogue.running):
                 catalogue.end(process)
-        if isinstance(server, servers.Quartet) and not all(run.accepted_difference for run in failures):
+        if is_quartet and not all(run.accepted_difference for run in failures):
             keep_logs(server)
     print(f"{server.name}: {len(runs) - len(failures)} of {len(runs)} runs got what they expect, in {time.monotonic() - began:.0f} s")
     return failures

@@ -43,12 +43,14 @@ def callback_that_blocks():
     expect(len(reader.connacks) == 1, f"it has connected {len(reader.connacks)} times")
 
 
-def acknowledges_in_batches(size, count):
+def acknowledges_in_batches(size, count, publishes=False):
     backlog("writer", JOBS, numbers(count))
     batch = []
 
     def collect(message):
         batch.append(message)
+        if publishes:
+            writer.publish(RESULTS, message.payload, QOS)
         if len(batch) == size:
             for stored in batch:
                 writer.note(stored)
@@ -69,6 +71,12 @@ def acknowledge_in_small_batches():
 def acknowledge_in_large_batches():
     """A reader stores and acknowledges 500 messages at a time, and never fewer. It gets through its backlog."""
     acknowledges_in_batches(500, 4000)
+
+
+@habit(qos="1")
+def worker_that_acknowledges_in_batches():
+    """A worker publishes a result for each job, and acknowledges 100 jobs at a time, never fewer. It gets through its backlog."""
+    acknowledges_in_batches(100, 4000, publishes=True)
 
 
 @habit(qos="1 2")

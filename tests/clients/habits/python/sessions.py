@@ -66,7 +66,7 @@ def stale_command_expires():
     expect_in_order(Client("door", lasting=True).start().before_end(), ["lock"])
 
 
-@habit()
+@habit(qos="0 1")
 def publish_right_after_suback():
     """A program waits for its SUBACK, and then publishes through another connection. None of 300 such messages is lost."""
     clients, sent = [Client().start() for _ in range(3)], []
