@@ -21,6 +21,7 @@ mod sparkplug;
 mod stored;
 mod stored_since_0_4;
 mod stored_since_0_6;
+mod stored_since_0_7;
 mod tenants;
 mod tokens;
 mod traveller;

@@ -22,7 +22,8 @@ use serde_json::Value;
 
 use super::handshakes::Handshakes;
 use super::{
-    FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, stored_since_0_6, upgrade,
+    FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, stored_since_0_6,
+    stored_since_0_7, upgrade,
 };
 
 /// Labels for the two halves of the recorded state: one is in the checkpoint, and the other only in the log after it (the tail).
@@ -119,6 +120,9 @@ impl Release {
             if self.cluster_version >= 6 {
                 stored_since_0_6::leave(address, part, &run).await?;
             }
+            if self.cluster_version >= 7 {
+                stored_since_0_7::leave(address, part, &run).await?;
+            }
             if index.is_none() {
                 index = Some(checkpoint(&cluster).await?);
             }
@@ -213,6 +217,9 @@ impl Release {
             if self.cluster_version >= 6 {
                 stored_since_0_6::take(cluster, part).await?;
             }
+            if self.cluster_version >= 7 {
+                stored_since_0_7::take(cluster, part).await?;
+            }
         }
         self.check(cluster, SETTINGS.len()).await
     }
@@ -292,6 +299,7 @@ const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
 const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
 const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
 const SIXTH: Release = Release { version: "0.6.0", cluster_version: 6 };
+const SEVENTH: Release = Release { version: "0.7.0", cluster_version: 7 };
 
 /// Release 0.1.0 could not make backups, so only its data directory is tested.
 #[test]
@@ -347,4 +355,14 @@ fn the_data_of_0_6_0_opens() -> Result<()> {
 #[test]
 fn the_backup_of_0_6_0_opens() -> Result<()> {
     SIXTH.backup_opens()
+}
+
+#[test]
+fn the_data_of_0_7_0_opens() -> Result<()> {
+    SEVENTH.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_7_0_opens() -> Result<()> {
+    SEVENTH.backup_opens()
 }
