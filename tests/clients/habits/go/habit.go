@@ -95,7 +95,7 @@ func expectEachOnce(got, sent []string) {
 	}
 	lost := len(slices.DeleteFunc(slices.Clone(sent), func(text string) bool { return came[text] }))
 	twice, others := len(got)-len(came), len(came)-len(sent)+lost
-	expect(lost+twice+others == 0, "of %d messages, %d are lost and %d came again; %d others came", len(sent), lost, twice, others)
+	expect(lost+twice+others == 0, "of %d messages, %d are missing and %d came again; %d others came", len(sent), lost, twice, others)
 }
 
 func expectInOrder(got, sent []string) {

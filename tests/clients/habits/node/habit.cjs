@@ -35,7 +35,7 @@ function expectEachOnce(got, sent) {
   const lost = sent.filter((text) => !came.has(text)).length
   const others = [...came].filter((text) => !due.has(text)).length
   const twice = got.length - came.size
-  expect(lost + twice + others === 0, `of ${sent.length} messages, ${lost} are lost and ${twice} came again; ${others} others came`)
+  expect(lost + twice + others === 0, `of ${sent.length} messages, ${lost} are missing and ${twice} came again; ${others} others came`)
 }
 
 function expectInOrder(got, sent) {

@@ -52,7 +52,7 @@ def numbers(count):
 
 def expect_each_once(got, sent):
     lost, twice, others = len(set(sent) - set(got)), len(got) - len(set(got)), len(set(got) - set(sent))
-    expect(not (lost or twice or others), f"of {len(sent)} messages, {lost} are lost and {twice} came again; {others} others came")
+    expect(not (lost or twice or others), f"of {len(sent)} messages, {lost} are missing and {twice} came again; {others} others came")
 
 
 def expect_in_order(got, sent):
