@@ -5,7 +5,6 @@ use std::time::Duration;
 use quartet_broker::{LogIndex, Message, NodeId, SessionSlot};
 
 use super::Replica;
-use crate::config::Timing;
 use crate::{ChosenConsumer, QoS0Publisher, SentQoS0};
 
 /// The longest hold of a DISCONNECT. A node that cannot ask this one lets the client's next CONNECT wait for `DRAIN_TIMEOUT`, and the
@@ -44,12 +43,12 @@ impl Replica {
     }
 
     /// Holds back the further commands of a connection, and its takeover, until the peers have the QoS 0 messages that it has `sent`.
-    /// That takes a round trip, and some seconds at most. A silent peer costs no more than the election after a silent leader.
+    /// That takes a round trip, and some seconds at most. A silent peer costs no more than a silent leader, whose lease
+    /// and election each take up to the longest election time-out.
     pub fn hold_behind_qos0(&self, serial: u64, sent: SentQoS0) {
         if !sent.is_empty()
             && let Some(formed) = self.formation.formed()
-            && let Timing { election_min, election_max, .. } = formed.config.timing
-            && let Some(arrival) = formed.qos0.arrival(sent, election_min + election_max)
+            && let Some(arrival) = formed.qos0.arrival(sent, 2 * formed.config.timing.election_max)
         {
             let _on = self.lifetime.runtime().enter();
             self.parts.inlet.pause_during(serial, arrival);

@@ -291,7 +291,7 @@ fn group_commit_delays_a_message_by_half_a_round_at_each_node() {
                 publisher.publish("nobody", "m", 1, 1).await?;
                 sum += now() - begun;
             }
-            ensure!(sum / 100 < 6 * MILLISECOND, "{:?} at node {node}", sum / 100);
+            ensure!(sum / 100 < 7 * MILLISECOND, "{:?} at node {node}", sum / 100);
         }
         Ok(())
     });

@@ -105,7 +105,7 @@ fn frozen_follower_holds_a_client_once_and_no_longer_than_an_election() {
             send_data_and_state(&mut device, "data").await?;
             device.publish("alarm", "x", 1, id).await?;
         }
-        ensure!(now() - begun < SECOND * 3 / 2, "{:?}", now() - begun);
+        ensure!(now() - begun < SECOND * 16 / 10, "{:?}", now() - begun);
         cluster.go_on(frozen);
         Ok(())
     })

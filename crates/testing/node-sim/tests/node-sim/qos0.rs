@@ -21,7 +21,9 @@ fn across(line: Line, publisher: Plan) -> [u64; 2] {
     cluster.run_for(SECOND);
     cluster.add_client(publisher.at(a));
     cluster.run_for(2 * SECOND);
-    cluster.inject(Fault::Lines(vec![(a, b)], line));
+    // Over a line that is cut in one direction only, the peer's pulses keep the call open, and its messages arrive late.
+    let back = (line.loss == Line::CUT.loss).then_some((b, a));
+    cluster.inject(Fault::Lines([(a, b)].into_iter().chain(back).collect(), line));
     cluster.run_for(10 * SECOND);
     cluster.judge();
     let lost = history::with(|history| {
