@@ -12,8 +12,11 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// An answer after this time is slow. It is more than a round trip between the voters of one cluster should take.
 const SLOW: Duration = Duration::from_millis(250);
 
-/// After this many slow answers in a row, nobody waits until a quick one. A single one may be a slow sync of a healthy node.
-const SLOW_IN_A_ROW: u8 = 2;
+/// After the peer has been slow this often, nobody waits for it until it has recovered. Less may be the slow syncs of a healthy node.
+const SLOW_TIMES: u8 = 3;
+
+/// A peer has recovered if it answers quickly, and has not been slow for this long. A node that stutters has quick moments too.
+const RECOVERY: Duration = Duration::from_secs(5);
 
 /// The most open questions that are remembered: one for each millisecond of `PATIENCE`. Later ones are covered by the last.
 const MOST_OPEN: usize = 500;
@@ -31,7 +34,9 @@ pub(super) struct PeerProgress {
     open: VecDeque<Question>,
     /// The entry of the last answer, or of the last question before a call broke.
     settled: LogIndex,
-    slow_in_a_row: u8,
+    slow_times: u8,
+    /// When the last slow answer came. The questions that were open then have shared one delay, which counts once.
+    was_slow_at: Option<Instant>,
     /// Whether the last call has broken, and no new one is answered yet.
     is_broken: bool,
 }
@@ -50,18 +55,22 @@ impl PeerProgress {
         self.is_broken = entry.is_none();
         let last_asked = self.open.back().map(|last| last.entry);
         self.settled = entry.or(last_asked).unwrap_or(self.settled);
-        let mut took = None;
+        let mut first_asked = None;
         while let Some(question) = self.open.pop_front_if(|question| question.entry <= self.settled) {
-            took = took.or(Some((now + PATIENCE).saturating_duration_since(question.until)));
+            first_asked.get_or_insert(question.until - PATIENCE);
         }
-        if let Some(took) = took.filter(|_| !self.is_broken) {
-            self.slow_in_a_row = if took > SLOW { self.slow_in_a_row.saturating_add(1) } else { 0 };
+        let Some(asked) = first_asked.filter(|_| !self.is_broken) else { return };
+        if now - asked > SLOW {
+            let is_new_delay = self.was_slow_at.replace(now).is_none_or(|before| before <= asked);
+            self.slow_times = self.slow_times.saturating_add(is_new_delay.into());
+        } else if self.was_slow_at.is_some_and(|at| now - at >= RECOVERY) {
+            (self.slow_times, self.was_slow_at) = (0, None);
         }
     }
 
     /// The first entry that the peer may lack, and the end of the wait for it. `None` if nobody should wait for this peer now.
     pub(super) fn awaited(&self, now: Instant) -> Option<Question> {
-        let is_working = !self.is_broken && self.slow_in_a_row < SLOW_IN_A_ROW;
+        let is_working = !self.is_broken && self.slow_times < SLOW_TIMES;
         let oldest = self.open.front().filter(|oldest| is_working && now < oldest.until)?;
         // A question may stand for several entries, since only the latest one is asked.
         Some(Question { entry: LogIndex(self.settled.0 + 1), until: oldest.until })
@@ -95,12 +104,11 @@ mod tests {
     }
 
     #[test]
-    fn slow_peer_is_waited_for_twice_and_again_after_a_quick_answer() {
-        assert_eq!(
-            waits(&[Some(300), Some(300), Some(300), Some(1), Some(1)]),
-            [true, true, false, false, true]
-        );
-        assert_eq!(waits(&[Some(300), Some(1), Some(300), Some(1)]), [true; 4]);
+    fn slow_or_stuttering_peer_is_waited_for_three_times_and_again_when_it_has_recovered() {
+        let (slow, quick) = (Some(300), Some(1));
+        assert_eq!(waits(&[slow; 5]), [true, true, true, false, false]);
+        let stutters = waits(&[[slow, quick].repeat(4), vec![quick; 6]].concat());
+        assert_eq!(stutters, [vec![true; 5], vec![false; 8], vec![true]].concat());
     }
 
     #[test]
