@@ -5,7 +5,8 @@
 //! acknowledges. The others pile up in its memory, and are lost there.
 //!
 //! A client reads in order. So each acknowledgement shows which answers it has read, and thus how many of its own messages it takes to be
-//! open. Its *own window* is full if that number never changes, because each answer is replaced at once by a new message.
+//! open. Its *own window* is full if that number never falls, because each answer is replaced at once by a new message. It may seem
+//! higher for a moment, if another thread acknowledges while the library reads on.
 //!
 //! ```text
 //!   no limit ── own window stays full, and results fall behind ──► half of the own window
@@ -13,7 +14,8 @@
 //!      └──── grown past 1,024, or the limit has held the reader up ◄──┘
 //! ```
 //! A reader that acknowledges in batches can look the same, and must not wait for a batch that the limit holds back. So a long silence ends
-//! the limit, and so does a whole window that is acknowledged at once after a pause. The next limit then needs more evidence.
+//! the limit, and so does a whole window that is acknowledged at once after a pause. The next limit then needs more evidence, as it does
+//! after one that has freed no results.
 //!
 //! This module only computes the limit. The broker enforces it, so further messages wait in their queue.
 
@@ -22,8 +24,11 @@ use quartet_packet::PacketId;
 
 use crate::MonotonicTime;
 
-/// The smallest limit. A smaller own window is no evidence: such a client waits for each answer, and piles nothing up.
+/// The smallest limit. Less would slow a reader down far more than its results need.
 const SMALLEST: u32 = 10;
+
+/// A smaller own window is no evidence: such a client may just wait for each answer, and piles nothing up.
+const SMALLEST_OWN: u32 = 2;
 
 /// A limit that has grown beyond this is removed. It is the default of `maximum_inflight`.
 const LARGEST: u32 = 1024;
@@ -37,8 +42,8 @@ const REFILLS: u32 = 5;
 /// Each limit that has held the reader up multiplies the refills that the next one needs by this.
 const DOUBT: u32 = 8;
 
-/// A limit that has served this many deliveries has proved right, which ends all doubt.
-const PROOF: u32 = 1000;
+/// A limit has proved right, which ends all doubt, once the client has filled its own window this many more times.
+const PROOF: u32 = 4;
 
 /// The milliseconds without an acknowledgement that end the limit. A reader that waits for a full batch waits this long.
 const SILENCE: u64 = 30_000;
@@ -48,11 +53,13 @@ const SILENCE: u64 = 30_000;
 const PAUSE: u64 = 1000;
 const AT_ONCE: u64 = 50;
 
-/// The acknowledgements in a row at which the client had the same number of its own messages open.
+/// The acknowledgements in a row at which the client had at least `open` of its own messages open, and mostly just that many.
 #[derive(Clone, Copy, Debug, Default)]
 struct Streak {
     open: u32,
-    /// How often the client has read answers, and replaced them all.
+    /// The acknowledgements with exactly `open`, less those with more. It stops at `LARGEST`, so that a new level soon ends the streak.
+    lead: u32,
+    /// How often the client has read answers.
     refills: u32,
     /// The finished deliveries, less the client's messages.
     behind: i64,
@@ -62,7 +69,14 @@ struct Streak {
 struct Limit {
     deliveries: u32,
     own_window: u32,
-    finished: u32,
+    /// The client's messages while its own window was full.
+    results: u32,
+}
+
+impl Limit {
+    fn is_proved(self) -> bool {
+        self.results >= PROOF * self.own_window.max(SMALLEST)
+    }
 }
 
 /// Watches one client that both reads and publishes at QoS 1 or 2.
@@ -103,6 +117,13 @@ impl AnswerWindow {
     /// Records a PUBLISH of the client at QoS 1 or 2.
     pub(crate) fn read_publish(&mut self) {
         self.streak.behind -= 1;
+        let Some(limit) = self.limit.as_mut().filter(|limit| self.streak.open >= limit.own_window) else {
+            return;
+        };
+        limit.results = limit.results.saturating_add(1);
+        if limit.is_proved() {
+            self.refills_needed = REFILLS;
+        }
     }
 
     /// Records the packet that ends the handshake of one of the client's messages.
@@ -133,10 +154,12 @@ impl AnswerWindow {
         let read_before = self.read;
         self.read = self.marks.remove(&packet_id).map_or(self.read, |mark| mark.max(self.read));
         let open = unanswered.saturating_add(u32::try_from(self.written - self.read).unwrap_or(u32::MAX));
-        if open == self.streak.open {
-            self.streak.refills = self.streak.refills.saturating_add((self.read > read_before).into());
+        let streak = &mut self.streak;
+        if open == streak.open || open > streak.open && streak.lead > 0 {
+            streak.lead = if open == streak.open { LARGEST.min(streak.lead + 1) } else { streak.lead - 1 };
+            streak.refills = streak.refills.saturating_add((self.read > read_before).into());
         } else {
-            self.streak = Streak { open, ..Streak::default() };
+            *streak = Streak { open, ..Streak::default() };
         }
         if now.0.saturating_sub(self.silent_since.0) >= PAUSE {
             self.after_pause = (now, 0);
@@ -150,26 +173,25 @@ impl AnswerWindow {
     fn finish_delivery(&mut self, now: MonotonicTime) {
         self.streak.behind += 1;
         self.after_pause.1 += u32::from(now.0.saturating_sub(self.after_pause.0.0) <= AT_ONCE);
-        let Streak { open, refills, behind } = self.streak;
-        if open >= SMALLEST && refills >= self.refills_needed && behind >= 2 * i64::from(open) {
-            let finished = self.limit.map_or(0, |limit| limit.finished);
-            self.limit = Some(Limit { deliveries: SMALLEST.max(open / 2), own_window: open, finished });
-            (self.streak, self.after_pause.1) = (Streak { open, ..Streak::default() }, 0);
+        let Streak { open, lead, refills, behind } = self.streak;
+        if open >= SMALLEST_OWN
+            && refills >= self.refills_needed
+            && behind >= 2 * i64::from(open.max(SMALLEST))
+        {
+            let results = self.limit.map_or(0, |limit| limit.results);
+            self.limit = Some(Limit { deliveries: SMALLEST.max(open / 2), own_window: open, results });
+            (self.streak, self.after_pause.1) = (Streak { open, lead, ..Streak::default() }, 0);
         }
         let Some(limit) = &mut self.limit else { return };
-        limit.deliveries += u32::from(open != limit.own_window);
-        limit.finished = limit.finished.saturating_add(1);
-        if limit.finished >= PROOF {
-            self.refills_needed = REFILLS;
-        }
-        if limit.deliveries > LARGEST {
+        limit.deliveries += u32::from(open < limit.own_window);
+        if limit.deliveries > LARGEST && limit.is_proved() {
             self.limit = None;
-        } else if self.after_pause.1 == limit.deliveries {
+        } else if limit.deliveries > LARGEST || self.after_pause.1 == limit.deliveries {
             self.doubt();
         }
     }
 
-    /// Removes a limit that seems to hold the reader up.
+    /// Removes a limit that seems to hold the reader up, or was not needed.
     fn doubt(&mut self) {
         (self.limit, self.streak) = (None, Streak::default());
         self.refills_needed = self.refills_needed.saturating_mul(DOUBT);

@@ -20,9 +20,14 @@ struct Client {
     results: u32,
     /// It also acknowledges an incomplete batch at this interval.
     flush: u64,
+    /// Its library has read this many further jobs when it acknowledges one, as if another thread did the work.
+    lag: usize,
+    /// It publishes only for every so many acknowledgements.
+    every: u32,
 }
 
-const PAHO: Client = Client { distance: 0, work: 0, own_window: 20, batch: 1, results: 1, flush: u64::MAX };
+const PAHO: Client =
+    Client { distance: 0, work: 0, own_window: 20, batch: 1, results: 1, flush: u64::MAX, lag: 0, every: 1 };
 
 #[derive(Clone, Copy, Debug)]
 enum Packet {
@@ -83,14 +88,16 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
                 Some(_) => open -= 1,
                 None => {}
             }
-            let acknowledges = held.len() >= client.batch || !held.is_empty() && time % client.flush == 0;
-            outcome.queued += if acknowledges { client.results } else { 0 };
+            let acknowledges = held.len() >= client.batch.saturating_add(client.lag)
+                || !held.is_empty() && time % client.flush == 0;
+            outcome.queued +=
+                if acknowledges && outcome.jobs % client.every == 0 { client.results } else { 0 };
             while outcome.queued > 0 && open < client.own_window {
                 (outcome.queued, open) = (outcome.queued - 1, open + 1);
                 sent.push(Packet::Result);
             }
             if acknowledges {
-                sent.extend(held.drain(..).map(Packet::Ack));
+                sent.extend(held.drain(..held.len() - client.lag).map(Packet::Ack));
             }
             if packet.is_none() {
                 break;
@@ -104,8 +111,10 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
 
 #[test]
 fn results_of_a_worker_keep_pace_with_its_jobs() {
-    for (work, distance, milliseconds) in [(0, 0, 20_000), (10, 0, 200_000), (0, 150, 300_000)] {
-        let worker = Client { work, distance, ..PAHO };
+    for (work, distance, lag, milliseconds) in
+        [(0, 0, 0, 20_000), (10, 0, 0, 200_000), (0, 150, 0, 300_000), (0, 0, 2, 20_000)]
+    {
+        let worker = Client { work, distance, lag, ..PAHO };
         let (outcome, control) = (run(worker, milliseconds, true), run(worker, milliseconds, false));
         assert!(control.queued > control.jobs / 10 * 9, "{control:?}");
         assert!(outcome.most_queued < 6 * MAXIMUM_INFLIGHT, "{worker:?}: {outcome:?}");
@@ -140,9 +149,19 @@ fn reader_with_ten_results_for_each_batch_is_held_up_ever_more_rarely() {
     }
 }
 
+/// Its number of open messages is steady too, because it is steady itself.
+#[test]
+fn distant_reader_that_publishes_now_and_then_keeps_its_speed() {
+    for every in [3, 8, 50, 64, 100, 102, 128, 250, 340, 500, 512] {
+        let reader = Client { distance: 100, own_window: u32::MAX, every, ..PAHO };
+        let (outcome, control) = (run(reader, 100_000, true), run(reader, 100_000, false));
+        assert!(outcome.jobs > control.jobs / 10 * 9, "{every}: {outcome:?}, {control:?}");
+    }
+}
+
 #[test]
 fn limit_ends_when_the_client_is_idle() {
-    let limit = Some(Limit { deliveries: SMALLEST, own_window: 20, finished: 0 });
+    let limit = Some(Limit { deliveries: SMALLEST, own_window: 20, results: 0 });
     let mut window = AnswerWindow { limit, ..AnswerWindow::new(MonotonicTime(0)) };
     assert_eq!(window.take_report(), PacketId::new(10));
     window.wake(MonotonicTime(SILENCE), true);
