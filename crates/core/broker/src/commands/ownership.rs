@@ -171,7 +171,6 @@ impl Broker {
         let mut work = WorkBudget { left: budget, ..WorkBudget::default() };
         let session = self.receivers.sessions.get(slot);
         let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
-        let awaited_retained = self.awaits_retained(slot);
         let live = session.and_then(|session| self.cluster.live(session));
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
@@ -183,7 +182,9 @@ impl Broker {
         } else {
             RetainedMessages::step
         };
-        let mut context = PumpContext { now, retained, search, messages, work: &mut work, effects };
+        let holds_live = self.cluster.has(Capability::RetainedFirst);
+        let mut context =
+            PumpContext { now, retained, search, holds_live, messages, work: &mut work, effects };
         let mut positions = [0; 2];
         let holds_qos0 = self.receivers.sessions.change(slot, |session| {
             positions[0] = session.outbound.next_sequence() + 1;
@@ -206,9 +207,7 @@ impl Broker {
         if held_qos0 && holds_qos0 == Some(false) {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
-        if awaited_retained {
-            self.follow_replays(slot, effects);
-        }
+        self.hold_live_during_replay(slot, effects);
         self.queues().count_matched(work.replayed);
         self.queues().count_delivered(work.sent_at_qos0);
         self.queues().count_undelivered(

@@ -1,8 +1,10 @@
 //! Tells a connection when its live QoS 0 messages must wait behind retained messages ([`ServerPacket::AwaitsRetained`]).
 //!
-//! QoS 1 and 2 wait behind a replay in the session's queue. Live QoS 0 bypasses the log, so it waits in the client's node. It does so from
-//! the SUBSCRIBE of a new filter until the last replay ends. A filter that is subscribed again behind a backlog holds it only once its replay
-//! begins: many clients do that after each reconnect, and would get nothing live until their whole queue is empty.
+//! QoS 1 and 2 wait behind a replay in the session's queue. Live QoS 0 bypasses the log, so it waits in the client's node, which limits that
+//! wait. It goes on when the replay ends (`outbound/replaying.rs`), before the queue does: QoS 1 must not overtake the QoS 0 before it.
+//!
+//! A replay may itself have to wait for a queue. Live QoS 0 then waits from the start only for a new filter. Many clients subscribe again
+//! after each reconnect, and their live messages should not wait for their backlog.
 
 use alloc::vec::Vec;
 
@@ -19,16 +21,9 @@ use crate::values::receiver::SessionSlot;
 const LOOK_AHEAD: usize = 8;
 
 impl Broker {
-    /// Whether a subscription of the session has still to get retained messages.
-    pub(crate) fn awaits_retained(&self, slot: SessionSlot) -> bool {
-        let session = self.receivers.sessions.get(slot);
-        session.is_some_and(|session| session.outbound.replays().of_retained().next().is_some())
-    }
-
-    /// Holds live QoS 0 back for a new filter whose replay is pending, unless that has nothing to send. Without a queue the replay begins
-    /// at once, and [`follow_replays`](Self::follow_replays) does this.
+    /// Holds live QoS 0 back for a new filter whose replay cannot begin yet, unless that has nothing to send.
     pub(crate) fn hold_live_for(&self, slot: SessionSlot, filter: &TopicFilter, effects: &mut Effects) {
-        if self.receivers.sessions.get(slot).is_none_or(|session| session.outbound.queue().is_empty()) {
+        if self.receivers.sessions.get(slot).is_none_or(|session| session.outbound.replays_retained()) {
             return;
         }
         let mut from = Vec::new();
@@ -42,17 +37,14 @@ impl Broker {
         self.tell_awaits_retained(slot, true, effects);
     }
 
-    /// Holds or releases live QoS 0, after a step that may have begun or ended a replay. Call it only if the session awaited retained
-    /// messages before that step.
-    pub(crate) fn follow_replays(&self, slot: SessionSlot, effects: &mut Effects) {
-        let Some(session) = self.receivers.sessions.get(slot) else { return };
-        match session.outbound.replays().of_retained().next() {
-            Some((_, first)) if first.position > session.outbound.front_position() => {}
-            first => self.tell_awaits_retained(slot, first.is_some(), effects),
+    /// Holds live QoS 0 back if a replay of retained messages has begun, and has more to send.
+    pub(crate) fn hold_live_during_replay(&self, slot: SessionSlot, effects: &mut Effects) {
+        if self.receivers.sessions.get(slot).is_some_and(|session| session.outbound.replays_retained()) {
+            self.tell_awaits_retained(slot, true, effects);
         }
     }
 
-    fn tell_awaits_retained(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
+    pub(crate) fn tell_awaits_retained(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
         let client = self.receivers.sessions.get(slot).filter(|session| session.link.is_none());
         if let Some(to) = client.and_then(|session| self.cluster.live(session))
             && self.cluster.has(Capability::RetainedFirst)

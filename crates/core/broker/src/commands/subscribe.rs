@@ -193,7 +193,20 @@ impl Broker {
             !(filter.is_shared() || self.cluster.has(Capability::Collectors) && is_collector_filter(&filter));
         if replays && has_retained && self.store.retained.len() > 0 {
             let below = self.store.retained.next_number();
-            self.receivers.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));
+            let may_pass = old.is_none()
+                && subscription.options.qos == QoS::AtMostOnce
+                && self.cluster.has(Capability::RetainedFirst);
+            self.receivers.sessions.change(slot, |session| {
+                if may_pass
+                    && session.link.is_none()
+                    && !session.outbound.nothing_waits()
+                    && !session.outbound.holds_qos0()
+                {
+                    session.outbound.replay_at_once(filter.clone(), below);
+                } else {
+                    session.outbound.replay(filter.clone(), below);
+                }
+            });
             if old.is_none() {
                 self.hold_live_for(slot, &filter, effects);
             }

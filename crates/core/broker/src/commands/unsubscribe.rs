@@ -83,8 +83,10 @@ impl Broker {
         let removed = self.receivers.subscriptions.remove(&filter, slot);
         self.counts.faults.require(removed, FaultKind::Subscription);
         let had_replay = self.receivers.sessions.change(slot, |session| session.outbound.end_replay(&filter));
-        if had_replay == Some(true) {
-            self.follow_replays(slot, effects);
+        if had_replay == Some(true)
+            && self.receivers.sessions.get(slot).is_some_and(|session| !session.outbound.replays_retained())
+        {
+            self.tell_awaits_retained(slot, false, effects);
         }
         if filter.is_shared() {
             self.shared_groups().settle_group(&filter);

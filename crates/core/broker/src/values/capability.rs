@@ -199,8 +199,8 @@ capabilities! {
     7 LineEnds,
     /// The send window shrinks for a client whose own messages wait for answers that stand behind its deliveries.
     8 AnswerWindow,
-    /// A connection is told to hold live QoS 0 messages back while it gets retained ones. A retained message that is replaced meanwhile
-    /// is still sent at QoS 0.
+    /// A connection is told to hold live QoS 0 messages back while it gets retained ones. At QoS 0 those need not wait for its queue,
+    /// and one that is replaced meanwhile is still sent.
     8 RetainedFirst,
     /// The QoS 0 messages of a clean session are published although its CONNECT is superseded.
     8 SupersededPublishes,

@@ -19,9 +19,9 @@ use crate::trace::packet_text;
 use quartet_edge::limits::payloads::Charge;
 use quartet_edge::transport::Transport;
 
-/// How long live QoS 0 messages wait for retained ones that make no progress. A client that does not acknowledge those would otherwise
-/// never get a live message again.
-const LONGEST_HOLD: Duration = Duration::from_secs(60);
+/// How long live QoS 0 messages wait for retained ones that make no progress, behind a backlog or a full window. It outlasts an election.
+/// A longer wait would hold up commands, such as the one that cancels the job in that window.
+const LONGEST_HOLD: Duration = Duration::from_secs(3);
 
 /// The items that the task has taken from its mailbox, and what they wait for.
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub(super) struct Taken {
     has_end: Option<bool>,
     /// If a close request is queued behind unsent packets: the deadline at which those packets are skipped and the connection ends.
     pub(super) ends_at: Option<Instant>,
-    /// While the mailbox holds live QoS 0 messages behind retained ones: when it stops doing so, unless another message is sent.
+    /// While the mailbox holds live QoS 0 messages behind retained ones: when it stops doing so, unless another of those is sent.
     pub(super) holds_until: Option<Instant>,
     /// The running disk read of the messages for the first `items`. No item is processed until it finishes.
     pub(super) fetching: Option<Fetching>,
@@ -103,6 +103,18 @@ impl Task {
         }
     }
 
+    /// Lets held QoS 0 messages go if the retained ones are stuck. They are not while the client is still reading earlier packets.
+    pub(super) fn end_long_hold(&mut self, now: Instant) {
+        if self.taken.holds_until.take_if(|until| now >= *until).is_none() {
+            return;
+        }
+        if self.is_delivery_blocked() {
+            self.taken.holds_until = Some(now + LONGEST_HOLD);
+        } else {
+            self.mailbox.release_held();
+        }
+    }
+
     #[cold]
     pub(super) fn wind_down(&mut self) {
         self.mailbox.wants_wind_down.store(false, Ordering::Relaxed);
@@ -135,7 +147,7 @@ impl Task {
         }
         let holds = match packet {
             ServerPacket::AwaitsRetained(awaits) => Some(awaits),
-            ServerPacket::Publish { .. } => self.taken.holds_until.map(|_| true),
+            ServerPacket::Publish { retain: true, .. } => self.taken.holds_until.map(|_| true),
             _ => None,
         };
         if let Some(holds) = holds {

@@ -91,9 +91,7 @@ impl Task {
         if self.taken.ends_at.take_if(|at| now >= *at).is_some() {
             return self.skip_to_end();
         }
-        if self.taken.holds_until.take_if(|until| now >= *until).is_some() {
-            self.mailbox.release_held();
-        }
+        self.end_long_hold(now);
         if let Some(stall) = &mut self.outgoing.stall
             && now >= stall.next_look(timeout)
             && stall.look(now, transport.delivered_bytes(), timeout)

@@ -21,6 +21,8 @@ pub(crate) struct PumpContext<'a> {
     pub(crate) retained: &'a RetainedMessages,
     /// Performs one step of the search for retained messages, given a filter and the position to continue from.
     pub(crate) search: for<'r> fn(&'r RetainedMessages, &[u8], &[u8]) -> LookupStep<'r>,
+    /// Whether connections hold live QoS 0 messages back during a replay of retained ones.
+    pub(crate) holds_live: bool,
     pub(crate) messages: &'a mut Messages,
     pub(crate) work: &'a mut WorkBudget,
     pub(crate) effects: &'a mut Effects,

@@ -13,6 +13,8 @@
 //!                          (none)
 //! ```
 //!
+//! The replay for a new subscription at QoS 0 goes ahead of a queue that has only QoS 1 and 2.
+//!
 //! A filter has at most one replay, which counts as one item of the queue. The subscription determines QoS and identifier at the time of
 //! sending.
 //!

@@ -1,5 +1,7 @@
 //! Sends retained messages to a new subscription: through the send window at QoS 1 and 2, or in batches at QoS 0.
 
+use alloc::vec::Vec;
+
 use quartet_packet::{QoS, TopicFilter};
 
 use crate::receivers::session::outbound::Outbound;
@@ -11,6 +13,7 @@ use crate::stores::retained::RetainedMessage;
 use crate::stores::retained::lookup::LookupStep;
 use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
+use crate::values::effect::{ServerPacket, send};
 use crate::values::faults::FaultKind;
 use crate::values::subscription::Subscription;
 
@@ -45,8 +48,22 @@ impl Outbound {
         let replayed = self.send_replay(to, &filter, &mut replay, subscriber, context, batch);
         if replayed != ReplayPause::Over {
             self.replays.put(filter, replay, &mut self.faults);
+        } else if context.holds_live && replay.reading.is_none() && !self.is_link && !self.replays_retained()
+        {
+            context.effects.push(send(to, ServerPacket::AwaitsRetained(false)));
         }
         replayed
+    }
+
+    /// Whether retained messages are next to be sent.
+    pub(crate) fn replays_retained(&self) -> bool {
+        self.replay_is_due() && self.replays.iter().next().is_some_and(|(_, first)| first.reading.is_none())
+    }
+
+    /// Like [`replay`](Self::replay), but ahead of the queue. That is for QoS 0, which does not wait for QoS 1 and 2 when it is live either.
+    pub(crate) fn replay_at_once(&mut self, filter: TopicFilter, below: u64) {
+        let replay = Replay { position: 0, below, from: Vec::new(), reading: None };
+        self.replays.put(filter, replay, &mut self.faults);
     }
 
     fn send_replay(
