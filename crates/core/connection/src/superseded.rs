@@ -12,10 +12,10 @@ use bytes::BytesMut;
 use quartet_broker::{
     Capability, CloseReason, Connect, ConnectionCommand, Login, Message, PublishSuperseded, PublishedBy,
 };
-use quartet_packet::{Packet, QoS};
+use quartet_packet::{Packet, QoS, ReasonCode};
 
 use crate::phase::Phase;
-use crate::{Connection, DisconnectReason, DropReason, MonotonicTime, Output};
+use crate::{Connection, DisconnectReason, DropReason, MAX_PIPELINED, MonotonicTime, Output};
 
 /// How long the socket of a superseded client that is still there is read. One that publishes and leaves is done by then, and any other
 /// should connect again soon.
@@ -41,10 +41,7 @@ impl Connection {
         connect: &Connect,
         outputs: &mut Vec<Output>,
     ) -> bool {
-        if !matches!(self.phase, Phase::AwaitConnAck | Phase::Deferred)
-            || !(connect.clean_start || connect.session_expiry == 0)
-            || !self.facts.has(Capability::SupersededPublishes)
-        {
+        if !matches!(self.phase, Phase::AwaitConnAck | Phase::Deferred) || !self.may_outlive(connect) {
             return false;
         }
         let (client_id, user) = (connect.client_id.clone(), connect.principal.0.clone());
@@ -57,6 +54,28 @@ impl Connection {
         self.may_hold_packets = true;
         self.flush(outputs);
         true
+    }
+
+    fn may_outlive(&self, connect: &Connect) -> bool {
+        (connect.clean_start || connect.session_expiry == 0)
+            && self.facts.has(Capability::SupersededPublishes)
+    }
+
+    /// Whether the client has left, and would lose nothing without a session: all that it has sent is in `buffer`, and is QoS 0.
+    #[must_use]
+    pub fn needs_no_session(&self, connect: &Connect, buffer: &BytesMut) -> bool {
+        if !self.has_left() || connect.session_expiry > 0 || !self.may_outlive(connect) {
+            return false;
+        }
+        let (mut decoder, mut unread) = (self.decoder.clone(), buffer.clone());
+        loop {
+            match decoder.decode(&mut unread) {
+                Ok(Some(Packet::Publish(publish))) if publish.qos == QoS::AtMostOnce => {}
+                Ok(Some(Packet::Disconnect(end))) => return end.reason == ReasonCode::Success,
+                Ok(None) => return connect.will.is_none() && buffer.len() < MAX_PIPELINED,
+                Ok(Some(_)) | Err(_) => return false,
+            }
+        }
     }
 
     pub(crate) fn is_superseded(&self) -> bool {

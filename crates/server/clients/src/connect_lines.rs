@@ -2,9 +2,12 @@
 //!
 //! A program that connects for each message may have several connections waiting at once. If a later one overtook an earlier one, it would
 //! supersede it. So one at a time has the *turn*, from its admission until its CONNECT is proposed, and the oldest is next.
+//!
+//! Checks of passwords end in any order. So a connection first stands in a line of those with the same credentials. Its client id alone
+//! would let a stranger hold the client up.
 
 use std::collections::{BTreeMap, HashMap};
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -35,8 +38,8 @@ pub(crate) struct PlaceInLine {
 }
 
 impl ConnectLines {
-    pub(crate) fn join(self: &Arc<Self>, client_id: &[u8], serial: u64) -> PlaceInLine {
-        let (client, is_next) = (self.hasher.hash_one(client_id), Arc::<Signal>::default());
+    pub(crate) fn join(self: &Arc<Self>, client: impl Hash, serial: u64) -> PlaceInLine {
+        let (client, is_next) = (self.hasher.hash_one(client), Arc::<Signal>::default());
         self.lines.lock().entry(client).or_default().members.insert(serial, Arc::clone(&is_next));
         PlaceInLine { all: Arc::clone(self), client, serial, is_next }
     }
@@ -44,13 +47,18 @@ impl ConnectLines {
 
 impl PlaceInLine {
     /// Takes the turn if it is free and no older connection waits. Returns whether this connection has it.
-    pub(crate) fn take_turn(&self) -> bool {
+    fn take_turn(&self) -> bool {
         let mut lines = self.all.lines.lock();
         let Some(line) = lines.get_mut(&self.client) else { return true };
         if line.members.keys().next() == Some(&self.serial) {
             line.has_turn.get_or_insert(self.serial);
         }
         line.has_turn == Some(self.serial)
+    }
+
+    /// The number of connections of this client id that are in the line.
+    pub(crate) fn length(&self) -> usize {
+        self.all.lines.lock().get(&self.client).map_or(0, |line| line.members.len())
     }
 
     pub(crate) async fn wait_for_turn(&self) {

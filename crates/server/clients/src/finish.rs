@@ -39,7 +39,8 @@ const FULL_SOCKET: usize = 32 << 10;
 /// The handle through which a client's new connection asks the old one to drain its socket, and waits until it has.
 #[derive(Debug, Default)]
 pub(crate) struct FinishHandle {
-    /// The index of the log entry that accepted this connection's CONNECT; 0 until then.
+    /// The index of the log entry that accepted this connection's CONNECT. Until then, that of the client's connection before it on
+    /// this node, or 0.
     connected_at: AtomicU64,
     requested: Signal,
     requests: Mutex<Requests>,
@@ -121,7 +122,7 @@ impl FinishHandle {
         self.connected_at.store(at.0, Ordering::Release);
     }
 
-    /// Returns the index of the log entry that accepted the CONNECT, or 0 if none has yet.
+    /// Returns the index of the log entry that accepted this CONNECT or the one before it, or 0.
     pub(crate) fn connected_at(&self) -> LogIndex {
         LogIndex(self.connected_at.load(Ordering::Acquire))
     }

@@ -7,8 +7,9 @@ use quartet_edge::listener::{ClientPeer, Listener};
 use quartet_metrics::ProtocolLabel;
 
 use super::operator::OperatorLogin;
+use crate::connect_lines::PlaceInLine;
 
-/// What is known of a client before its CONNECT.
+/// What is known of a client before its CONNECT is accepted.
 pub(super) struct Arrival {
     /// Address and certificate name of the client.
     pub(super) peer: ClientPeer,
@@ -20,6 +21,8 @@ pub(super) struct Arrival {
     pub(super) requires_tenant: bool,
     /// The operator's identity, if the connection comes through the HTTP API.
     pub(super) operator: Option<Box<OperatorLogin>>,
+    /// Its place among the connections that have come with the same credentials, while those are checked.
+    pub(super) login_line: Option<PlaceInLine>,
 }
 
 impl Arrival {
@@ -31,6 +34,7 @@ impl Arrival {
             listener_tenant: listener.tenant.clone(),
             requires_tenant: listener.requires_tenant,
             operator: None,
+            login_line: None,
         }
     }
 
@@ -42,6 +46,7 @@ impl Arrival {
             listener_tenant: None,
             requires_tenant: false,
             operator: Some(Box::new(login)),
+            login_line: None,
         }
     }
 }

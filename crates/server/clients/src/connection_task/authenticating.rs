@@ -58,6 +58,10 @@ impl Task {
             return None;
         }
         let client_id = credentials.client_id.clone();
+        let secrets =
+            (credentials.user_name.as_ref().map(Utf8String::as_str), credentials.password.as_deref());
+        self.arrival.login_line =
+            Some(self.context.connect_lines.join((client_id.as_str(), secrets), self.id.serial));
         let user = credentials.user_name.clone().filter(|_| self.arrival.peer.certificate.is_none());
         let login =
             LoginRequest { peer: self.arrival.peer.clone(), credentials, anonymous: self.arrival.anonymous };

@@ -13,7 +13,7 @@ use quartet_metrics::limits_reached;
 use quartet_packet::Utf8String;
 use quartet_replica::{ProposalPermit, Serving};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::disconnecting::wait_until_detached;
 use crate::connect_lines::PlaceInLine;
@@ -35,6 +35,10 @@ const BUSY_PEER_TIMEOUT: Duration = Duration::from_secs(10);
 /// program, which needs a few commits, and would have been done by now on a broker without a log.
 const GRACE: Duration = Duration::from_millis(250);
 
+/// The longest wait for the turn. Only a line that moves gets this long, since each refused CONNECT leaves it. Most in such a line have
+/// closed behind their messages, and cannot try again.
+const LONGEST_LINE: Duration = Duration::from_secs(60);
+
 /// A CONNECT, as far as its wait needs to know it.
 pub(super) struct ConnectWait {
     pub(super) context: Arc<ClientContext>,
@@ -43,7 +47,6 @@ pub(super) struct ConnectWait {
     pub(super) client_id: Utf8String,
     pub(super) clean_start: bool,
     pub(super) will_bytes: usize,
-    pub(super) has_left: bool,
     /// The owner of the session when the wait began.
     pub(super) first_owner: Option<ConnectionId>,
 }
@@ -59,20 +62,22 @@ pub(super) struct ConnectPermit {
 }
 
 impl ConnectWait {
-    /// The wait of a CONNECT that has just been read. Its turn and its admission together take [`CONNECT_PATIENCE`] at most.
-    pub(super) async fn first(self, in_line: Arc<PlaceInLine>) -> Result<ConnectPermit, ConnectRefusal> {
+    /// The wait of a CONNECT that has just been read. If the node or a limit refuses it, it tries until [`CONNECT_PATIENCE`] after now.
+    pub(super) async fn first(
+        self,
+        login_line: Option<PlaceInLine>,
+        in_line: Arc<PlaceInLine>,
+    ) -> Result<ConnectPermit, ConnectRefusal> {
         let until = Instant::now() + CONNECT_PATIENCE;
         // Sockets that were accepted together may be read in any order, so let the others join the line.
         tokio::task::yield_now().await;
-        if !in_line.take_turn() {
-            let refusal = || {
-                let of_node = self.context.refusal(&self.client_id, self.clean_start);
-                of_node.unwrap_or(ConnectRefusal::ConnectionRateExceeded)
-            };
-            // A client that has left cannot try again, so it waits without a slot.
-            let _held = if self.has_left { None } else { Some(self.context.hold().ok_or_else(refusal)?) };
-            timeout_at(until, in_line.wait_for_turn()).await.map_err(|_| refusal())?;
-        }
+        let turn = async {
+            if let Some(login_line) = login_line {
+                login_line.wait_for_turn().await;
+            }
+            in_line.wait_for_turn().await;
+        };
+        timeout(LONGEST_LINE, turn).await.map_err(|_| ConnectRefusal::ConnectionRateExceeded)?;
         let place = self.admission(until).await?;
         Ok(ConnectPermit { place, ..self.again().await? })
     }
@@ -87,21 +92,17 @@ impl ConnectWait {
     }
 
     async fn admission(&self, until: Instant) -> Result<Option<AddressSlot>, ConnectRefusal> {
-        let refusal = match self.admit() {
-            Ok(place) => return Ok(place),
-            Err(refusal) => refusal,
-        };
+        let mut admitted = self.admit();
+        let Err(refusal) = admitted else { return admitted };
         let _held = self.context.hold().ok_or(refusal)?;
         if let Some(limit) = limits_reached::limit(DisconnectReason::Refused(refusal)) {
             self.context.metrics.limit_reached(limit);
         }
-        loop {
+        while admitted.is_err() && Instant::now() < until {
             sleep(AGAIN).await;
-            let admitted = self.admit();
-            if admitted.is_ok() || Instant::now() >= until {
-                return admitted;
-            }
+            admitted = self.admit();
         }
+        admitted
     }
 
     fn admit(&self) -> Result<Option<AddressSlot>, ConnectRefusal> {

@@ -27,6 +27,10 @@ use crate::connect_lines::PlaceInLine;
 use crate::finish::RecentConnection;
 use crate::trace::packet_text;
 
+/// In a longer line of one client id, a connection that has only published at QoS 0 and left skips its session. The next one would end that
+/// at once, and a commit for each is slower than a script can connect.
+const LONG_LINE: usize = 16;
+
 /// A CONNECT that has been read, but not yet answered with CONNACK.
 pub(super) struct PendingConnect {
     connect: Connect,
@@ -71,7 +75,8 @@ impl Task {
         let window = connect.receive_maximum.min(self.context.replica.maximum_inflight());
         self.handshakes = Handshakes::new(window, connect.login.tenant.is_some());
         let in_line = Arc::new(self.context.connect_lines.join(connect.client_id.as_bytes(), self.id.serial));
-        let waiting = Some(self.connect_wait(&connect).first(Arc::clone(&in_line)).boxed());
+        let login_line = self.arrival.login_line.take();
+        let waiting = Some(self.connect_wait(&connect).first(login_line, Arc::clone(&in_line)).boxed());
         self.connecting = Some(Box::new(PendingConnect { connect, in_line: Some(in_line), waiting }));
         Input::ConnectDeferred
     }
@@ -84,7 +89,6 @@ impl Task {
             client_id: connect.client_id.clone(),
             clean_start: connect.clean_start,
             will_bytes: connect.will.as_ref().map_or(0, |will| will.message.payload.len()),
-            has_left: self.connection.has_left(),
             first_owner: self.context.replica.owner_of(&connect.client_id),
         }
     }
@@ -119,8 +123,16 @@ impl Task {
         {
             return self.give_up_session();
         }
+        let is_crowded = connecting.in_line.as_ref().is_some_and(|in_line| in_line.length() > LONG_LINE);
+        self.connection.set_facts(self.context.facts());
+        let skips_session =
+            is_crowded && self.connection.needs_no_session(&connecting.connect, &self.incoming.buffer);
+        self.follow(before);
+        if skips_session {
+            return self.give_up_session();
+        }
         self.input(Input::ConnectProposed);
-        self.propose_connect(before, &mut permit);
+        self.propose_connect(&mut permit);
     }
 
     /// If another connection took the session just after the wait, waits again and returns `true`. The state machine would reject a CONNECT
@@ -137,25 +149,31 @@ impl Task {
         true
     }
 
-    fn propose_connect(&mut self, before: Option<RecentConnection>, permit: &mut ProposalPermit) {
+    /// Makes this the latest connection of its client id on this node. The one `before` must not make its CONNECT stale.
+    fn follow(&mut self, before: Option<RecentConnection>) {
         let Some(connecting) = &mut self.connecting else { return };
         if let Some(origin) = self.context.origin() {
             self.id = ConnectionId { node: origin.node, boot: origin.boot, serial: self.id.serial };
             self.connection.set_id(self.id);
         }
-        let PendingConnect { connect, in_line, .. } = &mut **connecting;
+        let connect = &mut connecting.connect;
         connect.connection = self.id;
         if let Some(seen) = before.filter(|seen| seen.serial < self.id.serial) {
             connect.read_at = connect.read_at.max(seen.finish.connected_at());
+            self.mailbox.finish.connected(seen.finish.connected_at());
         }
+        let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
+        self.context.recent.note(connect.client_id.as_bytes(), seen);
+    }
+
+    fn propose_connect(&mut self, permit: &mut ProposalPermit) {
+        let Some(PendingConnect { connect, in_line, .. }) = self.connecting.as_deref_mut() else { return };
         let command = ConnectionCommand::Connect(connect.clone());
         // A takeover publishes the old connection's will. Estimate that cost from this CONNECT's will topic, which is most likely the same.
         let will =
             self.will_topic.as_ref().filter(|_| self.context.replica.owner_of(&connect.client_id).is_some());
         self.context.traces.tell(self.connection.client_id(), || packet_text::of_command(&command));
         self.context.replica.propose_as(Urgency::Urgent, permit, &command, will);
-        let seen = RecentConnection { serial: self.id.serial, finish: Arc::clone(&self.mailbox.finish) };
-        self.context.recent.note(connect.client_id.as_bytes(), seen);
         *in_line = None;
     }
 

@@ -64,7 +64,7 @@ impl Task {
             }
         }
         // The next connection of this client must not wait for the last bytes of this one.
-        self.connecting = None;
+        (self.connecting, self.arrival.login_line) = (None, None);
         self.connection.discard_early_messages(&mut self.incoming.buffer, &mut self.outputs);
         self.carry_out(None);
         if self.connection.is_over() {

@@ -1,7 +1,10 @@
 //! A program connects, publishes and closes for each reading, with one client id, and never waits for CONNACK.
 
 use anyhow::{Result, ensure};
-use quartet_node_sim::stage::{Stage, on_stage};
+use quartet_node_sim::faults::{Fault, both_ways};
+use quartet_node_sim::stage::{Stage, machine, on_stage};
+use quartet_node_sim::world::network::Line;
+use quartet_node_sim::world::now;
 use quartet_tests::{Client, Connect, Version, frame};
 use tokio::time::sleep;
 
@@ -79,6 +82,25 @@ fn stale_connection_takes_no_session_and_what_it_loses_is_counted() {
             client.publish("other", "", 1, 1).await?;
         }
         ensure!(cluster.metric(frozen, DROPPED) == 1);
+        Ok(())
+    })
+}
+
+#[test]
+fn burst_that_is_faster_than_the_log_arrives_whole_and_in_order() {
+    on_stage(1, "", async |cluster| -> Result<()> {
+        let [leader, node, _] = cluster.roles();
+        let mut reader = reader(cluster, leader).await?;
+        cluster
+            .cluster()
+            .inject(Fault::Lines(both_ways(&[machine(leader)], &[machine(node)]), Line::delayed(20)));
+        let begun = now();
+        for reading in 0..1000 {
+            run(cluster, node, &Connect::clean(Version::V311, "meter"), reading).await?;
+            sleep(SECOND / 1000).await;
+        }
+        ensure!(readings(&mut reader, 1000).await? == Vec::from_iter(0..1000));
+        ensure!(now() - begun < 5 * SECOND, "{:?}", now() - begun);
         Ok(())
     })
 }
