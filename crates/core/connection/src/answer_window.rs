@@ -27,7 +27,7 @@ use crate::MonotonicTime;
 /// The smallest limit. Less would slow a reader down far more than its results need.
 const SMALLEST: u32 = 10;
 
-/// A smaller own window is no evidence: such a client may just wait for each answer, and piles nothing up.
+/// A smaller own window is no evidence: it looks just like a client that waits for each answer, and piles nothing up.
 const SMALLEST_OWN: u32 = 2;
 
 /// A limit that has grown beyond this is removed. It is the default of `maximum_inflight`.
