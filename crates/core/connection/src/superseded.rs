@@ -103,8 +103,8 @@ impl Connection {
         }
     }
 
-    /// Reports the messages that the client has sent before CONNACK, and that are still in `buffer` at the end. A client that is still there
-    /// resends those at QoS 1 and 2. One that broke a rule, or failed to log in, has been reported for that.
+    /// Reports the messages that the client has sent before CONNACK, and that are still in `buffer` at the end. A client that is still
+    /// there resends those at QoS 1 and 2. One that broke a rule, or failed to log in, has been reported for that.
     pub fn discard_early_messages(&mut self, buffer: &mut BytesMut, outputs: &mut Vec<Output>) {
         let is_excused = matches!(
             self.disconnect_reason,

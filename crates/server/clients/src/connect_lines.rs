@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 
 use crate::signal::Signal;
 
-/// The CONNECTs that are not proposed yet, by the hash of their client id. Each belongs to a socket, so the limit of connections bounds them.
+/// The CONNECTs that are not proposed yet, by the hash of their client id. Each belongs to a socket, so the limit of connections bounds
+/// them.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectLines {
     hasher: RandomState,

@@ -10,8 +10,8 @@
 //! In-flight windows limit messages, not bytes. So above a byte limit, a mailbox holds only the handles of QoS 1 and 2 messages. The store
 //! keeps their content until they are acknowledged, and may move it to disk.
 //!
-//! Live QoS 0 messages are *held* while the client has still to get its CONNACK, or the retained messages of a new subscription. They join the
-//! queue afterwards, in their order, and count against the same limits meanwhile.
+//! Live QoS 0 messages are *held* while the client has still to get its CONNACK, or the retained messages of a new subscription. They join
+//! the queue afterwards, in their order, and count against the same limits meanwhile.
 //!
 //! Two kinds of items are urgent, and do not wait behind the packets for a slow client: a request to close the connection, and the
 //! confirmation that one of the client's QoS 0 messages has been routed through the Raft log.

@@ -152,8 +152,8 @@ impl Config {
                 }),
             is_connects_per_second_set: section.peek::<u32>("connects_per_second").is_some(),
             connects_per_second: section.key("connects_per_second", Restart,
-                "Maximum CONNECTs per second with one client id, on average. Unless this key is set, a connection that the client ends with \
-                 DISCONNECT does not count. 0: no limit.")
+                "Maximum CONNECTs per second with one client id, on average. Unless this key is set, a connection that the client ends \
+                 with DISCONNECT does not count. 0: no limit.")
                 .or(10),
             connect_burst: section.key("connect_burst", Restart, "Largest burst of CONNECTs with one client id.").or_if(20, some_client),
             takeovers_per_second: section.key("takeovers_per_second", Restart,

@@ -1,7 +1,8 @@
 //! Tells a connection when its live QoS 0 messages must wait behind retained messages ([`ServerPacket::AwaitsRetained`]).
 //!
-//! QoS 1 and 2 wait behind a replay in the session's queue. Live QoS 0 bypasses the log, so it waits in the client's node, which limits that
-//! wait. It goes on when the replay ends (`outbound/replaying.rs`), before the queue does: QoS 1 must not overtake the QoS 0 before it.
+//! QoS 1 and 2 wait behind a replay in the session's queue. Live QoS 0 bypasses the log, so it waits in the client's node, which limits
+//! that wait. It goes on when the replay ends (`outbound/replaying.rs`), before the queue does: QoS 1 must not overtake the QoS 0 before
+//! it.
 //!
 //! A replay may itself have to wait for a queue. Live QoS 0 then waits from the start only for a new filter. Many clients subscribe again
 //! after each reconnect, and their live messages should not wait for their backlog.

@@ -60,7 +60,8 @@ impl Outbound {
         self.replay_is_due() && self.replays.iter().next().is_some_and(|(_, first)| first.reading.is_none())
     }
 
-    /// Like [`replay`](Self::replay), but ahead of the queue. That is for QoS 0, which does not wait for QoS 1 and 2 when it is live either.
+    /// Like [`replay`](Self::replay), but ahead of the queue. That is for QoS 0, which does not wait for QoS 1 and 2 when it is live
+    /// either.
     pub(crate) fn replay_at_once(&mut self, filter: TopicFilter, below: u64) {
         let replay = Replay { position: 0, below, from: Vec::new(), reading: None };
         self.replays.put(filter, replay, &mut self.faults);
