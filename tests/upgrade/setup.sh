@@ -43,7 +43,8 @@ build() {
   clone=$(git rev-parse --show-toplevel)
   source=$(mktemp -d)
   trap 'rm -rf "$source"' EXIT
-  git -C "$clone" archive "$commit" | tar -xm -C "$source"
+  # Older releases have no .gitattributes, so Git for Windows would give them CRLF.
+  git -C "$clone" -c core.autocrlf=false archive "$commit" | tar -xm -C "$source"
   local unshared='quartet|openraft'
   ! grep -qxF "$(grep '^openraft =' "$clone/Cargo.toml")" "$source/Cargo.toml" || unshared=quartet
   # Dependencies are shared only under the same profile.
