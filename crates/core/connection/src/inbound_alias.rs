@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 use core::num::NonZeroU16;
 
-use quartet_packet::Topic;
+use quartet_packet::{Publish, Topic};
 
 use crate::Error;
 
@@ -42,5 +42,10 @@ impl InboundAliases {
             }
             None => self.topics.get(place).cloned().flatten().ok_or(Error::TopicAliasUnknown(alias)),
         }
+    }
+
+    /// Records the alias of a PUBLISH that is skipped, since a later message may use it.
+    pub(crate) fn note_skipped(&mut self, publish: &Publish) {
+        drop(publish.topic_alias.map(|alias| self.resolve(publish.topic.clone(), alias)));
     }
 }

@@ -168,8 +168,7 @@ impl Connection {
         let client = self.tenant.as_mut().filter(|client| matches!(client.turn, Turn::Dropped));
         let (Some(client), Packet::Publish(publish)) = (client, packet) else { return false };
         client.turn = Turn::Unasked;
-        // A later message may use the alias that this one sets.
-        drop(publish.topic_alias.map(|alias| self.inbound_aliases.resolve(publish.topic.clone(), alias)));
+        self.inbound_aliases.note_skipped(publish);
         outputs.push(Output::Dropped(DropReason::TenantQuota));
         true
     }

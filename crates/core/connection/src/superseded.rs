@@ -88,8 +88,7 @@ impl Connection {
         }
         let Packet::Publish(publish) = packet else { return };
         if publish.qos > QoS::AtMostOnce {
-            // A later message may use the alias that this one sets.
-            drop(publish.topic_alias.map(|alias| self.inbound_aliases.resolve(publish.topic.clone(), alias)));
+            self.inbound_aliases.note_skipped(&publish);
             return outputs.extend(self.has_left().then_some(Output::Dropped(DropReason::NotConnected)));
         }
         match (self.admit_at_most_once(publish, outputs), &self.phase) {

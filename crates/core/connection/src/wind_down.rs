@@ -103,8 +103,7 @@ impl Connection {
             && publish.qos > QoS::AtMostOnce
         {
             *has_skipped = true;
-            // A later message at QoS 0 may use the alias that this one sets.
-            drop(publish.topic_alias.map(|alias| self.inbound_aliases.resolve(publish.topic.clone(), alias)));
+            self.inbound_aliases.note_skipped(publish);
             return true;
         }
         if !*has_skipped {
