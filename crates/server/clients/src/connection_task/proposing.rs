@@ -2,7 +2,6 @@
 
 use quartet_broker::ConnectionCommand;
 use quartet_connection::{Input, Output};
-use quartet_metrics::MessageDropped;
 use quartet_replica::ProposalPermit;
 
 use super::{Task, operator};
@@ -50,7 +49,7 @@ impl Task {
         }
         if let ConnectionCommand::PublishSuperseded(publish) = &command {
             if !self.may_publish(&publish.message) {
-                return self.context.metrics.dropped(MessageDropped::NotAuthorized);
+                return;
             }
             self.count_topic(&publish.message);
         }

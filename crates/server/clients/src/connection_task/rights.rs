@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use super::Task;
 use crate::disconnects::{RefusalDetail, RefusedRequest};
 use crate::trace::packet_text;
-use quartet_metrics::DeniedAction;
+use quartet_metrics::{DeniedAction, MessageDropped};
 
 /// What a connection needs for ACL checks: this node's current copy of the ACL, and the client's identity.
 pub(super) struct Rights {
@@ -122,7 +122,7 @@ impl Task {
         self.rights.client.groups = None;
     }
 
-    /// Whether the ACL allows this QoS 0 message, which bypasses the Raft log. A denial is counted and logged.
+    /// Whether the ACL allows this QoS 0 message, which gets no answer. A denied one is logged, and counted as dropped.
     pub(super) fn may_publish(&mut self, message: &Message) -> bool {
         let may = self.rights.may_publish(&self.context.replica, &message.topic);
         if !may {
@@ -130,6 +130,7 @@ impl Task {
             self.context.metrics.denied(DeniedAction::Publish, 1);
             let refused = RefusedRequest::Message(ReasonCode::NotAuthorized);
             self.report_refused(refused, Some(message.topic.as_str()));
+            self.context.metrics.dropped(MessageDropped::NotAuthorized);
         }
         may
     }

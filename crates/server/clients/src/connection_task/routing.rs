@@ -1,7 +1,6 @@
 //! Chooses the way of a client's QoS 0 messages, and keeps them in order across both ways.
 
 use quartet_broker::{ConnectionCommand, Message, SessionSlot};
-use quartet_metrics::MessageDropped;
 use quartet_replica::ProposalPermit;
 
 use super::Task;
@@ -17,7 +16,7 @@ impl Task {
     ) {
         self.trace(|| packet_text::of_qos0(&message));
         if !self.may_publish(&message) {
-            return self.context.metrics.dropped(MessageDropped::NotAuthorized);
+            return;
         }
         // A message with RETAIN gets here only while disk space is low. Keep the flag only if the topic has a retained value, which would
         // otherwise become stale.
