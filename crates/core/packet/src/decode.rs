@@ -262,9 +262,11 @@ fn publish_flags(flags: u8, version: Option<Version>) -> Result<(), PacketProble
     }
 }
 
-/// Returns the Remaining Length and the number of bytes that encode it, or `None` if it is incomplete. Fails if it needs more than four
-/// bytes or is not in its shortest form `[MQTT-1.5.5-1]`.
-fn read_remaining_length(buffer: &[u8]) -> Result<Option<(usize, usize)>, PacketProblem> {
+/// Returns the Remaining Length of the packet in `buffer` and the number of bytes that encode it, or `None` if it is incomplete.
+///
+/// # Errors
+/// It needs more than four bytes, or is not in its shortest form `[MQTT-1.5.5-1]`.
+pub fn read_remaining_length(buffer: &[u8]) -> Result<Option<(usize, usize)>, PacketProblem> {
     const FIELD: &str = "remaining length";
     let mut value = 0_usize;
     let mut digits = 0;

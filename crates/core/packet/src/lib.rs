@@ -66,7 +66,7 @@ pub use acknowledgement::{PubAck, PubComp, PubRec, PubRel};
 pub use auth::Auth;
 pub use connack::ConnAck;
 pub use connect::Connect;
-pub use decode::{Decoder, DecoderRole, MAX_CONNECT_SIZE, announced_size};
+pub use decode::{Decoder, DecoderRole, MAX_CONNECT_SIZE, announced_size, read_remaining_length};
 pub use decode_error::DecodeError;
 pub use disconnect::Disconnect;
 pub use encode::{EncodeError, MAX_PACKET_SIZE, encode, encode_publish, encode_within, encoded_len};

@@ -3,7 +3,6 @@
 use quartet_packet::{TopicFilter, Utf8String};
 
 use crate::broker::Broker;
-use crate::receivers::ledger::limits::QueueLoad;
 use crate::values::receiver::QueueName;
 
 /// A session that is offline, or a shared subscription whose consumers all are.
@@ -39,12 +38,10 @@ impl Broker {
 
     fn absence(&self, name: QueueName, client_id: &Utf8String) -> Absence {
         let ledger = self.ledger();
-        let size = ledger.size(name);
-        let average = u32::try_from(size.bytes / size.messages.max(1)).unwrap_or(u32::MAX);
         Absence {
             client_id: client_id.clone(),
             shared_percent: ledger.percent_of_shared_limits(name),
-            is_full: ledger.excess(name, QueueLoad::new(1, average), 0).is_some(),
+            is_full: ledger.is_full(name),
         }
     }
 }

@@ -7,7 +7,7 @@ use quartet_egress::websocket::WebSocket;
 use quartet_link::error::ForbiddenMessage;
 use quartet_packet::{
     DecodeError, Decoder, DecoderRole, MAX_LEVELS, Packet, PacketId, PacketProblem, PacketType, PubAck,
-    PubRec, Publish, QoS, ReasonCode, Topic, Version, encode,
+    PubRec, Publish, QoS, ReasonCode, Topic, Version, encode, read_remaining_length,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::either::Either;
@@ -134,13 +134,12 @@ impl<'a> PublishHead<'a> {
     /// `None` until these fields have arrived, and for other packets.
     fn of(packet: &'a [u8]) -> Option<Self> {
         let (flags, rest) = packet.split_first().filter(|(first, _)| **first >> 4 == 3)?;
-        let (digits, rest) = rest.split_at(rest.iter().take(4).position(|digit| *digit < 0x80)? + 1);
-        let remaining = digits.iter().rev().fold(0, |sum, digit| sum << 7 | usize::from(digit & 0x7f));
-        let (length, rest) = rest.split_first_chunk()?;
+        let (remaining, digits) = read_remaining_length(packet).ok()??;
+        let (length, rest) = rest.get(digits..)?.split_first_chunk()?;
         let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
         let is_qos0 = (flags >> 1) & 3 == 0;
         let packet_id = if is_qos0 { None } else { PacketId::new(u16::from_be_bytes(*rest.first_chunk()?)) };
-        Some(Self { flags: *flags, size: 1 + digits.len() + remaining, topic, packet_id })
+        Some(Self { flags: *flags, size: 1 + digits + remaining, topic, packet_id })
     }
 
     fn has_too_many_levels(&self) -> bool {

@@ -65,23 +65,25 @@ impl Viewer {
 
     /// Removes the errors of links if any payload is hidden from the operator. An error may quote a payload, and does not name its topic.
     pub(super) fn hide_errors(&self, links: &mut [Link]) {
-        let definitions = Vec::from_iter(links.iter().map(|link| link.definition.clone()));
-        let mut errors = links
-            .iter_mut()
-            .flat_map(|Link { last_error, side_queues, .. }| {
-                side_queues.iter_mut().map(|side| &mut side.last_error).chain([last_error]).flatten()
-            })
-            .peekable();
-        if errors.peek().is_none() || self.login.is_none() || !self.heeds_denials() {
+        let has_error = |link: &Link| {
+            link.last_error.is_some() || link.side_queues.iter().any(|side| side.last_error.is_some())
+        };
+        if !links.iter().any(has_error) || self.login.is_none() || !self.heeds_denials() {
             return;
         }
         let list = self.replica.access().borrow().list.clone();
         let denies = |rule: &Rule| !rule.allows() && self.is_denied(&example_of(&rule.filter));
         if self.hides_payload(ANY_TOPIC)
             || list.rules().iter().any(denies)
-            || definitions.iter().any(|definition| self.hides_source(definition))
+            || links.iter().any(|link| self.hides_source(&link.definition))
         {
-            errors.for_each(|error| HIDDEN.clone_into(error));
+            for Link { last_error, side_queues, .. } in links {
+                for error in
+                    side_queues.iter_mut().map(|side| &mut side.last_error).chain([last_error]).flatten()
+                {
+                    HIDDEN.clone_into(error);
+                }
+            }
         }
     }
 

@@ -20,6 +20,9 @@ const ALARM_AHEAD: Duration = Duration::from_hours(1);
 /// The limits of users and tenants have no forecast, so this share of one stands for the last hour.
 const ALARM_PERCENT: u64 = 80;
 
+/// From this share of such a limit on, there is a notice, and the queue's own forecast is left out as too late.
+const NOTICE_PERCENT: u64 = 50;
+
 /// A longer client id is not repeated in the command.
 const LONGEST_ID: usize = 100;
 
@@ -35,7 +38,10 @@ pub(super) fn of(handle: &Handle, backlog: &Backlog) -> [Vec<Alarm>; 2] {
             absence.is_full || absence.shared_percent >= ALARM_PERCENT || is_full_within(queue, ALARM_AHEAD);
         if is_urgent && handle.replica.read(|broker| broker.settings().is_strict()) {
             alarms.push(alarm(queue, &absence));
-        } else if is_urgent || absence.shared_percent >= 50 || is_filling(queue, backlog.budget_bytes) {
+        } else if is_urgent
+            || absence.shared_percent >= NOTICE_PERCENT
+            || is_filling(queue, backlog.budget_bytes)
+        {
             notices.push(alarm(queue, &absence));
         }
     }
@@ -65,7 +71,7 @@ fn is_full_within(queue: &LongQueue, time: Duration) -> bool {
 fn alarm(queue: &LongQueue, absence: &Absence) -> Alarm {
     let when = match if absence.is_full { Some(0) } else { queue.lasts_milliseconds } {
         Some(0) => "its queue is full, so its publishers are refused or held".to_owned(),
-        Some(left) if absence.shared_percent < 50 => {
+        Some(left) if absence.shared_percent < NOTICE_PERCENT => {
             format!("in {} at the present rate, its publishers are refused or held", words::span(left))
         }
         Some(_) | None => "when its queue is full, its publishers are refused or held".to_owned(),

@@ -94,11 +94,8 @@ impl Connection {
         let sort = async {
             let mut first = [0];
             socket.set_nodelay(true)?;
+            skip_proxy_header(&mut socket).await?;
             socket.peek(&mut first).await?;
-            if proxy_header::BINARY_PREFIX.starts_with(&first) {
-                skip_proxy_header(&mut socket).await?;
-                socket.peek(&mut first).await?;
-            }
             if !matches!(first, [TLS_HANDSHAKE | POST]) {
                 return self.serve(socket, false).await;
             }

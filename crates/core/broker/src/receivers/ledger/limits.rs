@@ -230,6 +230,13 @@ impl Ledger<'_> {
         own.or_else(|| self.over_quota_or_budget(self.tenant_of(name), load, size.weight() / LEFT_FOR_OTHERS))
     }
 
+    /// Whether any limit keeps out another message of the receiver's average size.
+    pub(crate) fn is_full(&self, name: QueueName) -> bool {
+        let size = self.size(name);
+        let average = u32::try_from(size.bytes / size.messages.max(1)).unwrap_or(u32::MAX);
+        self.excess(name, QueueLoad::new(1, average), 0).is_some()
+    }
+
     /// Like [`excess`](Self::excess), for a stream that holds its publishers. One with a `maximum` must be able to reach it, because only
     /// there does it delete its oldest messages. So it leaves no room for others.
     fn excess_of_stream(&self, name: QueueName, load: QueueLoad, maximum: u64) -> Option<Excess> {

@@ -127,17 +127,14 @@ impl Ledger<'_> {
     /// Finds a full receiver that belongs to no tenant and rejects publishers. One tenant may have filled it and so blocked all others.
     #[must_use]
     pub fn full_receiver_without_tenant(&self) -> Option<Receiver> {
-        let is_full = |name: &QueueName| {
-            let size = self.size(*name);
-            let average_message =
-                QueueLoad::new(1, (size.bytes / size.messages.max(1)).try_into().unwrap_or(u32::MAX));
+        let refuses = |name: &QueueName| {
             self.tenant_of(*name).is_none()
                 && self.kind(*name) != ReceiverKind::SideQueue
                 && matches!(self.limits(*name).when_full, WhenQueueFull::Keep | WhenQueueFull::Refuse)
-                && self.excess(*name, average_message, 0).is_some()
+                && self.is_full(*name)
         };
         let links = self.receivers.links.values().copied().map(QueueName::Session);
-        match links.chain(self.longest().take(MAX_CANDIDATES)).find(is_full)? {
+        match links.chain(self.longest().take(MAX_CANDIDATES)).find(refuses)? {
             QueueName::Session(slot) => Some(self.receivers.sessions.get(slot)?.receiver()),
             QueueName::Group(id) => Some(Receiver {
                 kind: ReceiverKind::SharedGroup,
