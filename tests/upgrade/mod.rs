@@ -13,6 +13,7 @@
 mod collectors;
 mod faults_of_0_4;
 mod handshakes;
+mod heavy_load;
 mod keys;
 mod packets;
 mod queues;

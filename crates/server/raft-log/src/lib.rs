@@ -54,6 +54,7 @@ mod tail;
 mod test_switch;
 mod torn_manifest;
 mod type_config;
+mod write_load;
 mod writer;
 
 pub use batch::Batch;

@@ -1,7 +1,7 @@
 //! The payloads of large entries, in files beside RocksDB.
 //!
 //! RocksDB copies a value three times and writes it two or three times. So a large payload is appended to a file, and its entry in RocksDB
-//! has only its [place](PayloadPlace).
+//! has only its [place](PayloadPlace). That costs a second sync, so what counts as large depends on the load (`write_load.rs`).
 //!
 //! ```text
 //!   append to the file ─► sync it ─► RocksDB: the entry, and the file's key ─► callbacks

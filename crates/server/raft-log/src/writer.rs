@@ -42,10 +42,15 @@ use crate::quiet::{QUIET_BYTES, QuietPeriods};
 use crate::shared::Shared;
 use crate::slow_syncs::{SlowSyncReport, SlowSyncs};
 use crate::type_config::{Entry, EntryPayload, LogId};
+use crate::write_load::WriteLoad;
 
 /// A payload of at least this many bytes is stored in a file outside RocksDB. That costs a second sync, but saves more in copies and
 /// writes.
 const LARGE: usize = 256 << 10;
+
+/// The same limit under a heavy load, when the second sync is worth the bytes that it saves. A smaller payload would save less than the
+/// page that this sync writes.
+const LARGE_UNDER_LOAD: usize = 8 << 10;
 
 /// Bytes that a write batch needs beside the entries of a request. A batch that has to grow copies its entries again.
 const KEYS_AND_MARKS: usize = 512;
@@ -64,6 +69,7 @@ pub(crate) struct Writer {
     sync_delay: Option<fn() -> Duration>,
     slow: SlowSyncs,
     quiet: QuietPeriods,
+    load: WriteLoad,
     scratch: Vec<u8>,
 }
 
@@ -106,6 +112,7 @@ impl Writer {
             sync_delay: config.sync_delay,
             slow: SlowSyncs::default(),
             quiet: QuietPeriods::new(Instant::now()),
+            load: WriteLoad::new(Instant::now()),
             scratch: Vec::new(),
         }
     }
@@ -139,6 +146,7 @@ impl Writer {
             size += next.size();
             group.push(next);
         }
+        self.load.add(Instant::now(), size);
         let purged = self.purged;
         let outcome = match self.shared.failure() {
             Some(error) => Err(error),
@@ -193,13 +201,16 @@ impl Writer {
         explain(self.shared.database.dir(), "writing the log", error)
     }
 
+    fn belongs_in_a_file(&self, payload_bytes: usize) -> bool {
+        let limit = if self.load.is_heavy() { LARGE_UNDER_LOAD } else { LARGE };
+        payload_bytes >= limit && self.shared.uses_payload_files.load(Ordering::Relaxed)
+    }
+
     fn add_entry(&mut self, batch: &mut WriteBatch, entry: &Entry) -> io::Result<()> {
         let (database, index) = (&self.shared.database, entry.log_id.index);
         self.scratch.clear();
         match &entry.payload {
-            EntryPayload::Normal(large)
-                if large.len() >= LARGE && self.shared.uses_payload_files.load(Ordering::Relaxed) =>
-            {
+            EntryPayload::Normal(large) if self.belongs_in_a_file(large.len()) => {
                 let place = self.payloads.append(database, batch, index, &large.0)?;
                 encode_entry_in_file(&entry.log_id, place, &mut self.scratch);
             }

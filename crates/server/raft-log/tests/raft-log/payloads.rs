@@ -108,3 +108,18 @@ async fn error_names_the_damaged_or_missing_payload_file() {
         opened.take(100_000).find(|error| !matches!(error, Some(Error::Locked { .. }))).flatten().unwrap();
     assert!(matches!(&error, Error::Damaged { why, .. } if why == "payloads/1 is missing"), "{error}");
 }
+
+#[tokio::test]
+async fn medium_entries_go_into_files_only_under_a_heavy_load() {
+    const MEDIUM: usize = 16 << 10;
+    let dir = directory();
+    let mut log = with_files(dir.path());
+    append_and_wait(&mut log, entries(1, 0..10, MEDIUM)).await;
+    assert!(files(dir.path()).is_empty(), "a second sync would delay them for nothing");
+    let heavy = [entries(1, 10..400, MEDIUM), entries(1, 400..410, 40)].concat();
+    append_and_wait(&mut log, heavy.clone()).await;
+    let in_files = fs::metadata(dir.path().join("payloads/1")).unwrap().len();
+    assert_eq!(in_files, 390 * MEDIUM as u64);
+    drop(log);
+    assert_eq!(read_all(&mut with_files(dir.path())).await, [entries(1, 0..10, MEDIUM), heavy].concat());
+}
