@@ -65,6 +65,7 @@ pub use leader::upgrade::next_cluster_version;
 pub use leader::voters::{HandOverReason, LeadRank};
 pub use member::Member;
 pub use moment::{IDLE_TICK, Moment};
+pub use outbox::outgoing::OutgoingCommand;
 pub use outbox::pickup::Pickup;
 pub use outbox::turns::WIDE;
 pub use outbox::{Outbox, Parcel, Pushed, WindowCost};

@@ -1,5 +1,6 @@
 //! The outbox encodes the commands of local connections, and collects them in *parcels* (batches) until the member takes them.
 
+pub(crate) mod outgoing;
 pub(crate) mod pickup;
 #[cfg(test)]
 mod tests;
@@ -12,8 +13,8 @@ use core::ops::AddAssign;
 
 use bytes::BytesMut;
 use quartet_broker::{ConnectionCommand, Mutants, Origin, mutant};
-use quartet_codec::batch::put_numbered_command;
 
+use crate::outbox::outgoing::{LARGE_BYTES, OutgoingCommand};
 use crate::outbox::turns::{FairQueue, HeldCommand, WIDE};
 use crate::{Moment, Urgency};
 
@@ -80,6 +81,7 @@ pub struct Parcel {
     pub(crate) urgency: Urgency,
     /// When the batch's first command arrived, for the latency metric.
     pub(crate) since: Moment,
+    pub(crate) has_large_command: bool,
 }
 
 /// Encodes and batches the commands of local connections before they are proposed. Its size is bounded because a connection must reserve
@@ -121,19 +123,21 @@ impl Outbox {
     /// capacity that the caller has reserved for it.
     pub fn push(
         &mut self,
-        command: &ConnectionCommand,
+        outgoing: OutgoingCommand<'_>,
         receivers: u64,
         urgency: Urgency,
         now: impl Fn() -> Moment,
         pay: impl FnOnce(usize) -> WindowCost,
     ) -> Pushed {
-        let connection = command.connection();
+        let connection = outgoing.command.connection();
         if self.live != Some(connection.origin()) {
             return Pushed::Dropped;
         }
         let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
-        let (steps, receivers) = (steps(command) + counted, if receivers < WIDE { 0 } else { receivers });
-        let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(put_numbered_command(command, out)) };
+        let (steps, receivers) =
+            (steps(outgoing.command) + counted, if receivers < WIDE { 0 } else { receivers });
+        let is_large = outgoing.is_large();
+        let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(outgoing.append_to(out)) };
         if let Some(paused) = self.paused.get_mut(&connection.serial) {
             let mut bytes = BytesMut::new();
             let cost = encode(&mut bytes);
@@ -144,7 +148,7 @@ impl Outbox {
         if self.turns.try_bypass(connection.serial, receivers)
             || receivers == 0 && mutant!(self.mutants, TurnOvertaken)
         {
-            pack(&mut self.parcels, connection.origin(), steps, urgency, now, encode);
+            pack(&mut self.parcels, connection.origin(), steps, is_large, urgency, now, encode);
             return Pushed::Packed;
         }
         let mut bytes = BytesMut::new();
@@ -206,6 +210,7 @@ impl Outbox {
                 &mut self.parcels,
                 origin,
                 steps,
+                bytes.len() >= LARGE_BYTES,
                 // It has waited already.
                 Urgency::Urgent,
                 || now,
@@ -236,24 +241,37 @@ impl Outbox {
     }
 }
 
-/// Appends a command to the last batch, or to a new batch if the last is full. `write` encodes the command.
+/// Appends a command to the last batch, or to a new batch if the last is full. `write` encodes the command. A large command shares its
+/// batch with no other, since joining them would copy it.
 fn pack(
     parcels: &mut Vec<Parcel>,
     origin: Origin,
     steps: u64,
+    is_large: bool,
     urgency: Urgency,
     now: impl Fn() -> Moment,
     write: impl FnOnce(&mut BytesMut) -> WindowCost,
 ) {
     let fits = |last: &Parcel| {
-        last.origin == origin
+        !is_large
+            && !last.has_large_command
+            && last.origin == origin
             && last.commands.len() < MAX_PARCEL_BYTES
             && last.count < MAX_PARCEL_COMMANDS
             && last.steps + steps <= MAX_PARCEL_STEPS
     };
     if !parcels.last().is_some_and(fits) {
         let (commands, cost) = Default::default();
-        parcels.push(Parcel { origin, count: 0, commands, cost, steps: 0, urgency, since: now() });
+        parcels.push(Parcel {
+            origin,
+            count: 0,
+            commands,
+            cost,
+            steps: 0,
+            urgency,
+            since: now(),
+            has_large_command: is_large,
+        });
     }
     if let Some(parcel) = parcels.last_mut() {
         parcel.cost += write(&mut parcel.commands);

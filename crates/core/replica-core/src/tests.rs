@@ -105,10 +105,8 @@ impl Fixture {
         for _ in 0..count {
             assert_eq!(
                 Pushed::Packed,
-                self.outbox.push(&command, 0, Urgency::Urgent, Moment::default, |_| WindowCost {
-                    small: 1,
-                    large: 0,
-                    receivers: 0
+                self.outbox.push(OutgoingCommand::new(&command), 0, Urgency::Urgent, Moment::default, |_| {
+                    WindowCost { small: 1, large: 0, receivers: 0 }
                 })
             );
         }

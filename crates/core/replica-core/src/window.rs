@@ -53,7 +53,7 @@ fn last_of(EstimatedCommands { numbered, .. }: &EstimatedCommands) -> u64 {
 impl Window {
     /// Adds a batch of commands to the window, and assigns them the next sequence numbers.
     pub(crate) fn push(&mut self, now: Moment, parcel: Parcel) {
-        let Parcel { origin, count, commands, cost, steps, urgency, since } = parcel;
+        let Parcel { origin, count, commands, cost, steps, urgency, since, has_large_command: _ } = parcel;
         if self.last <= self.cursor {
             self.progressed_at = now;
         }

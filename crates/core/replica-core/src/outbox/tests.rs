@@ -1,8 +1,12 @@
 //! The order in which commands leave the outbox.
 
-use quartet_broker::{Boot, CommandNumber, ConnectionId, Disconnect, NodeId, SessionSlot};
+use quartet_broker::{
+    Boot, CommandNumber, ConnectionId, Disconnect, Message, NodeId, Publish, PublishMarks, PublishVerdict,
+    SessionSlot,
+};
 use quartet_codec::batch::NumberedCommands;
 use quartet_codec::command::decode_connection_command;
+use quartet_packet::QoS;
 
 use super::turns::MAX_IN_FLIGHT;
 use super::*;
@@ -21,7 +25,9 @@ fn filled_after_pauses(paused: &[u64], commands: &[(u64, u64)]) -> Outbox {
     for (index, (serial, receivers)) in (0..).zip(commands) {
         let connection = ConnectionId { node: LOCAL.node, boot: LOCAL.boot, serial: *serial };
         let command = ConnectionCommand::Disconnect(Disconnect::lost(connection, SessionSlot(index)));
-        outbox.push(&command, *receivers, Urgency::Urgent, Moment::default, |_| WindowCost::default());
+        outbox.push(OutgoingCommand::new(&command), *receivers, Urgency::Urgent, Moment::default, |_| {
+            WindowCost::default()
+        });
     }
     outbox
 }
@@ -94,4 +100,47 @@ fn paused_connection_keeps_its_order_and_delays_no_other() {
     assert!(outbox.delayed_bytes(1) == 0 && outbox.delayed_bytes(3) > 0);
     outbox.flush_delayed(Moment::START);
     assert_eq!(rounds(outbox), [[3, 1, 2, 0]]);
+}
+
+fn publish(payload_bytes: usize) -> ConnectionCommand {
+    ConnectionCommand::Publish(Publish {
+        connection: ConnectionId { node: LOCAL.node, boot: LOCAL.boot, serial: 1 },
+        session: SessionSlot(1),
+        packet_id: None,
+        message: Message { qos: QoS::AtMostOnce, payload: vec![7; payload_bytes].into(), ..Message::lost() },
+        verdict: PublishVerdict::Admit,
+        dup: false,
+        key: None,
+        marks: PublishMarks::default(),
+    })
+}
+
+#[test]
+fn large_command_keeps_its_place_and_is_not_copied_in_the_outbox_even_after_a_pause() {
+    for is_paused in [false, true] {
+        let mut outbox = filled_after_pauses(if is_paused { &[1] } else { &[] }, &[]);
+        let commands = [10, 20, LARGE_BYTES, 30, LARGE_BYTES, LARGE_BYTES + 1].map(publish);
+        let mut buffers = Vec::new();
+        for command in &commands {
+            let outgoing = OutgoingCommand::new(command);
+            buffers.extend(outgoing.encoded.as_ref().map(|bytes| bytes.as_ptr()));
+            outbox.push(outgoing, 0, Urgency::Urgent, Moment::default, |_| WindowCost::default());
+        }
+        outbox.resume(1, Moment::START);
+        let parcels = outbox.take();
+        assert_eq!(Vec::from_iter(parcels.iter().map(|parcel| parcel.count)), [2, 1, 1, 1, 1]);
+        assert_eq!(buffers, [1, 3, 4].map(|large| parcels[large].commands.as_ptr()));
+        let mut decoded = Vec::new();
+        for Parcel { origin, count, commands, .. } in parcels {
+            let segment =
+                NumberedCommands { origin, first: CommandNumber(1), count, commands: commands.freeze() };
+            decoded.extend(
+                segment
+                    .iter()
+                    .flatten()
+                    .filter_map(|(_, bytes)| decode_connection_command(LOCAL, bytes).ok()),
+            );
+        }
+        assert_eq!(decoded, commands);
+    }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{ConnectionCommand, Origin};
-use quartet_replica_core::{Member, Moment, Outbox, Parcel, Pickup, Pushed, Urgency, WindowCost};
+use quartet_replica_core::{
+    Member, Moment, Outbox, OutgoingCommand, Parcel, Pickup, Pushed, Urgency, WindowCost,
+};
 use tokio::sync::Notify;
 
 use super::budget::Budget;
@@ -167,8 +169,9 @@ impl Inlet {
             }
             cost
         };
+        let outgoing = OutgoingCommand::new(command);
         let mut waiting = self.waiting.lock();
-        match waiting.outbox.push(command, receivers, urgency, tick::now, pay) {
+        match waiting.outbox.push(outgoing, receivers, urgency, tick::now, pay) {
             Pushed::Packed | Pushed::Paused => {}
             Pushed::Held => self.counters.turn_waits.one(),
             Pushed::Dropped => return self.counters.proposed_for_dead_boot.one(),
