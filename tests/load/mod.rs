@@ -7,6 +7,7 @@ mod chaos;
 mod fleets;
 mod http_publishers;
 mod limits;
+mod looks;
 mod one_topic;
 mod open_files;
 mod resources;

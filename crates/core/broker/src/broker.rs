@@ -5,7 +5,7 @@ mod key_capacity;
 mod views;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
@@ -113,6 +113,7 @@ impl Broker {
                 queue_rules: QueueRules::default(),
                 queue_rules_changed: false,
                 links: BTreeMap::new(),
+                links_with_runner: BTreeSet::new(),
                 notes: LinkNotes::default(),
                 subscriptions: Subscriptions::new(seed),
             },
@@ -393,6 +394,7 @@ impl PartialEq for Broker {
             queue_rules,
             queue_rules_changed: _,
             links: _,
+            links_with_runner: _,
             notes,
             subscriptions,
         } = receivers;

@@ -86,7 +86,7 @@ impl RunningLinks {
 
     /// All links of the cluster, with the progress of those that run here.
     pub fn reports(&self, replica: &Replica) -> Vec<LinkReport> {
-        let links = replica.read(|broker| broker.inspect().links().collect::<Vec<_>>());
+        let links = replica.links();
         // The borrow must end before `time` takes the member's lock. Raft's thread holds that lock while it sets the origin.
         let own = *replica.origin().borrow();
         let now = replica.time();

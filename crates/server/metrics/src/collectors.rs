@@ -2,30 +2,48 @@
 
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
-use quartet_broker::{Broker, CollectorKind, MessageStream, Stall, Timestamp, WorkView};
+use quartet_broker::{CollectorKind, MessageStream, Stall, Timestamp, WorkView};
+use quartet_replica::Replica;
 
 use super::series::{IN_CLUSTER, Series};
 
 /// A snapshot of the streams, work queues and delayed messages in the replicated state.
 pub struct CollectorReport {
-    streams: Vec<(String, MessageStream)>,
+    streams: Vec<(String, StreamFigures)>,
     queues: Vec<(String, WorkView)>,
     delayed: usize,
     time: Timestamp,
 }
 
-impl CollectorReport {
-    /// Reads the numbers from the replicated state. Ages are computed relative to `time`.
-    pub fn of(broker: &Broker, time: Timestamp) -> Self {
-        let named = |kind| broker.receivers().collector_names(kind);
+struct StreamFigures {
+    messages: u64,
+    bytes: u64,
+    oldest: Option<Timestamp>,
+    appended: u64,
+    evicted: u64,
+}
+
+impl StreamFigures {
+    fn of(stream: &MessageStream) -> Self {
         Self {
-            streams: named(CollectorKind::Stream)
-                .filter_map(|name| Some((name.to_owned(), broker.receivers().stream(name)?.clone())))
-                .collect(),
-            queues: named(CollectorKind::Queue)
-                .filter_map(|name| Some((name.to_owned(), broker.inspect().work_view(name)?)))
-                .collect(),
-            delayed: broker.delayed().len(),
+            messages: stream.items.messages(),
+            bytes: stream.bytes(),
+            oldest: stream.first_time(),
+            appended: stream.count(1..stream.positions().end),
+            evicted: stream.evicted,
+        }
+    }
+}
+
+impl CollectorReport {
+    /// Reads the numbers from the replicated state, in short steps. Ages are computed relative to `time`.
+    pub fn of(replica: &Replica, time: Timestamp) -> Self {
+        Self {
+            streams: replica.read_each(replica.collector_names(CollectorKind::Stream), |broker, name| {
+                broker.receivers().stream(&name).map(|stream| (name, StreamFigures::of(stream)))
+            }),
+            queues: replica.work_views(replica.collector_names(CollectorKind::Queue)),
+            delayed: replica.read(|broker| broker.delayed().len()),
             time,
         }
     }
@@ -33,16 +51,10 @@ impl CollectorReport {
     pub(super) fn register(&self, registry: &mut Registry) {
         let age = |since: Option<Timestamp>| since.map_or(0, |at| self.time.0.saturating_sub(at.0) / 1000);
         let mut streams = Series { registry, label: "stream", all: &self.streams, scope: IN_CLUSTER };
-        streams.gauge("messages", "Messages that a stream keeps", |stream| stream.items.messages());
-        streams.gauge("bytes", "Bytes that a stream keeps", MessageStream::bytes);
-        streams.gauge(
-            "oldest_seconds",
-            "Age of a stream's oldest message",
-            |stream| age(stream.first_time()),
-        );
-        streams.counter("appended", "Messages appended to a stream", |stream| {
-            stream.count(1..stream.positions().end)
-        });
+        streams.gauge("messages", "Messages that a stream keeps", |stream| stream.messages);
+        streams.gauge("bytes", "Bytes that a stream keeps", |stream| stream.bytes);
+        streams.gauge("oldest_seconds", "Age of a stream's oldest message", |stream| age(stream.oldest));
+        streams.counter("appended", "Messages appended to a stream", |stream| stream.appended);
         streams.counter(
             "given_way",
             "Messages that a stream deleted early to stay within the backlog budget",

@@ -141,14 +141,13 @@ async fn watch_secrets(handle: &Handle) {
 async fn watch_queues(handle: &Handle) {
     loop {
         tick(LOOK).await;
-        let (replica, names) = (handle.replica.clone(), readings::queue_names(&handle.replica));
+        let replica = handle.replica.clone();
+        let names = replica.read(|broker| broker.inspect().work_queues_with_jobs());
         let stalls = match names.is_empty() {
             true => Vec::new(),
-            false => spawn_blocking(move || {
-                names.iter().filter_map(|name| readings::stalled(&replica, name)).collect()
-            })
-            .await
-            .unwrap_or_default(),
+            false => {
+                spawn_blocking(move || readings::stalled_queues(&replica, names)).await.unwrap_or_default()
+            }
         };
         *handle.alarms.stalls.lock() = stalls;
     }

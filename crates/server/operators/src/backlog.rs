@@ -95,8 +95,7 @@ impl BacklogHistory {
         members: &[MemberStatus],
         mut searched: Vec<QueueName>,
     ) -> Backlog {
-        let links =
-            replica.read(|broker| Vec::from_iter(broker.inspect().links().filter(|link| link.inflight > 0)));
+        let links = Vec::from_iter(replica.links().into_iter().filter(|link| link.inflight > 0));
         searched.extend(links.iter().map(|link| QueueName::Session(link.slot)));
         let (backlog, mut queues) = self.measure(replica, members, &searched);
         *self.searched.lock() = searched;
@@ -265,6 +264,12 @@ pub fn rule_name(rule: WhenQueueFull) -> &'static str {
 /// Describes a queue's owner for use in a sentence, such as `the link "db"`. The name is quoted, and cut if it is long.
 pub fn receiver(queue: &LongQueue) -> String {
     named(queue.kind(), &queue.name)
+}
+
+/// Like [`receiver`], for the owner of stored messages.
+pub(crate) fn owner_in_words(owner: &Owner) -> String {
+    let (kind, name) = key(owner);
+    named(kind, &name)
 }
 
 pub(crate) fn named(kind: ReceiverKind, name: &str) -> String {

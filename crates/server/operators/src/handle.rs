@@ -68,7 +68,7 @@ impl Handle {
             status,
             quartet_metrics::Reports {
                 links: &self.links.reports(&self.replica),
-                collectors: &self.replica.read(|broker| CollectorReport::of(broker, now)),
+                collectors: &CollectorReport::of(&self.replica, now),
                 tenants: &TenantReport::of(&self.replica, |tenant| self.context.tenant_rates.counts(tenant)),
                 backlog: &backlog,
                 files: &files,

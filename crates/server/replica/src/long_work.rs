@@ -21,6 +21,10 @@ const PAYLOAD_BYTES: u64 = 4 << 20;
 /// A task that has had the thread for this long lets the others run.
 const TURN: Duration = Duration::from_millis(5);
 
+/// How long a thread simply blocks on a lock before it hands its tasks to another thread. Most entries are applied within this time, so the
+/// wait is cheaper than the hand-over.
+pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(1);
+
 /// Subscription counts from the broker's state, used to estimate how long a command may take.
 #[derive(Clone, Copy)]
 pub(crate) struct SubscriptionCounts {

@@ -5,6 +5,7 @@ pub(crate) mod backup;
 mod lifetime;
 mod qos0;
 mod read_messages;
+mod read_state;
 mod read_status;
 mod removal;
 mod sites;
@@ -90,8 +91,7 @@ impl Replica {
         PeerService::server(&self.parts.config, Arc::clone(&self.formation))
     }
 
-    /// The runtime of Raft. The gRPC server for peers belongs here: on the runtime of the clients, many clients would delay heartbeats.
-    /// Do not run anything slow on it.
+    /// The runtime of Raft and `apply`. Its one thread limits the whole cluster, so run nothing else on it.
     #[must_use]
     pub fn runtime(&self) -> tokio::runtime::Handle {
         self.lifetime.runtime().clone()
@@ -385,23 +385,6 @@ impl Replica {
     #[must_use]
     pub fn cluster_version(&self) -> u16 {
         self.parts.view.numbers.cluster_version.load(Ordering::Relaxed)
-    }
-
-    /// Reads the state between two entries. `apply` waits for `look`, so it must be short.
-    pub async fn inspect<R: Send + 'static>(&self, look: impl FnOnce(&Broker) -> R + Send + 'static) -> R {
-        self.wait_while_crowded().await;
-        self.read(look)
-    }
-
-    /// Like [`inspect`](Self::inspect), for callers that are not `async`.
-    pub fn read<R>(&self, look: impl FnOnce(&Broker) -> R) -> R {
-        look(&self.parts.applier.lock().broker)
-    }
-
-    /// Waits while many threads are blocked on the state's lock. Call it before reading the state in code that thousands of tasks may run
-    /// at once.
-    pub async fn wait_while_crowded(&self) {
-        self.parts.applier.wait_while_crowded().await;
     }
 
     /// QoS 0 messages dropped on the way to peers.

@@ -175,8 +175,6 @@ pub struct Status {
     pub upgrade_in: Option<Duration>,
     /// The nodes that are short of disk. While there is one, commands that would make the state grow are refused.
     pub short_of_disk: Vec<NodeId>,
-    /// The digest of the state at `applied`.
-    pub digest: u64,
     /// The number of rules in the ACL; `None` without a list, when everything is allowed.
     pub access_rules: Option<usize>,
     /// The newest entry for which the nodes' state digests have been compared, and the result.

@@ -108,6 +108,14 @@ impl Stage {
         self.cluster().node(machine(node)).ask(|node| node.replica.status()).expect("a running node")
     }
 
+    /// The digest of a running node's state.
+    pub fn digest(&self, node: usize) -> u64 {
+        self.cluster()
+            .node(machine(node))
+            .ask(|node| node.replica.read(|broker| broker.digest()))
+            .expect("a running node")
+    }
+
     /// The sum of a node's samples of a metric.
     pub fn metric(&self, node: usize, name: &str) -> u64 {
         self.cluster().node(machine(node)).metric(name)

@@ -45,6 +45,7 @@ impl Broker {
             queue_rules,
             queue_rules_changed: _,
             links: _,
+            links_with_runner: _,
             notes,
             subscriptions,
         } = receivers;

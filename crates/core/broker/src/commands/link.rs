@@ -231,7 +231,7 @@ impl Broker {
             marks: Arc::default(),
         }));
         let slot = self.receivers.sessions.insert(session);
-        self.receivers.links.insert(name.detach(), slot);
+        self.receivers.add_link_name(name.detach(), slot);
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: true }));
         Some(slot)
     }
@@ -267,7 +267,7 @@ impl Broker {
     }
 
     fn remove_link(&mut self, name: &str, effects: &mut Effects) {
-        let (Some(slot), index) = (self.receivers.links.remove(name.as_bytes()), self.cluster.index) else {
+        let (Some(slot), index) = (self.receivers.remove_link_name(name), self.cluster.index) else {
             return;
         };
         self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);

@@ -3,14 +3,16 @@
 //! A work queue gives each message (a *job*) to one subscriber (a *worker*). Jobs with the same key form a *key queue*, and are processed
 //! one at a time.
 
+pub(crate) mod scan;
 pub(crate) mod warnings;
 
-use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::ControlFlow;
 
 use quartet_packet::{PacketId, TopicFilter, Utf8String};
 
-use crate::inspect::work_queues::warnings::QueueWarning;
+use crate::inspect::work_queues::scan::WorkScan;
 use crate::receivers::collectors::CollectorKind;
 use crate::receivers::disk_reads::refills::RefillRequest;
 use crate::receivers::inspector::Inspector;
@@ -28,10 +30,6 @@ use crate::values::undelivered::Undelivered;
 
 /// The maximum number of workers that a `WorkView` lists.
 const MAX_LISTED_WORKERS: usize = 100;
-
-/// A worker may forget a job when it reconnects, and a work queue without a timeout would wait for it forever. Such a job is reported as
-/// stalled after this many seconds.
-const FORGOTTEN_AFTER_SECONDS: u32 = 300;
 
 /// The status of a work queue and its workers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,8 +64,6 @@ pub struct WorkView {
     pub workers: Vec<(Utf8String, u64, u64)>,
     /// Why the work queue makes no progress. `None` if it is not stalled.
     pub stall: Option<Stall>,
-    /// Likely mistakes in the queue's rules or in its workers' subscriptions.
-    pub warnings: Vec<QueueWarning>,
 }
 
 /// The status of the first unfinished job with one ordering key. Later jobs with the same key wait for it.
@@ -97,12 +93,36 @@ pub enum Stall {
 }
 
 impl Inspector<'_> {
-    /// The status of the named work queue, if it exists. This scans all of the queue's keys and workers.
+    /// The names of the work queues that have unfinished jobs, in no particular order. No other can be stalled.
+    #[must_use]
+    pub fn work_queues_with_jobs(self) -> Vec<String> {
+        let mut names = Vec::new();
+        for (slot, queue) in self.receivers.collectors.queues() {
+            if queue.jobs() > 0
+                || self.receivers.sessions.get(slot).is_some_and(|new_jobs| new_jobs.waiting() > 0)
+            {
+                names.push(String::from(&*queue.name));
+            }
+        }
+        names
+    }
+
+    /// The status of the named work queue, if it exists. This scans all of the queue's keys at once; a running node takes the steps of a
+    /// [`WorkScan`] instead.
     #[must_use]
     pub fn work_view(self, name: &str) -> Option<WorkView> {
-        let (queue, link) = (self.receivers.work_queue(name)?, self.link(&CollectorKind::Queue.link(name))?);
-        let (workers, key_queues) =
-            (self.receivers.workers(self.cluster, self.rights, queue), || queue.key_queues.values());
+        let mut scan = WorkScan::default();
+        loop {
+            if let ControlFlow::Break(view) = scan.step(self, name) {
+                return view;
+            }
+        }
+    }
+
+    /// Adds to what a scan has found in the keys of `queue` all that takes no scan.
+    fn view_after(self, scan: &WorkScan, queue: &WorkQueue) -> Option<WorkView> {
+        let link = self.link(&CollectorKind::Queue.link(&queue.name))?;
+        let workers = self.receivers.workers(self.cluster, self.rights, queue);
         let named = workers.iter().take(MAX_LISTED_WORKERS).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
             Some((
@@ -112,22 +132,17 @@ impl Inspector<'_> {
             ))
         });
         let undelivered = self.receivers.sessions.get(link.slot)?.undelivered.as_deref();
-        let oldest = key_queues()
-            .filter_map(|key_queue| Some(key_queue.jobs.front()?.link_time))
-            .chain(self.oldest_of_link(&link))
-            .min();
+        let oldest = scan.oldest.into_iter().chain(self.oldest_of_link(&link)).min();
         Some(WorkView {
             rules: queue.rules.clone(),
             former_filters: queue.former_filters.clone(),
             progress: queue.progress,
             waiting: link.queued + queue.jobs(),
             open: queue.open(),
-            paused: length(
-                key_queues().filter(|key_queue| matches!(key_queue.stage, Stage::Paused(_))).count(),
-            ),
+            paused: scan.paused,
             oldest,
-            stall: self
-                .stalled_job(queue)
+            stall: scan
+                .stall(self, queue)
                 .or((workers.is_empty() && self.is_overdue(queue, oldest)).then_some(Stall::NoWorker)),
             dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter)) + queue.ever_kept(),
             kept: queue.kept(),
@@ -136,51 +151,11 @@ impl Inspector<'_> {
             expired: link.expired,
             worker_count: length(workers.len()),
             workers: named.collect(),
-            warnings: self.receivers.warnings(queue, link.queued + queue.jobs()),
         })
     }
 
     fn is_overdue(self, queue: &WorkQueue, since: Option<Timestamp>) -> bool {
         since.and_then(|since| queue.rules.deadline(since)).is_some_and(|at| at <= self.cluster.time)
-    }
-
-    fn stalled_job(self, queue: &WorkQueue) -> Option<Stall> {
-        // A connected worker may have been sent several jobs. Only the earliest can count as overdue, because the others are just waiting
-        // their turn.
-        let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
-        for key_queue in queue.key_queues.values() {
-            match key_queue.stage {
-                Stage::Open(open) => {
-                    let session = self.receivers.sessions.get(open.worker)?;
-                    let sent = session.outbound.sequence_of(open.packet_id);
-                    // A worker may forget a job when it reconnects. Without a timeout, that job would stay open for ever.
-                    let is_forgotten = open.is_resumed
-                        && open.deadline.is_none()
-                        && key_queue.handling.since.is_none_or(|since| {
-                            since.plus_seconds(FORGOTTEN_AFTER_SECONDS) <= self.cluster.time
-                        });
-                    if self.cluster.live(session).is_none() || is_forgotten {
-                        stalled.push(key_queue);
-                    } else if open.is_resumed {
-                        continue;
-                    } else if firsts.get(&open.worker).is_none_or(|(first, _)| sent < *first) {
-                        firsts.insert(open.worker, (sent, key_queue));
-                    }
-                }
-                Stage::Paused(_) | Stage::Withheld(_) if self.is_overdue(queue, key_queue.handling.since) => {
-                    stalled.push(key_queue)
-                }
-                Stage::Ready | Stage::Paused(_) | Stage::Withheld(_) | Stage::Dead(_) => {}
-            }
-        }
-        stalled.extend(
-            firsts
-                .into_values()
-                .map(|(_, key_queue)| key_queue)
-                .filter(|key_queue| self.is_overdue(queue, key_queue.handling.since)),
-        );
-        let oldest = stalled.iter().min_by_key(|key_queue| key_queue.jobs.front().map(|job| job.handle))?;
-        Some(Stall::Job(self.job_view(oldest)?, length(stalled.len())))
     }
 
     fn job_view(self, key_queue: &KeyQueue) -> Option<JobView> {
@@ -197,18 +172,6 @@ impl Inspector<'_> {
             holder: holder.map(|session| (session.client_id.clone(), self.cluster.live(session).is_some())),
             later_jobs: key_queue.in_memory().plus(key_queue.on_disk()).messages - 1,
         })
-    }
-
-    /// Lists the first unfinished job of each ordering key in the named work queue, if `wanted` accepts its message number. Returns at most
-    /// `limit` jobs, oldest first.
-    pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, limit: usize) -> Vec<JobView> {
-        let key_queues =
-            self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.key_queues.values());
-        let numbered =
-            key_queues.filter_map(|key_queue| Some((key_queue.jobs.front()?.handle.number(), key_queue)));
-        let mut numbered = Vec::from_iter(numbered.filter(|(number, _)| wanted(*number)));
-        numbered.sort_unstable_by_key(|(number, _)| *number);
-        numbered.into_iter().take(limit).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
     }
 
     /// Returns the disk read for one page of a work queue's failed jobs, or of the jobs that a reconnected worker may not have processed.

@@ -7,7 +7,7 @@
 pub(crate) mod collector_filters;
 mod side_queues;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use quartet_packet::{PacketId, Utf8String};
 
@@ -50,6 +50,8 @@ pub struct Receivers {
     pub(crate) queue_rules_changed: bool,
     /// The session slot of each link, stream and work queue, by name. Derived from the sessions.
     pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
+    /// Those names in `links` that are links to other systems. They are few, and may stand among thousands of work queues.
+    pub(crate) links_with_runner: BTreeSet<Utf8String>,
     pub(crate) notes: LinkNotes,
     /// The index that finds the subscribers of a topic. Derived from the sessions' filters.
     pub(crate) subscriptions: Subscriptions,
@@ -129,13 +131,26 @@ impl Receivers {
     /// The number of links (bridges to other systems). Streams and work queues are not counted.
     #[must_use]
     pub fn link_count(&self) -> usize {
-        self.link_names().count()
+        self.links_with_runner.len()
     }
 
-    pub(crate) fn link_names(&self) -> impl Iterator<Item = &str> {
-        self.linked()
-            .filter(|(_, session)| session.kind().has_runner())
-            .map(|(_, session)| session.name().as_str())
+    /// Enters the session of a link, stream or work queue under its stored name.
+    pub(crate) fn add_link_name(&mut self, name: Utf8String, slot: SessionSlot) {
+        if Receiver::of_link(name.as_str()).kind.has_runner() {
+            self.links_with_runner.insert(name.clone());
+        }
+        self.links.insert(name, slot);
+    }
+
+    /// Takes a stored name out again, and returns its session.
+    pub(crate) fn remove_link_name(&mut self, name: &str) -> Option<SessionSlot> {
+        self.links_with_runner.remove(name.as_bytes());
+        self.links.remove(name.as_bytes())
+    }
+
+    /// The names of the links, in ascending order.
+    pub fn link_names(&self) -> impl Iterator<Item = &str> {
+        self.links_with_runner.iter().map(Utf8String::as_str)
     }
 
     /// The internal sessions of the receivers that operators have added, such as links, streams and work queues, ordered by name.
@@ -200,9 +215,18 @@ impl Receivers {
 
     /// The names of all streams or of all work queues, in ascending order.
     pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
-        self.linked()
-            .filter(move |(_, session)| session.kind() == kind.receiver())
-            .map(|(_, session)| session.name().as_str())
+        let suffix = kind.receiver().suffix();
+        self.links.keys().filter_map(move |name| name.as_str().strip_suffix(suffix))
+    }
+
+    /// All streams, in no particular order.
+    pub fn streams(&self) -> impl Iterator<Item = &MessageStream> {
+        self.collectors.streams().map(|(_, stream)| stream)
+    }
+
+    /// All work queues, in no particular order.
+    pub fn work_queues(&self) -> impl Iterator<Item = &WorkQueue> {
+        self.collectors.queues().map(|(_, queue)| queue)
     }
 
     /// The stream or work queue with this name, if it exists.

@@ -354,7 +354,11 @@ impl BrokerBuilder {
         session.outbound.set_unfreed_ids(unfreed_ids);
         if let Some(link) = link {
             let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());
-            self.broker.receivers.links.extend(name.filter(|_| !session.ending).map(|name| (name, slot)));
+            if let Some(name) = name
+                && !session.ending
+            {
+                self.broker.receivers.add_link_name(name, slot);
+            }
             session.set_link(link);
         }
         session.missed_before = missed_before;

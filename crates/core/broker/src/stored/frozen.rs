@@ -96,6 +96,7 @@ impl Broker {
             queue_rules: _,
             queue_rules_changed: _,
             links: _,
+            links_with_runner: _,
             notes: _,
             subscriptions,
         } = receivers;

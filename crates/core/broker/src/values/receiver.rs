@@ -93,7 +93,7 @@ impl ReceiverKind {
         format!("{name}{}", self.suffix())
     }
 
-    fn suffix(self) -> &'static str {
+    pub(crate) fn suffix(self) -> &'static str {
         match self {
             Self::Client | Self::SharedGroup | Self::Link => "",
             Self::Stream => "/stream",

@@ -75,7 +75,7 @@ impl Supervisor {
         let mut supervised: BTreeMap<(Utf8String, LogIndex, Option<u16>), Supervised> = BTreeMap::new();
         while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
             let (status, mut before) = (self.context.replica.status(), std::mem::take(&mut supervised));
-            for link in self.context.replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()) {
+            for link in self.context.replica.links() {
                 let version = link
                     .link
                     .definition

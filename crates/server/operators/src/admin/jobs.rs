@@ -9,8 +9,8 @@ use quartet_admin::sessions::page_size;
 use quartet_admin::work_queues::{ChangedJobs, Job, Jobs, ListJobs, PurgeJobs, RetryJobs};
 use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobView, LinkChange,
-    LinkView, LogIndex, Mark, Message, QUEUE_PREFIX, Stage, Timestamp, Undelivered, WorkQueue,
+    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobSearch, JobView,
+    LinkChange, LinkView, LogIndex, Mark, Message, QUEUE_PREFIX, Stage, Timestamp, Undelivered, WorkQueue,
     link_client_id,
 };
 use tonic::Status;
@@ -53,12 +53,9 @@ impl Perform<ListJobs> for Service {
             _ => job_id(&from)?,
         };
         let (current, list, place) = match from {
-            JobId::Current(first) => (
-                self.replica()
-                    .read(|broker| broker.inspect().current_jobs(&name, |number| number >= first, most + 1)),
-                JobList::Failed,
-                0,
-            ),
+            JobId::Current(first) => {
+                (self.current_jobs(&name, |number| number >= first, most + 1), JobList::Failed, 0)
+            }
             JobId::Listed(list, place) => (Vec::new(), list, place),
         };
         let listed = self.read_listed(&name, list, place..u64::MAX, most + 1 - current.len()).await?;
@@ -141,6 +138,12 @@ impl Prepare<PurgeJobs> for Service {
 }
 
 impl Service {
+    /// Up to `limit` jobs that are each the first of their key, and whose message number `is_wanted`. The oldest come first.
+    fn current_jobs(&self, name: &str, is_wanted: impl Fn(u64) -> bool, limit: usize) -> Vec<JobView> {
+        let mut search = JobSearch::new(is_wanted, limit);
+        self.replica().read_in_steps(|broker| search.step(broker.inspect(), name))
+    }
+
     fn of_queue<R>(&self, name: &str, read: impl FnOnce(&WorkQueue) -> R) -> Result<R, Status> {
         self.replica()
             .read(|broker| broker.receivers().work_queue(name).map(read))
@@ -230,9 +233,7 @@ impl Service {
         }
         let ids = ids.iter().map(|id| job_id(id)).collect::<Result<BTreeSet<_>, _>>()?;
         let (seen, mut listed, mut numbers) = (self.see(name)?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        let current = self.replica().read(|broker| {
-            broker.inspect().current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS)
-        });
+        let current = self.current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS);
         for id in &ids {
             let missing = || {
                 Status::not_found(format!(

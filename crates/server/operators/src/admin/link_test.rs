@@ -95,7 +95,7 @@ impl Perform<TestLink> for Service {
 impl Service {
     /// Returns the name of a link that may republish messages on `topic` within this cluster, if there is one.
     fn republisher_on(&self, topic: &str) -> Option<String> {
-        self.replica().read(|broker| Vec::from_iter(broker.inspect().links())).iter().find_map(|view| {
+        self.replica().links().iter().find_map(|view| {
             let definition = LinkDefinition::from_json(&view.link.definition)
                 .ok()
                 .filter(|definition| definition.topic.is_some())?;

@@ -1,5 +1,6 @@
 //! Runs a long scan of the replicated state in short steps, so that log entries can be applied in between.
 
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use quartet_broker::{Broker, Page};
@@ -35,9 +36,10 @@ pub(super) async fn run<S: Send + 'static>(
         return Ok(state);
     }
     in_turn(move || {
-        while began.elapsed() < LONGEST && replica.read(|broker| step(&mut state, broker)) {
-            std::thread::yield_now();
-        }
+        replica.read_in_steps(|broker| {
+            let goes_on = began.elapsed() < LONGEST && step(&mut state, broker);
+            if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
         state
     })
     .await

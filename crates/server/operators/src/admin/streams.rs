@@ -16,6 +16,7 @@ use tonic::Status;
 use super::clock::Clock;
 use super::collectors::{collected_filter, not_found, seconds};
 use super::plan::Prepared;
+use super::scan::in_turn;
 use super::service::{Service, refused};
 
 const KIND: CollectorKind = CollectorKind::Stream;
@@ -28,7 +29,9 @@ const MAXIMUM_FILTERS: usize = 64;
 
 impl Perform<ListStreams> for Service {
     async fn perform(&self, _: ListStreams) -> Result<Streams, Status> {
-        Ok(Streams { streams: self.replica().read(all) })
+        let replica = self.replica().clone();
+        let describe = |broker: &Broker, name: String| Some(shown(broker.receivers().stream(&name)?, broker));
+        in_turn(move || Streams { streams: replica.read_each(replica.collector_names(KIND), describe) }).await
     }
 }
 
@@ -70,15 +73,6 @@ impl Prepare<RemoveStream> for Service {
         };
         Ok(self.change_collector(KIND, &name, plan)?.map(|()| last_seen))
     }
-}
-
-fn all(broker: &Broker) -> Vec<Stream> {
-    broker
-        .receivers()
-        .collector_names(KIND)
-        .filter_map(|name| broker.receivers().stream(name))
-        .map(|stream| shown(stream, broker))
-        .collect()
 }
 
 pub(super) fn find<'a>(broker: &'a Broker, name: &str) -> Result<&'a MessageStream, Status> {

@@ -7,7 +7,8 @@ use quartet_admin::work_queues::{
     WorkValues, Worker,
 };
 use quartet_broker::{
-    Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, QueueWarning, WorkRules,
+    Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, QueueWarning, Timestamp,
+    WorkRules, WorkView,
 };
 use quartet_packet::{Topic, matches};
 use quartet_replica::Replica;
@@ -36,20 +37,15 @@ const USUAL_TIMEOUT: u32 = 300;
 impl Perform<ListWorkQueues> for Service {
     async fn perform(&self, _: ListWorkQueues) -> Result<WorkQueues, Status> {
         let replica = self.replica().clone();
-        let names = replica
-            .read(|broker| Vec::from_iter(broker.receivers().collector_names(KIND).map(str::to_owned)));
-        // A queue that was removed meanwhile is left out.
-        in_turn(move || WorkQueues {
-            queues: names.iter().filter_map(|name| shown(&replica, name).ok()).collect(),
-        })
-        .await
+        in_turn(move || WorkQueues { queues: shown(&replica, replica.collector_names(KIND)) }).await
     }
 }
 
 impl Perform<GetWorkQueue> for Service {
     async fn perform(&self, GetWorkQueue { name }: GetWorkQueue) -> Result<WorkQueue, Status> {
         let replica = self.replica().clone();
-        in_turn(move || shown(&replica, &name)).await?
+        in_turn(move || shown(&replica, vec![name.clone()]).pop().ok_or_else(|| not_found(KIND, &name)))
+            .await?
     }
 }
 
@@ -170,11 +166,24 @@ fn changed(
     Ok(CollectorRules::Queue(rules))
 }
 
-fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
-    let (view, now) = (replica.read(|broker| broker.inspect().work_view(name)), replica.time());
-    let view = view.ok_or_else(|| not_found(KIND, name))?;
+/// Describes those of these work queues that exist.
+fn shown(replica: &Replica, names: Vec<String>) -> Vec<WorkQueue> {
+    let found = replica.read_each(replica.work_views(names), |broker, (name, view)| {
+        Some((view, broker.receivers().queue_warnings(&name), name))
+    });
+    let now = replica.time();
+    found.iter().map(|(view, warnings, name)| described(replica, name, view, warnings, now)).collect()
+}
+
+fn described(
+    replica: &Replica,
+    name: &str,
+    view: &WorkView,
+    warnings: &[QueueWarning],
+    now: Timestamp,
+) -> WorkQueue {
     let (rules, limited) = (&view.rules, |number: u32| Some(number).filter(|number| *number < u32::MAX));
-    Ok(WorkQueue {
+    WorkQueue {
         name: name.to_owned(),
         filter: rules.filter.as_str().to_owned(),
         former_filters: view.former_filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
@@ -197,8 +206,8 @@ fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
         dropped: view.dropped,
         expired: view.expired,
         worker_count: view.worker_count,
-        warnings: view.warnings.iter().map(|warning| in_words(warning, name, rules)).collect(),
-        stalled: stalls::in_words(replica, name, &view).map(|(cause, remedy)| format!("{cause}; {remedy}")),
+        warnings: warnings.iter().map(|warning| in_words(warning, name, rules)).collect(),
+        stalled: stalls::in_words(replica, name, view).map(|(cause, remedy)| format!("{cause}; {remedy}")),
         workers: view
             .workers
             .iter()
@@ -208,7 +217,7 @@ fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
                 timed_out: *timed_out,
             })
             .collect(),
-    })
+    }
 }
 
 pub(super) fn in_words(warning: &QueueWarning, name: &str, rules: &WorkRules) -> String {

@@ -5,8 +5,7 @@ use quartet_admin::alarms::AlarmKind::{
 };
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{
-    AtQuotas, Broker, CollectorKind, ConnectionId, Limit, MessageStream, Quota, Stall, Statistics,
-    Undelivered,
+    AtQuotas, Broker, ConnectionId, Limit, MessageStream, Quota, Stall, Statistics, Undelivered, WorkView,
 };
 use quartet_replica::Replica;
 
@@ -47,17 +46,12 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(quotas::of_node(handle, node));
     readings.extend(of_node.map(|(words, total)| Reading::Count(alarm(words).on(node), total)));
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
-    readings.extend(handle.replica.read(streams_giving_way));
+    readings.extend(streams_giving_way(&handle.replica));
     readings.extend(handle.replica.read(stuck_clients));
     readings.push(handle.replica.read(denied_after_change));
     readings.extend(handle.replica.read(awaited_acl));
     readings.extend(handle.replica.read(unfinished_apply));
-    readings.extend(
-        queue_names(&handle.replica)
-            .iter()
-            .flat_map(|name| [failed_jobs, untaken_letters].map(|read| read(&handle.replica, name)))
-            .flatten(),
-    );
+    readings.extend(failed_jobs(&handle.replica));
     readings
 }
 
@@ -73,15 +67,17 @@ fn at_own_quotas(broker: &Broker) -> Vec<Reading> {
         .collect()
 }
 
-pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
+/// Returns the alarm and the position of each of these work queues that is stalled. An alarm is raised only if the position stays unchanged,
+/// so a worker may reconnect first. May read the disk.
+pub(super) fn stalled_queues(replica: &Replica, names: Vec<String>) -> Vec<(Alarm, u64)> {
     replica
-        .read(|broker| broker.receivers().collector_names(CollectorKind::Queue).map(str::to_owned).collect())
+        .work_views(names)
+        .into_iter()
+        .filter_map(|(name, queue)| stall_alarm(replica, &name, queue))
+        .collect()
 }
 
-/// Returns the alarm for a stalled work queue, and the queue's position. The alarm is raised only if the position stays unchanged, so a
-/// worker may reconnect first. May read the disk.
-pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Alarm, u64)> {
-    let queue = replica.read(|broker| broker.inspect().work_view(name))?;
+fn stall_alarm(replica: &Replica, name: &str, queue: WorkView) -> Option<(Alarm, u64)> {
     let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
     let position = match queue.stall? {
         Stall::Job(view, _) => view.job.handle.number(),
@@ -91,34 +87,37 @@ pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Alarm, u64)> {
     Some((Alarm::new(AlarmKind::QueueStalled, name, cause, remedy), position))
 }
 
-fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
-    let total = replica
-        .read(|broker| {
-            broker
-                .receivers()
-                .work_queue(name)
-                .map(|queue| queue.ever_kept().saturating_sub(queue.letters.jobs.len() as u64))
-        })
-        .filter(|total| *total > 0)?;
-    let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
-    Some(Reading::Count(
-        Alarm::new(
-            AlarmKind::JobsFailed,
-            name,
-            cause,
-            format!("quartet queue jobs {name} --failed lists them"),
-        ),
-        total,
-    ))
-}
-
-/// Tracks a work queue's oldest unacknowledged dead letter. It is reported only if it stays the oldest for a while, since most are
-/// acknowledged at once.
-fn untaken_letters(replica: &Replica, name: &str) -> Option<Reading> {
-    let place = replica.read(|broker| broker.receivers().work_queue(name)?.oldest_awaiting())?;
-    let cause = format!("the work queue {name} keeps failed jobs whose dead letters nobody has acknowledged");
-    let remedy = format!("quartet queue jobs {name} --failed lists them");
-    Some(Reading::Position(Alarm::new(AlarmKind::JobsFailed, name, cause, remedy), place))
+/// Counts the failed jobs that each work queue keeps, and tracks its oldest unacknowledged dead letter. That is reported only if it stays
+/// the oldest for a while, since most are acknowledged at once.
+fn failed_jobs(replica: &Replica) -> Vec<Reading> {
+    let queues = replica.read(|broker| {
+        let with_failures = broker.receivers().work_queues().filter(|queue| queue.ever_kept() > 0);
+        Vec::from_iter(with_failures.map(|queue| {
+            let kept = queue.ever_kept().saturating_sub(queue.letters.jobs.len() as u64);
+            (queue.name.clone(), kept, queue.oldest_awaiting())
+        }))
+    });
+    let mut readings = Vec::new();
+    for (name, kept, oldest_awaiting) in queues {
+        let alarm = |cause| {
+            Alarm::new(
+                AlarmKind::JobsFailed,
+                &name,
+                cause,
+                format!("quartet queue jobs {name} --failed lists them"),
+            )
+        };
+        if kept > 0 {
+            let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
+            readings.push(Reading::Count(alarm(cause), kept));
+        }
+        if let Some(position) = oldest_awaiting {
+            let cause =
+                format!("the work queue {name} keeps failed jobs whose dead letters nobody has acknowledged");
+            readings.push(Reading::Position(alarm(cause), position));
+        }
+    }
+    readings
 }
 
 /// Tracks clients whose in-flight window is full of unanswered PUBRELs. The connection's serial serves as the position, so the alarm comes
@@ -200,31 +199,32 @@ fn awaited_acl(broker: &Broker) -> Option<Reading> {
         .then(|| Reading::Position(Alarm::new(ClientsRefused, "wait_for_first_acl", cause, remedy), 0))
 }
 
-fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
-    let streams = broker
-        .receivers()
-        .collector_names(CollectorKind::Stream)
-        .filter_map(|name| broker.receivers().stream(name));
-    let reading = |stream: &MessageStream| {
-        let tenant = broker.registry().tenants().of_name(&stream.name);
-        if tenant.is_some_and(|tenant| tenant.quota(Quota::StoredBytes).is_some()) {
-            let cause = format!(
-                "messages that the stream {} deleted before their time, at its tenant's quota or at the budget",
-                stream.name
-            );
-            return Reading::Count(
-                Alarm::new(TenantQuota, &stream.name, cause, quotas::REMEDY),
-                stream.evicted,
-            );
-        }
+fn streams_giving_way(replica: &Replica) -> Vec<Reading> {
+    let names = replica.read(|broker| {
+        Vec::from_iter(
+            broker
+                .receivers()
+                .streams()
+                .filter(|stream| stream.evicted > 0)
+                .map(|stream| stream.name.clone()),
+        )
+    });
+    replica.read_each(names, |broker, name| Some(deleted_early(broker, broker.receivers().stream(&name)?)))
+}
+
+fn deleted_early(broker: &Broker, stream: &MessageStream) -> Reading {
+    let name = &stream.name;
+    let tenant = broker.registry().tenants().of_name(name);
+    if tenant.is_some_and(|tenant| tenant.quota(Quota::StoredBytes).is_some()) {
         let cause = format!(
-            "messages that the stream {} deleted before their time, since the budget was used up",
-            stream.name
+            "messages that the stream {name} deleted before their time, at its tenant's quota or at the budget"
         );
-        let remedy = "raise the budget, or give the stream a maximum that fits; see quartet backlog show";
-        Reading::Count(Alarm::new(AlarmKind::BacklogRoom, &stream.name, cause, remedy), stream.evicted)
-    };
-    streams.filter(|stream| stream.evicted > 0).map(reading).collect()
+        return Reading::Count(Alarm::new(TenantQuota, name, cause, quotas::REMEDY), stream.evicted);
+    }
+    let cause =
+        format!("messages that the stream {name} deleted before their time, since the budget was used up");
+    let remedy = "raise the budget, or give the stream a maximum that fits; see quartet backlog show";
+    Reading::Count(Alarm::new(AlarmKind::BacklogRoom, name, cause, remedy), stream.evicted)
 }
 
 /// Counts undelivered messages by reason. Intended drops, such as message expiry, are left out.

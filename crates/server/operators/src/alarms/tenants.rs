@@ -11,43 +11,37 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
     // Count one node fewer, because the remaining nodes must be able to take the clients of a failed one.
     let nodes = status.members.iter().filter(|member| !member.stands_by()).count().saturating_sub(1).max(1);
     let connections = (handle.context.places.all() as u64).saturating_mul(nodes as u64);
-    handle.replica.read(|broker| {
-        let listener =
-            handle.overlooking_tenants.filter(|_| !broker.registry().tenants().is_empty()).map(|address| {
-                let cause = format!(
-                    "the listener on port {} admits clients without a tenant, which may reach all tenants",
-                    address.port()
-                );
-                Alarm::new(
-                    AlarmKind::TenantIsolation,
-                    "listener",
-                    cause,
-                    "give it require_tenant = true, or false if it is for your own services",
-                )
-            });
-        if broker.registry().tenants().len() < 2 {
-            return Vec::from_iter(listener);
-        }
-        let full = broker.ledger().full_receiver_without_tenant().map(|receiver| {
-            let cause = format!(
-                "the {} {} is full, and refuses the publishers of each tenant that it subscribes to",
-                receiver.kind.name(),
-                receiver.name
-            );
-            Alarm::new(
-                AlarmKind::TenantIsolation,
-                "receiver",
-                cause,
-                "let it catch up, or raise its limits: see quartet backlog show",
-            )
-        });
-        unfit_quotas(broker, connections)
-            .into_iter()
-            .chain(uncovered(broker))
-            .chain(full)
-            .chain(listener)
-            .collect()
-    })
+    let replica = &handle.replica;
+    let tenants = replica.read(|broker| broker.registry().tenants().len());
+    let mut alarms = Vec::new();
+    if tenants >= 2 {
+        // Two of these checks look at each work queue, so each has a read of its own.
+        alarms.extend(replica.read(|broker| unfit_quotas(broker, connections)));
+        alarms.extend(replica.read(uncovered));
+        alarms.extend(replica.read(full_receiver));
+    }
+    if tenants >= 1
+        && let Some(address) = handle.overlooking_tenants
+    {
+        let cause = format!(
+            "the listener on port {} admits clients without a tenant, which may reach all tenants",
+            address.port()
+        );
+        let remedy = "give it require_tenant = true, or false if it is for your own services";
+        alarms.push(Alarm::new(AlarmKind::TenantIsolation, "listener", cause, remedy));
+    }
+    alarms
+}
+
+fn full_receiver(broker: &Broker) -> Option<Alarm> {
+    let receiver = broker.ledger().full_receiver_without_tenant()?;
+    let cause = format!(
+        "the {} {} is full, and refuses the publishers of each tenant that it subscribes to",
+        receiver.kind.name(),
+        receiver.name
+    );
+    let remedy = "let it catch up, or raise its limits: see quartet backlog show";
+    Some(Alarm::new(AlarmKind::TenantIsolation, "receiver", cause, remedy))
 }
 
 /// Warns if the operator's links, work queues and sessions can take the part of the budget that the tenants' quotas promise.

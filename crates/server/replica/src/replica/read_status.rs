@@ -22,8 +22,7 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
     let (numbered, log_since_checkpoint, queued_bytes, upgrade_due) =
         formed.map(|formed| formed.member.read(facts)).unwrap_or_default();
     let unnumbered = parts.inlet.held();
-    let (statistics, cluster_version, short_of_disk, digest, voted, sizes, boots) = {
-        let applier = parts.applier.lock();
+    let (statistics, cluster_version, short_of_disk, voted, sizes, boots) = parts.applier.read(|applier| {
         let sizes = ReplicaSizes {
             window_commands: numbered.0 + unnumbered.0,
             window_bytes: numbered.1 + unnumbered.1,
@@ -41,8 +40,8 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         let voted = verdicts.filter(|(_, verdict)| *verdict != DigestVerdict::Waiting).last();
         let broker = &applier.broker;
         let (statistics, cluster_version) = (broker.statistics(), broker.cluster_version());
-        (statistics, cluster_version, broker.short_of_disk().collect(), broker.digest(), voted, sizes, boots)
-    };
+        (statistics, cluster_version, broker.short_of_disk().collect(), voted, sizes, boots)
+    });
     let lineage = parts.view.roster.read().lineage(formed.map_or(0, |formed| formed.identity.cluster_id));
     let mut status = Status {
         cluster_id: None,
@@ -74,7 +73,6 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         cluster_version: (cluster_version, NEWEST_CLUSTER_VERSION),
         upgrade_in: upgrade_due.map(|due| due - tick::now()),
         short_of_disk,
-        digest,
         access_rules: {
             let list = &parts.view.access.borrow().list;
             list.is_loaded().then(|| list.len())

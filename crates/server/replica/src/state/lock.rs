@@ -1,17 +1,21 @@
 //! The lock on the replicated state. Waiting for it does not stall sockets or heartbeats, because a waiting thread first hands its tasks to
 //! another thread.
 
+use std::any::type_name;
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
 use super::Applier;
 use crate::long_work;
 
-/// How long a thread simply blocks on the lock before handing its tasks to another thread. Most entries are applied within this time, so
-/// the wait is cheaper than the hand-over.
-const MOMENT: Duration = Duration::from_millis(1);
+/// A read in steps lets `apply` run after this time. Under full load it then waits for an entry, so shorter turns would make it slow.
+const TURN: Duration = Duration::from_micros(250);
+
+/// A read that holds the state for this long is named in the debug log. `benches/looks.py` reads those lines.
+const LONG_READ: Duration = Duration::from_micros(500);
 
 /// Each reader blocked on the lock occupies a thread. Once this many are blocked, further clients wait asynchronously in
 /// `wait_while_crowded`.
@@ -32,12 +36,37 @@ impl StateLock {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Applier> {
-        self.applier.try_lock_for(MOMENT).unwrap_or_else(|| {
+        self.applier.try_lock_for(long_work::SHORT_WAIT).unwrap_or_else(|| {
             self.waiting.fetch_add(1, Ordering::Relaxed);
             let applier = long_work::run(true, || self.applier.lock());
             self.waiting.fetch_sub(1, Ordering::Relaxed);
             applier
         })
+    }
+
+    /// Reads the state between two entries.
+    pub(crate) fn read<R, F: FnOnce(&Applier) -> R>(&self, look: F) -> R {
+        let applier = self.lock();
+        let begun = Instant::now();
+        let found = look(&applier);
+        end_read(applier, begun, type_name::<F>());
+        found
+    }
+
+    /// Calls `step` until it has a result, and lets `apply` run in between.
+    pub(crate) fn read_in_steps<R, F: FnMut(&Applier) -> ControlFlow<R>>(&self, mut step: F) -> R {
+        loop {
+            let applier = self.lock();
+            let begun = Instant::now();
+            let mut flow = step(&applier);
+            while flow.is_continue() && begun.elapsed() < TURN {
+                flow = step(&applier);
+            }
+            end_read(applier, begun, type_name::<F>());
+            if let ControlFlow::Break(found) = flow {
+                return found;
+            }
+        }
     }
 
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, Applier>> {
@@ -51,11 +80,45 @@ impl StateLock {
     }
 }
 
+fn end_read(applier: MutexGuard<'_, Applier>, begun: Instant, reader: &str) {
+    let held = begun.elapsed();
+    if held < TURN {
+        return;
+    }
+    // Without a fair unlock, the reader's next turn would get the lock again before a waiting thread has woken up.
+    MutexGuard::unlock_fair(applier);
+    if held >= LONG_READ {
+        tracing::debug!(microseconds = held.as_micros(), reader, "a read has held the state");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, mpsc};
 
     use super::*;
+
+    #[test]
+    fn read_in_steps_lets_a_waiting_thread_in() {
+        let state = StateLock::new(Applier::new(0));
+        let has_entered = &std::sync::atomic::AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let (begin, begun) = mpsc::channel();
+            let state = &state;
+            scope.spawn(move || {
+                begun.recv().expect("the read begins");
+                let _applying = state.lock();
+                has_entered.store(true, Ordering::Relaxed);
+            });
+            let limit = Instant::now() + Duration::from_secs(20);
+            state.read_in_steps(|_| {
+                begin.send(()).ok();
+                let is_over = has_entered.load(Ordering::Relaxed) || Instant::now() >= limit;
+                if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            });
+            assert!(Instant::now() < limit, "the read has kept the state to itself");
+        });
+    }
 
     #[test]
     fn waiting_for_the_state_lock_does_not_block_other_tasks() {

@@ -53,8 +53,7 @@ fn wills_of_a_killed_nodes_clients_are_published_once_after_their_delay() {
         let once: BTreeMap<_, _> = [&gone, &late, &before].map(|one| (one.client_id.clone(), 1)).into();
         ensure!(heard == once, "heard {heard:?}, should be {once:?}");
         let is_drained = |node| {
-            cluster.status(node).statistics.queued_messages == 0
-                && cluster.status(node).digest == cluster.status(0).digest
+            cluster.status(node).statistics.queued_messages == 0 && cluster.digest(node) == cluster.digest(0)
         };
         until("all nodes hold the same and nothing waits", || async { Ok((0..3).all(is_drained)) }).await?;
         drop(sockets);

@@ -45,9 +45,9 @@ impl Broker {
     fn rename_session(&mut self, old: &str, new: &str, effects: &mut Effects) -> Option<()> {
         let (old_id, new_id, name) =
             (link_client_id(old)?, link_client_id(new)?, Utf8String::try_from(new).ok()?);
-        let slot = self.receivers.links.remove(old.as_bytes())?;
+        let slot = self.receivers.remove_link_name(old)?;
         self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        self.receivers.links.insert(name, slot);
+        self.receivers.add_link_name(name, slot);
         self.receivers.sessions.rename(slot, new_id.clone());
         // A late command must not add the link again under its old name.
         self.receivers.ends.remember(old_id.clone(), self.cluster.index);

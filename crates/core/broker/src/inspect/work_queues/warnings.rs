@@ -1,16 +1,21 @@
 //! Warnings about work queue rules and subscriptions that are valid, but are probably mistakes.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Bound::{Included, Unbounded};
 
-use quartet_packet::{TopicFilter, matches, overlap};
+use quartet_packet::{Topic, TopicFilter, matches, overlap};
 
 use crate::receivers::all::Receivers;
+use crate::receivers::collectors::CollectorKind;
+use crate::receivers::queue::Queue;
 use crate::receivers::work_queue::WorkQueue;
 use crate::receivers::work_queue::rules::{JobKey, WorkRules};
+use crate::values::receiver::QueueName;
+use crate::values::subscription::Subscription;
 
 /// The maximum number of shared subscriptions that are examined for one work queue. Clients can create any number with the queue's name.
 const MAX_EXAMINED: usize = 1000;
@@ -36,29 +41,30 @@ pub enum QueueWarning {
     EarlierJobsFirst,
 }
 
+/// The work queues that a plan defines, with their new rules, or removes.
+pub type ChangedQueues<'a> = BTreeMap<String, Option<&'a WorkRules>>;
+
 impl Receivers {
-    /// Finds likely mistakes in a work queue's set-up. `waiting` is the number of its unfinished jobs.
-    pub(crate) fn warnings(&self, queue: &WorkQueue, waiting: u64) -> Vec<QueueWarning> {
-        let mut all = self.warnings_of_rules(&queue.name, &queue.rules, &self.work_rules());
-        if waiting > 0 && !queue.barriers.is_empty() {
+    /// Finds likely mistakes in the rules of the work queue `name`, and in its workers' subscriptions.
+    #[must_use]
+    pub fn queue_warnings(&self, name: &str) -> Vec<QueueWarning> {
+        let Some(slot) = self.collector_slot(CollectorKind::Queue, name) else { return Vec::new() };
+        let Some(queue) = self.collectors.queue(slot) else { return Vec::new() };
+        let mut all = self.warnings_of_rules(name, &queue.rules, &ChangedQueues::new());
+        let new_jobs = self.queue(QueueName::Session(slot)).map_or(0, Queue::len);
+        if new_jobs + queue.jobs() > 0 && !queue.barriers.is_empty() {
             all.push(QueueWarning::EarlierJobsFirst);
         }
         all
     }
 
-    /// The name and the rules of each work queue.
-    #[must_use]
-    pub fn work_rules(&self) -> Vec<(&str, &WorkRules)> {
-        self.collectors.queues().map(|(_, queue)| (&*queue.name, &queue.rules)).collect()
-    }
-
-    /// The likely mistakes that the work queue `name` has with `rules`, among `queues`. Neither needs to be in force yet.
+    /// The likely mistakes that the work queue `name` has with `rules`, once `changed` is in force.
     #[must_use]
     pub fn warnings_of_rules(
         &self,
         name: &str,
         rules: &WorkRules,
-        queues: &[(&str, &WorkRules)],
+        changed: &ChangedQueues<'_>,
     ) -> Vec<QueueWarning> {
         let prefix = format!("$share/{name}/");
         // The members of a queue's earlier filters stay its workers.
@@ -84,7 +90,7 @@ impl Receivers {
         };
         let others = [
             (at_qos0 > 0).then_some(QueueWarning::MembersAtQos0(at_qos0)),
-            last_of_cycle(name, rules, queues).map(|last| QueueWarning::Circle(last.into())),
+            self.last_of_cycle(name, rules, changed).map(|last| QueueWarning::Circle(last.into())),
             (rules.dead_letters.is_some() && rules.attempts == u32::MAX)
                 .then_some(QueueWarning::NoLastAttempt),
             matches!(rules.key, JobKey::Level(number) if !varies(number)).then_some(QueueWarning::OneKey),
@@ -96,25 +102,43 @@ impl Receivers {
             .chain(others.into_iter().flatten())
             .collect()
     }
-}
 
-/// Follows dead-letter topics from queue to queue, starting at `first`. Returns the name of the queue that leads back to `first`, if there
-/// is a cycle.
-fn last_of_cycle<'a>(
-    name: &'a str,
-    first: &'a WorkRules,
-    queues: &[(&'a str, &'a WorkRules)],
-) -> Option<&'a str> {
-    let feeds = |from: &WorkRules, to: &WorkRules| {
-        from.dead_letters.as_ref().is_some_and(|topic| matches(&to.filter, topic))
-    };
-    let mut unreached = queues.to_vec();
-    let mut reached = Vec::from([(name, first)]);
-    while let Some((name, from)) = reached.pop() {
-        if feeds(from, first) {
-            return Some(name);
+    /// Follows dead-letter topics from queue to queue, starting at the queue `name`. Returns the name of the queue that leads back to it,
+    /// if there is a cycle.
+    fn last_of_cycle<'a>(
+        &'a self,
+        name: &'a str,
+        first: &'a WorkRules,
+        changed: &'a ChangedQueues<'_>,
+    ) -> Option<&'a str> {
+        let mut followed = BTreeSet::new();
+        let mut reached = Vec::from([(name, first)]);
+        while let Some((name, rules)) = reached.pop() {
+            let Some(topic) = &rules.dead_letters else { continue };
+            if matches(&first.filter, topic) {
+                return Some(name);
+            }
+            if followed.insert(topic.as_bytes()) {
+                reached.extend(self.queues_that_take(topic, changed));
+            }
         }
-        reached.extend(unreached.extract_if(.., |(_, to)| feeds(from, to)));
+        None
     }
-    None
+
+    /// The work queues whose filter matches `topic`, once `changed` is in force.
+    fn queues_that_take<'a>(
+        &'a self,
+        topic: &Topic,
+        changed: &'a ChangedQueues<'_>,
+    ) -> Vec<(&'a str, &'a WorkRules)> {
+        // The index of subscriptions spares a look at each of thousands of work queues. Its order differs between nodes.
+        let mut in_force = BTreeMap::new();
+        let note =
+            |slot, _: &Subscription| in_force.extend(self.collectors.queue(slot).map(|queue| (slot, queue)));
+        self.subscriptions.matching_levels(topic.as_bytes().split(|byte| *byte == b'/'), note, |_, _| {});
+        let unchanged = in_force.into_values().filter(|queue| !changed.contains_key(&*queue.name));
+        let defined = changed.iter().filter_map(|(name, rules)| Some((name.as_str(), (*rules)?)));
+        let all = unchanged.map(|queue| (&*queue.name, &queue.rules)).chain(defined);
+        all.filter(|(_, rules)| matches(&rules.filter, topic)).collect()
+    }
 }

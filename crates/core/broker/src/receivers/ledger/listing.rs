@@ -1,6 +1,5 @@
 //! Lists for operators which receivers and users store the most.
 
-use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -48,8 +47,12 @@ impl Ledger<'_> {
     #[must_use]
     pub fn largest(&self, max: usize) -> Vec<Holding> {
         // The size index is only approximately sorted, so take extra candidates and sort them exactly.
-        let receivers =
-            BTreeSet::from_iter(self.longest().take(max.saturating_mul(4)).chain(self.beyond_queues(max)));
+        let candidates = self.longest().take(max.saturating_mul(4)).chain(self.beyond_queues(max));
+        let sizes = candidates.map(|name| (name, self.size(name))).filter(|(_, size)| size.messages > 0);
+        // There may be thousands of streams and work queues, so only the largest are described.
+        let mut receivers = Vec::from_iter(sizes.map(|(name, size)| (Reverse(size.bytes), name)));
+        receivers.sort_unstable();
+        receivers.dedup();
         let delayed = self.store.delayed.largest_users().take(max).map(|user| {
             let Amount { messages, bytes } = self.store.delayed.of_user(user);
             Holding {
@@ -60,7 +63,7 @@ impl Ledger<'_> {
                 limits: self.delayed_limits(user),
             }
         });
-        let all = receivers.into_iter().filter_map(|name| self.holding(name)).chain(delayed);
+        let all = receivers.into_iter().take(max).filter_map(|(_, name)| self.holding(name)).chain(delayed);
         let mut all = Vec::from_iter(all.filter(|holding| holding.messages > 0));
         all.sort_by_key(|holding| Reverse(holding.bytes));
         all.truncate(max);

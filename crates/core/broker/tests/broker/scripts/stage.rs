@@ -133,8 +133,7 @@ impl Stage {
                         .map(|list| queue.list(list).map_or(0, Backlog::messages));
                     let counts =
                         format!("{name}: {} done, {failed} failed, {in_doubt} in doubt", queue.progress.done);
-                    let warnings =
-                        self.broker.inspect().work_view(name).into_iter().flat_map(|view| view.warnings);
+                    let warnings = self.broker.receivers().queue_warnings(name).into_iter();
                     output.push(counts);
                     output.extend(warnings.map(|warning| format!("{warning:?}")));
                     return Ok(output);

@@ -7,7 +7,7 @@ use quartet_admin::plan::PlannedLoss;
 use quartet_broker::{Cause, DeniedSubscriptions, Loser, MessageLoss};
 use quartet_units::words;
 
-use crate::backlog::{key, named};
+use crate::backlog::owner_in_words;
 use crate::stalls::cut;
 
 /// How many of the largest losers a sentence names.
@@ -147,10 +147,7 @@ fn of_later_messages(cause: &str, text: String) -> PlannedLoss {
 
 fn name_of(loser: &Loser) -> String {
     match loser {
-        Loser::Owner(owner) => {
-            let (kind, name) = key(owner);
-            named(kind, &name)
-        }
+        Loser::Owner(owner) => owner_in_words(owner),
         Loser::Tenant(name) => format!("the tenant {name}"),
         Loser::Retained => "the retained ones".to_owned(),
     }

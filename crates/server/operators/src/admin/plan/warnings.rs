@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use quartet_broker::{
-    Broker, Collector, CollectorKind, CollectorRules, Intent, LinkChange, Owner, Receiver, ReceiverKind,
+    Broker, ChangedQueues, Collector, CollectorRules, Intent, LinkChange, Owner, Receiver, ReceiverKind,
+    Settings,
 };
 use quartet_clients::links::stream_name;
 use quartet_host::thread::spawn_blocking;
@@ -16,7 +17,7 @@ use tonic::Status;
 use crate::admin::links::definition::stored_plan;
 use crate::admin::tenants::new_names;
 use crate::admin::work_queues::in_words;
-use crate::backlog::{key, named};
+use crate::backlog::owner_in_words;
 
 /// How many users a plan names. An import can change thousands alike, and a refusal has to fit into a header of gRPC.
 const NAMED_USERS: usize = 10;
@@ -32,33 +33,40 @@ pub(super) async fn of(replica: Replica, intent: Intent) -> Result<Vec<String>, 
         all.extend(of_work_queues(&replica, &intent));
         all.extend(new_names::planned_warnings(&replica, &intent));
         all.extend(replica.read(|broker| of_users(broker, &intent)));
-        all.extend(replica.read(|broker| of_settings(broker, &intent)));
+        if let Some(after) = &intent.settings {
+            all.extend(replica.read(|broker| of_settings(broker, after)));
+        }
         all
     };
     spawn_blocking(find).await.map_err(|error| Status::internal(error.to_string()))
 }
 
-fn of_settings(broker: &Broker, intent: &Intent) -> Option<String> {
-    let (before, after) = (broker.settings(), intent.settings.as_ref()?);
-    if before.is_strict() && !after.is_strict() {
+/// The most serious warning for a change of the settings.
+fn of_settings(broker: &Broker, after: &Settings) -> Option<String> {
+    if broker.settings().is_strict() && !after.is_strict() {
         return Some(
             "the cluster is no longer strict; quartet doctor lists the protections that are off".to_owned(),
         );
     }
-    let full = broker.ledger().with(after).full_receiver_without_tenant();
-    if let Some(receiver) = full.filter(|_| broker.ledger().full_receiver_without_tenant().is_none()) {
-        let (kind, name) = key(&Owner::Receiver(receiver));
-        return Some(format!(
-            "{} has no room, so its publishers are refused or held from now on; see quartet backlog show",
-            named(kind, &name)
-        ));
-    }
-    if before.wait_for_room || !after.wait_for_room {
+    of_newly_full_receiver(broker, after).or_else(|| of_stream_that_will_hold(broker, after))
+}
+
+fn of_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {
+    if broker.ledger().full_receiver_without_tenant().is_some() {
         return None;
     }
-    let mut streams = broker.receivers().collector_names(CollectorKind::Stream);
-    let name =
-        streams.find(|name| broker.receivers().stream(name).is_some_and(|stream| stream.evicted > 0))?;
+    let receiver = broker.ledger().with(after).full_receiver_without_tenant()?;
+    Some(format!(
+        "{} has no room, so its publishers are refused or held from now on; see quartet backlog show",
+        owner_in_words(&Owner::Receiver(receiver))
+    ))
+}
+
+fn of_stream_that_will_hold(broker: &Broker, after: &Settings) -> Option<String> {
+    if broker.settings().wait_for_room || !after.wait_for_room {
+        return None;
+    }
+    let name = &broker.receivers().streams().find(|stream| stream.evicted > 0)?.name;
     Some(format!(
         "the stream {name} has deleted messages at the budget or a quota before; from now on publishers stop there, so check its --maximum"
     ))
@@ -74,7 +82,7 @@ fn of_links(replica: &Replica, intent: &Intent) -> Vec<String> {
     }
     let cluster_id = replica.status().cluster_id;
     let mut before = BTreeMap::new();
-    for view in replica.read(|broker| Vec::from_iter(broker.inspect().links())) {
+    for view in replica.links() {
         let name = view.name.as_str().to_owned();
         if let Some(plan) = stored_plan(&name, &view.link.definition) {
             before
@@ -152,8 +160,7 @@ fn of_collector(broker: &Broker, stored_name: &str, change: &LinkChange) -> Opti
 
 /// The warnings that the changed work queues are going to show.
 fn of_work_queues(replica: &Replica, intent: &Intent) -> Vec<String> {
-    // `None` for a queue that is removed.
-    let mut changed = BTreeMap::new();
+    let mut changed = ChangedQueues::new();
     for (stored_name, change) in &intent.links {
         let Receiver { kind, name } = Receiver::of_link(stored_name);
         if let LinkChange::Collect(CollectorRules::Queue(rules)) = change {
@@ -162,15 +169,10 @@ fn of_work_queues(replica: &Replica, intent: &Intent) -> Vec<String> {
             changed.insert(name.to_string(), None);
         }
     }
-    let defined = Vec::from_iter(changed.iter().filter_map(|(name, rules)| Some((name.as_str(), (*rules)?))));
     let mut all = Vec::new();
-    for (name, rules) in &defined {
-        let found = replica.read(|broker| {
-            let mut queues = broker.receivers().work_rules();
-            queues.retain(|(other, _)| !changed.contains_key(*other));
-            queues.extend(&defined);
-            broker.receivers().warnings_of_rules(name, rules, &queues)
-        });
+    for (name, rules) in &changed {
+        let Some(rules) = rules else { continue };
+        let found = replica.read(|broker| broker.receivers().warnings_of_rules(name, rules, &changed));
         all.extend(found.iter().map(|it| format!("the queue {name}: {}", in_words(it, name, rules))));
     }
     all

@@ -1,6 +1,7 @@
 //! Lists and shows tenants.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quartet_admin::Perform;
 use quartet_admin::sessions::page_size;
@@ -9,7 +10,6 @@ use quartet_admin::tenants::{
 };
 use quartet_broker::{self as state, Broker, Page, Quota};
 use quartet_metrics::tenants::TenantReport;
-use quartet_replica::Replica;
 use tonic::Status;
 
 use super::named;
@@ -22,44 +22,35 @@ impl Perform<ListTenants> for Service {
         ListTenants { search, from, limit, fullest }: ListTenants,
     ) -> Result<Tenants, Status> {
         let (search, most) = (search.to_lowercase(), page_size(limit));
-        let Page { items, next } = match fullest {
-            true => {
-                let replica = self.replica().clone();
-                scan::in_turn(move || Page { items: by_fullness(&replica, &search, most), next: None })
-                    .await?
-            }
-            false => {
-                scan::fill(self.replica(), from, most, move |broker, from, most| {
-                    by_name(broker, &search, from, most)
-                })
+        let replica = self.replica().clone();
+        let Page { items, next } = if fullest {
+            let found = move || {
+                TenantReport::fullest(&replica)
+                    .filter(|tenant| mentions(tenant, &search))
+                    .take(most)
+                    .collect()
+            };
+            Page { items: scan::in_turn(found).await?, next: None }
+        } else {
+            scan::fill(&replica, from, most, move |broker, from, most| by_name(broker, &search, from, most))
                 .await?
-            }
         };
+        let links = self.replica().read(Broker::bytes_in_links);
         Ok(Tenants {
-            tenants: items,
+            tenants: self.replica().read_each(items, |broker, tenant| Some(shown(broker, &tenant, &links))),
             total: self.replica().read(|broker| broker.registry().tenants().len() as u64),
             next,
         })
     }
 }
 
-fn by_name(broker: &Broker, search: &str, from: &str, most: usize) -> Page<Tenant> {
-    let (links, mut later) = (broker.bytes_in_links(), broker.registry().tenants().after(from));
+fn by_name(broker: &Broker, search: &str, from: &str, most: usize) -> Page<Arc<state::Tenant>> {
+    let mut later = broker.registry().tenants().after(from);
     let step = Vec::from_iter(later.by_ref().take(most));
-    let found = step.iter().filter(|tenant| mentions(tenant, search));
     Page {
-        items: found.map(|tenant| shown(broker, tenant, &links)).collect(),
+        items: step.iter().copied().filter(|tenant| mentions(tenant, search)).cloned().collect(),
         next: later.next().and(step.last()).map(|last| last.name.to_string()),
     }
-}
-
-fn by_fullness(replica: &Replica, search: &str, most: usize) -> Vec<Tenant> {
-    let found =
-        Vec::from_iter(TenantReport::fullest(replica).filter(|tenant| mentions(tenant, search)).take(most));
-    replica.read(|broker| {
-        let links = broker.bytes_in_links();
-        found.iter().map(|tenant| shown(broker, tenant, &links)).collect()
-    })
 }
 
 fn mentions(tenant: &state::Tenant, search: &str) -> bool {

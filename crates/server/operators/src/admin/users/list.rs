@@ -15,8 +15,8 @@ use crate::admin::service::Service;
 use crate::admin::{scan, tenants};
 use quartet_authentication::secret;
 
-/// How many users are read from the state at a time, so that applying the log is held up for only about a millisecond.
-const STEP: usize = 8192;
+/// How many users are read from the state at a time, so that applying the log is held up for less than a millisecond.
+const STEP: usize = 2048;
 
 /// A user, with its tenant's name and its numbers of sessions and connections.
 struct Found {
