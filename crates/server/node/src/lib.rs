@@ -18,6 +18,7 @@
 //!   metrics         the counters of all of them
 //! ```
 
+mod operator_thread;
 mod shutdown;
 mod systemd;
 
@@ -33,6 +34,7 @@ use quartet_replica::{Replica, Serving};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use operator_thread::OperatorThread;
 use quartet_authentication::{self as authentication, Authentication};
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
@@ -176,7 +178,10 @@ pub async fn run(
         Arc::clone(&authentication),
     );
     let context = Arc::new(context);
+    let operator_thread = OperatorThread::start().map_err(Error::Replica)?;
+    let operators = operator_thread.runtime();
     let handle = Handle {
+        operator_runtime: operators.clone(),
         replica: replica.clone(),
         metrics,
         started: Instant::now(),
@@ -222,13 +227,13 @@ pub async fn run(
     tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
     tasks.spawn(links.run());
     if let Some(admin) = admin {
-        tasks.spawn(alarm_history::keep(Arc::clone(&admin)));
+        tasks.spawn_on(alarm_history::keep(Arc::clone(&admin)), operators);
         tasks.spawn(verified::tell(admin));
     }
-    tasks.spawn(Arc::clone(&handle.backlog).watch(replica.clone()));
-    tasks.spawn(Arc::clone(&handle.rates).watch(replica.clone()));
+    tasks.spawn_on(Arc::clone(&handle.backlog).watch(replica.clone()), operators);
+    tasks.spawn_on(Arc::clone(&handle.rates).watch(replica.clone()), operators);
     let access_state = Arc::clone(&handle.alarms.access_file);
-    tasks.spawn(alarms::watch(handle));
+    tasks.spawn_on(alarms::watch(handle), operators);
     tasks.spawn(Arc::clone(&memory).watch());
     tasks.spawn(places::follow(Arc::clone(&context)));
     tasks.spawn(revoked::watch(Arc::clone(&context), Arc::clone(&certificates)));

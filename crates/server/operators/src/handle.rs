@@ -26,6 +26,8 @@ pub struct Handle {
     pub replica: Replica,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
+    /// Runs the calls of operators on the cluster port, and the periodic checks.
+    pub operator_runtime: tokio::runtime::Handle,
     /// When this process started.
     pub started: Instant,
     /// The state shared by this node's client connections.

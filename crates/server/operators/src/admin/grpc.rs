@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_admin::grpc::{self, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged};
 use quartet_admin::{Entry, Parts, Work};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::body::Body;
 use tonic::codegen::http;
 use tonic::metadata::MetadataMap;
@@ -47,8 +48,13 @@ impl tonic::codegen::Service<http::Request<Body>> for Server {
         let call = Call { service: Arc::clone(&self.0), entry: TABLE.call(name) };
         let packet = self.0.handle.context.reloadable().any_connection().maximum_packet_size;
         let largest = LARGEST_REQUEST + JSON_ESCAPE * packet as usize;
-        Box::pin(async move {
-            Ok(Grpc::new(Unchanged).max_decoding_message_size(largest).server_streaming(call, request).await)
+        let answer = async move {
+            Grpc::new(Unchanged).max_decoding_message_size(largest).server_streaming(call, request).await
+        };
+        // The cluster port's own thread also carries heartbeats, and on a small machine it is Raft's. A long list must not hold it up.
+        let answer = AbortOnDropHandle::new(self.0.handle.operator_runtime.spawn(answer));
+        Box::pin(async {
+            Ok(answer.await.unwrap_or_else(|error| Status::internal(error.to_string()).into_http()))
         })
     }
 }
