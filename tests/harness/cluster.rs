@@ -50,6 +50,14 @@ impl ClusterOptions {
     pub fn patient() -> Self {
         Self { toml: "no_leader_after = \"30s\"\nnode_down_after = \"60s\"".to_owned(), ..Self::default() }
     }
+
+    /// Options for nodes with so many threads for their peers, however many cores this machine has.
+    pub fn with_peer_threads(threads: u16) -> Self {
+        Self {
+            environment: vec![("QUARTET__NODE__PEER_THREADS".to_owned(), threads.to_string())],
+            ..Self::default()
+        }
+    }
 }
 
 /// One node in `quartet cluster status --json`.

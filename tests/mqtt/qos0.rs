@@ -256,3 +256,48 @@ fn qos_0_never_overtakes_earlier_packets() -> Result<()> {
         Ok(())
     })
 }
+
+/// With threads for the peers, one thread delivers the direct messages while Raft's delivers those with RETAIN, which pass the log.
+#[test]
+fn direct_and_logged_qos_0_keep_their_order_on_separate_threads() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start_with(ClusterOptions::with_peer_threads(2)).await?;
+        if cfg!(target_os = "linux") {
+            let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.pid(0)?))?;
+            let names =
+                threads.filter_map(|thread| std::fs::read_to_string(thread.ok()?.path().join("comm")).ok());
+            ensure!(names.filter(|name| name == "peers\n").count() >= 2, "the key has no effect");
+        }
+        let mut subscriber = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "s")).await?;
+        subscriber.subscribe(1, &[("mixed/+", 0)]).await?;
+        let mut publishers = Vec::new();
+        for node in [1, 2] {
+            let (name, mut packets) = (format!("from-{node}"), Vec::new());
+            for number in 1..=WORDS {
+                let (topic, retain) = (format!("mixed/{name}"), number % 7 == 0);
+                packets.extend(frame::publish_with(
+                    Version::V311,
+                    &topic,
+                    numbered(&name, number, 0),
+                    0,
+                    None,
+                    false,
+                    retain,
+                    &[],
+                ));
+            }
+            let mut publisher =
+                Client::connect(cluster.address(node), &Connect::clean(Version::V311, name)).await?;
+            publisher.send(&packets).await?;
+            publishers.push(publisher);
+        }
+        let mut last = std::collections::BTreeMap::new();
+        for _ in 0..2 * WORDS {
+            let heard = subscriber.receive_publish().await?;
+            let (name, number) = parse_numbered(&heard.payload).context("a numbered message")?;
+            let before = last.insert(name.to_owned(), number).unwrap_or(0);
+            ensure!(number == before + 1, "{heard} after number {before}");
+        }
+        Ok(())
+    })
+}

@@ -12,9 +12,11 @@ use quartet_units::Span;
 
 use super::Config;
 use super::node::NodeRole;
+use crate::node::usual_peer_threads;
 use quartet_authentication as authentication;
 use quartet_edge::limits::{Limits, connects, memory};
 use quartet_edge::listener::Listener;
+use quartet_edge::system::usable_cores;
 use quartet_edge::tls;
 use quartet_egress::proxy::Proxies;
 
@@ -189,6 +191,8 @@ impl Config {
             is_standby: self.node.role == NodeRole::Standby,
             ..Placement::default()
         };
+        replica.peer_threads =
+            self.node.peer_threads.map_or_else(|| usual_peer_threads(usable_cores()), usize::from);
         replica.settings = self.settings.clone();
         replica.access_list = self.access.file.is_some();
         // Keep a batch and its headers within `maximum_message_size`, because 0.2.0 nodes reject larger messages.

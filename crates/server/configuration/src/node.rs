@@ -20,6 +20,7 @@ pub struct Config {
     pub(crate) insecure: bool,
     pub(crate) server_reference: Option<ServerReference>,
     pub(crate) drain_wait: Span,
+    pub(crate) peer_threads: Option<u16>,
     pub site: String,
     pub role: NodeRole,
 }
@@ -46,6 +47,9 @@ const MAXIMUM_NAME: usize = 64;
 
 /// The maximum `drain_wait`, the time that load balancers get to notice a shutdown. The operator who stops the node has to wait that long.
 const MAXIMUM_WAIT: Duration = Duration::from_secs(600);
+
+/// The maximum `peer_threads`. One connection keeps at most one thread busy, and a leader has two busy ones for each peer.
+const MAXIMUM_PEER_THREADS: u16 = 16;
 
 impl Config {
     /// Reads the `[node]` section. Returns `None` if a required key is missing.
@@ -87,12 +91,35 @@ impl Config {
              no client until `quartet site promote`. Once a site has members, the cluster's state decides whether it is a standby, not \
              this key.")
             .or(NodeRole::Broker);
-        Some(Self { name: name?, site, role, data_dir: data_dir?, pid_file, insecure, server_reference, drain_wait })
+        let peer_threads = section.key("peer_threads", Restart,
+            "Threads for the connections to other nodes: their sockets, TLS and QoS 0 messages. With 0, Raft's thread does that work too. \
+             Without this key: one for every four cores, and four at most.")
+            .optional_if(|threads: &u16| match *threads <= MAXIMUM_PEER_THREADS {
+                true => Ok(()),
+                false => Err(format!("a node has too few connections to its peers for so many; write at most {MAXIMUM_PEER_THREADS}")),
+            });
+        Some(Self { name: name?, site, role, data_dir: data_dir?, pid_file, insecure, server_reference, drain_wait, peer_threads })
     }
+}
+
+/// The number of threads for the peers of a node that does not set `peer_threads`. Below four cores, waking another thread costs more than
+/// it gains. Four threads are enough for the busy connections of a leader with two followers.
+pub(crate) fn usual_peer_threads(cores: usize) -> usize {
+    (cores / 4).min(4)
 }
 
 /// Whether a name can be used in tables, file names and metrics without escaping.
 pub fn valid_name(name: &str) -> bool {
     (1..=MAXIMUM_NAME).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_have_threads_of_their_own_from_four_cores_on() {
+        assert_eq!([1, 2, 3, 4, 7, 8, 16, 64].map(usual_peer_threads), [0, 0, 0, 1, 1, 2, 4, 4]);
+    }
 }

@@ -4,7 +4,7 @@
 //!   port ─► acceptor ──────► socket ─► HTTP/2 ─► caller ──────► peer service, admin service
 //!           (who is this?)                       (is it allowed?)
 //! ```
-//! The server runs on Raft's thread, so that a flood of MQTT clients cannot delay a heartbeat.
+//! The server runs on the replica's threads, so that a flood of MQTT clients cannot delay a heartbeat.
 
 mod acceptor;
 pub mod caller;
@@ -89,7 +89,7 @@ impl GrpcPort {
         metrics: Arc<Metrics>,
     ) -> Result<GrpcServer, ListenError> {
         let Self { listener, address } = self;
-        let runtime = replica.runtime();
+        let runtime = replica.peer_runtime();
         let listener = {
             let _on = runtime.enter();
             let what = "cluster address";

@@ -42,7 +42,8 @@ pub(crate) const LOADING: &str = "loading its data";
 pub struct Probes {
     life: Arc<Life>,
     clients: Heartbeat,
-    raft: OnceLock<Heartbeat>,
+    /// The event loops of Raft and of its connections to peers. On a small machine they are the same.
+    raft: OnceLock<[Heartbeat; 2]>,
     context: OnceLock<Arc<ClientContext>>,
     /// The node's certificates, and its number of listeners.
     certificates: OnceLock<(Arc<Certificates>, usize)>,
@@ -67,7 +68,9 @@ impl Probes {
     /// Adds the replica and the clients, once the state is read from the disk.
     pub fn attach(&self, context: &Arc<ClientContext>, certificates: &Arc<Certificates>, listeners: usize) {
         self.certificates.get_or_init(|| (Arc::clone(certificates), listeners));
-        self.raft.get_or_init(|| Heartbeat::of(&context.replica.runtime()));
+        self.raft.get_or_init(|| {
+            [context.replica.runtime(), context.replica.peer_runtime()].each_ref().map(Heartbeat::of)
+        });
         self.context.get_or_init(|| Arc::clone(context));
     }
 
@@ -87,7 +90,7 @@ impl Probes {
     pub(crate) async fn live(&self) -> Vec<Check> {
         let raft = async {
             match self.raft.get() {
-                Some(raft) => raft.answers().await,
+                Some([raft, peers]) => tokio::join!(raft.answers(), peers.answers()) == (true, true),
                 None => true,
             }
         };

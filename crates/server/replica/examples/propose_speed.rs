@@ -225,7 +225,7 @@ async fn start(
     let replica = Replica::start(config, Arc::new(ToDriver(to_driver))).unwrap();
     let service = replica.peer_service();
     let address = seed.peer_address.clone();
-    replica.runtime().spawn(async move {
+    replica.peer_runtime().spawn(async move {
         let listener = tokio::net::TcpListener::bind(address).await.unwrap();
         let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
         Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();

@@ -51,6 +51,8 @@ pub struct Config {
     /// The path where an import from another broker leaves its state. While that state is there, this node refuses to form an empty
     /// cluster.
     pub first_state: Option<PathBuf>,
+    /// The number of threads for the connections to peers. With none, Raft's thread serves them.
+    pub peer_threads: usize,
     /// Limits on the sizes of entries, buffers and caches.
     pub limits: Limits,
     /// Intervals and time-outs.
@@ -144,6 +146,7 @@ impl Config {
             settings: Settings::of_new_clusters(),
             access_list: false,
             first_state: None,
+            peer_threads: 0,
             limits: Limits::default(),
             timing: Timing::default(),
             checkpoint_bytes: 64 << 20,

@@ -62,7 +62,7 @@ impl Replica {
     /// Opens the data directory, loads the checkpoint, and starts. It returns before the end of the log is replayed and before a cluster
     /// is formed: wait for [`serving`](Self::serving). Blocks while it reads the disk.
     ///
-    /// The caller must serve [`peer_service`](Self::peer_service) at this node's peer address, best on [`runtime`](Self::runtime).
+    /// The caller must serve [`peer_service`](Self::peer_service) at this node's peer address, on [`peer_runtime`](Self::peer_runtime).
     /// Without it the node hears neither the leader nor the seeds.
     ///
     /// # Errors
@@ -73,9 +73,10 @@ impl Replica {
         let parts = Parts::new(config);
         let Parts { config, shutdown, gates, disk_judge, .. } = parts.clone();
         let disk = data_directory::open(&config, &parts.counters)?;
-        let lifetime = Arc::new(Lifetime::begin(shutdown.stopping.clone(), held)?);
+        let lifetime = Arc::new(Lifetime::begin(config.peer_threads, shutdown.stopping.clone(), held)?);
         let formation = Arc::new(Formation::new(config, shutdown, gates, disk_judge, disk.as_ref()));
-        lifetime.runtime().spawn(start::run(parts.clone(), sink, Arc::clone(&formation), disk));
+        let peer_runtime = lifetime.peer_runtime().clone();
+        lifetime.runtime().spawn(start::run(parts.clone(), sink, Arc::clone(&formation), disk, peer_runtime));
         Ok(Self { parts: Arc::new(parts), formation, lifetime, backing_up: Arc::default() })
     }
 
@@ -95,6 +96,13 @@ impl Replica {
     #[must_use]
     pub fn runtime(&self) -> tokio::runtime::Handle {
         self.lifetime.runtime().clone()
+    }
+
+    /// The runtime of the connections to peers, which is Raft's on a small machine. The gRPC server for peers belongs here: on the runtime
+    /// of the clients, many clients would delay heartbeats. Do not run anything slow on it.
+    #[must_use]
+    pub fn peer_runtime(&self) -> tokio::runtime::Handle {
+        self.lifetime.peer_runtime().clone()
     }
 
     /// Waits for a permit to propose the commands that result from `bytes` of a client's packets. Take it before reading that much from the

@@ -16,6 +16,7 @@ use quartet_broker::{Boot, LogIndex, Mutants, NodeId};
 use quartet_host::thread::spawn_blocking;
 use quartet_replica_core::own_disk::Evidence;
 use quartet_replica_core::{Input, Member};
+use tokio::runtime::Handle;
 
 use crate::applying::performer::Performer;
 use crate::applying::state_machine::StateMachine;
@@ -98,7 +99,13 @@ impl Parts {
 }
 
 /// Starts the replica. Any error makes it fail.
-pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Formation>, disk: Option<Disk>) {
+pub(crate) async fn run(
+    parts: Parts,
+    sink: Arc<dyn Sink>,
+    formation: Arc<Formation>,
+    disk: Option<Disk>,
+    peer_runtime: Handle,
+) {
     let Parts { shutdown, gates, .. } = &parts;
     let up = async {
         let disk = match disk {
@@ -115,7 +122,7 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
         gates.keep(&disk.log).await?;
         *gates.unused_restore.lock() = notes::unused_restore(&disk.log, &parts.config.placement)?;
         let (log, identity) = (disk.log.clone(), disk.identity.clone());
-        let formed = match start(parts.clone(), sink, disk, formation.incarnation).await {
+        let formed = match start(parts.clone(), sink, disk, formation.incarnation, peer_runtime).await {
             Ok(formed) => formed,
             Err(error) => {
                 stale::note(&log, &error).await;
@@ -160,6 +167,7 @@ async fn start(
     sink: Arc<dyn Sink>,
     mut disk: Disk,
     incarnation: u64,
+    peer_runtime: Handle,
 ) -> Result<Arc<Formed>, Error> {
     fenced::check(&disk.log)?;
     let Reach { purged, last } = disk.check_reach().await?;
@@ -179,7 +187,7 @@ async fn start(
         identity.name,
         identity.cluster_id
     );
-    let peers = peers(&parts, PeerCheck::new(identity.cluster_id, node, boot, incarnation));
+    let peers = peers(&parts, PeerCheck::new(identity.cluster_id, node, boot, incarnation), peer_runtime);
     if let Some(diverged) = diverged {
         // The peers must accept this node before its state is rebuilt, even if it has moved.
         if !parts.config.peer_address.is_empty() {
@@ -251,9 +259,12 @@ async fn start(
         raft.shutdown().await.ok();
         return Err(twin);
     }
-    let (after, runtime) = (view.qos0_after.clone(), tokio::runtime::Handle::current());
-    let qos0 =
-        QoS0Sender::new(peers.clone(), after, config.limits.qos0_queue, shutdown.stopping.clone(), runtime);
+    let qos0 = QoS0Sender::new(
+        peers.clone(),
+        view.qos0_after.clone(),
+        config.limits.qos0_queue,
+        shutdown.stopping.clone(),
+    );
     let (leadership, contact, backlog_measure, has_met_successor, changes) = Default::default();
     let formed = Arc::new(Formed {
         config,
@@ -294,16 +305,15 @@ async fn start(
     Ok(formed)
 }
 
-fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
+fn peers(parts: &Parts, peer_check: PeerCheck, runtime: Handle) -> Arc<Peers> {
     let Parts { config, counters, shutdown, view, gates, disk_judge, .. } = parts.clone();
-    let (roster, strangers) = (Arc::clone(&view.roster), Arc::new(Strangers::default()));
-    let met = Arc::clone(&strangers);
+    let roster = Arc::clone(&view.roster);
     // Contact with another cluster does not stop a node that serves clients: its disk is evidently the right one, and the other side has a
     // wrong address.
-    let on_wrong_disk = Box::new(move |error| {
+    let on_wrong_disk = Box::new(move |error, met: &Arc<Strangers>| {
         let Error::OtherCluster { own, theirs } = error else { return shutdown.fail(error) };
         let (shutdown, view, gates, met) =
-            (shutdown.clone(), Arc::clone(&view), Arc::clone(&gates), Arc::clone(&met));
+            (shutdown.clone(), Arc::clone(&view), Arc::clone(&gates), Arc::clone(met));
         tokio::spawn(async move {
             tokio::time::sleep(FENCE_FIRST).await;
             let serves = view.serving.borrow().is_yes();
@@ -317,7 +327,7 @@ fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
             }
         });
     });
-    Arc::new(Peers::new(Arc::new(peer_check), disk_judge, roster, counters, config, strangers, on_wrong_disk))
+    Arc::new(Peers::new(Arc::new(peer_check), disk_judge, roster, counters, config, runtime, on_wrong_disk))
 }
 
 fn member_config(config: &Config, node: NodeId, log_at_start: LogIndex) -> quartet_replica_core::Config {

@@ -52,6 +52,10 @@ pub(crate) fn run() {
         keys.push("settings.strict = true");
         history::with(|history| history.is_strict = true);
     }
+    // A simulated machine has one core, so this stands for the defaults of a larger one.
+    if chance(50) {
+        keys.push("node.peer_threads = 1");
+    }
     if has_host_names {
         use_host_names();
     }

@@ -7,6 +7,7 @@
 //!   × what dies   the client's node, the leader, a third; the same and back again; all at once; only the socket
 //!   × where to    each survivor (and staying, where the client's node lives)
 //!   × version     3.1.1 and 5.0
+//!   × threads     those of a small machine, where Raft's thread serves the peers too, and those of a large one
 //! ```
 //!
 //! Each combination is a *cell*, with its own client. All cells for one failure first advance to their handshake step. Then the node is
@@ -19,8 +20,8 @@ mod publisher_cell;
 mod subscriber_cell;
 mod watchers;
 
-use anyhow::{Result, ensure};
-use quartet_tests::{Cluster, LIMIT, Publisher, numbered, story, tell};
+use anyhow::{Context, Result, ensure};
+use quartet_tests::{Cluster, ClusterOptions, LIMIT, Publisher, numbered, story, tell};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -31,46 +32,41 @@ use watchers::Watchers;
 
 #[test]
 fn each_qos_2_handshake_step_survives_the_death_of_the_leader() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        let leader = cluster.leader().await?;
-        play(cluster, Death::One(leader)).await
-    })
+    in_both_layouts(|leader, _| Death::One(leader))
 }
 
 #[test]
 fn each_qos_2_handshake_step_survives_the_death_of_a_follower() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        let leader = cluster.leader().await?;
-        let follower = cluster.others(leader)[0];
-        play(cluster, Death::One(follower)).await
-    })
+    in_both_layouts(|_, follower| Death::One(follower))
 }
 
 #[test]
 fn each_qos_2_handshake_step_can_be_resumed_on_a_killed_and_restarted_leader() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        let leader = cluster.leader().await?;
-        play(cluster, Death::OneAndBack(leader)).await
-    })
+    in_both_layouts(|leader, _| Death::OneAndBack(leader))
 }
 
 #[test]
 fn each_qos_2_handshake_step_survives_the_death_of_all_nodes_at_once() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        play(cluster, Death::AllAndBack).await
-    })
+    in_both_layouts(|_, _| Death::AllAndBack)
 }
 
 #[test]
 fn each_qos_2_handshake_step_survives_the_loss_of_its_connection() -> Result<()> {
-    story(LIMIT, async {
-        let cluster = Cluster::start().await?;
-        play(cluster, Death::None).await
-    })
+    in_both_layouts(|_, _| Death::None)
+}
+
+/// Plays the matrix without and with threads for the peers, whatever this machine's default is. `death` gets the leader and a follower.
+fn in_both_layouts(death: fn(usize, usize) -> Death) -> Result<()> {
+    for peer_threads in [0, 2] {
+        let played = story(LIMIT, async move {
+            let cluster = Cluster::start_with(ClusterOptions::with_peer_threads(peer_threads)).await?;
+            let leader = cluster.leader().await?;
+            let follower = cluster.others(leader)[0];
+            play(cluster, death(leader, follower)).await
+        });
+        played.with_context(|| format!("with node.peer_threads = {peer_threads}"))?;
+    }
+    Ok(())
 }
 
 /// Advances every test client to its handshake step, injects the failure `death`, then finishes the handshakes and checks what was

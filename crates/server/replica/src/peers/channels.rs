@@ -10,6 +10,7 @@ use quartet_raft_log::{LogId, MemberRecord};
 use quartet_replica_core::Member;
 use quartet_replica_core::own_disk::Evidence;
 use quartet_replica_core::processes::Recognition;
+use tokio::runtime::Handle;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -37,6 +38,9 @@ const SAY: Duration = Duration::from_secs(5);
 /// Connections that reach the wrong node are opened again at most this often: Raft calls ten times a second.
 const REDIAL: Duration = Duration::from_secs(2);
 
+/// Called when peers report that this node has the wrong disk.
+pub(crate) type OnWrongDisk = Box<dyn Fn(Error, &Arc<Strangers>) + Send + Sync>;
+
 pub(crate) struct Peers {
     pub(crate) peer_check: Arc<PeerCheck>,
     pub(crate) disk_judge: DiskJudge,
@@ -45,8 +49,9 @@ pub(crate) struct Peers {
     pub(crate) inflows: Inflows,
     pub(crate) strangers: Arc<Strangers>,
     roster: Arc<RwLock<Roster>>,
-    /// Called when peers report that this node has the wrong disk.
-    on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
+    /// Runs the tasks of all connections, whichever thread opens them.
+    pub(super) runtime: Handle,
+    on_wrong_disk: OnWrongDisk,
     pub(super) config: Arc<Config>,
     open: Mutex<HashMap<NodeId, Arc<PeerChannels>>>,
     /// Announced addresses that are not in the membership yet: (address in the membership, new address). One for each member at most.
@@ -72,8 +77,8 @@ impl Peers {
         roster: Arc<RwLock<Roster>>,
         counters: Arc<Counters>,
         config: Arc<Config>,
-        strangers: Arc<Strangers>,
-        on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
+        runtime: Handle,
+        on_wrong_disk: OnWrongDisk,
     ) -> Self {
         Self {
             peer_check,
@@ -81,8 +86,9 @@ impl Peers {
             counters,
             transfers: Transfers::default(),
             inflows: Inflows::default(),
-            strangers,
+            strangers: Arc::default(),
             roster,
+            runtime,
             on_wrong_disk,
             config,
             open: Mutex::default(),
@@ -109,6 +115,7 @@ impl Peers {
         if let Some(channels) = open.get(&node).filter(|channels| channels.address == address) {
             return Ok(Arc::clone(channels));
         }
+        let _on = self.runtime.enter();
         let connect = || bulk_client(&self.config, &member.name, address);
         let channels = Arc::new(PeerChannels {
             node,
@@ -234,7 +241,7 @@ impl Peers {
             self.strangers.note_call();
         }
         if let Some(error) = self.peer_check.called_by_other_cluster(&refusal) {
-            (self.on_wrong_disk)(error);
+            (self.on_wrong_disk)(error, &self.strangers);
         }
         let now = Instant::now();
         let mut said = self.refusal_said.lock();
@@ -288,7 +295,7 @@ impl Peers {
                 let other = || self.peer_check.refused_by_other_cluster(&status);
                 let copy = || self.weigh_original(&status);
                 if let Some(error) = stale.or_else(other).or_else(copy).or_else(|| outdated(&status)) {
-                    (self.on_wrong_disk)(error);
+                    (self.on_wrong_disk)(error, &self.strangers);
                 }
                 Err(status)
             }

@@ -92,7 +92,6 @@ pub(crate) struct QoS0Sender {
     limit: usize,
     stopping: CancellationToken,
     queues: Mutex<HashMap<NodeId, Arc<PeerQueue>>>,
-    runtime: tokio::runtime::Handle,
 }
 
 impl QoS0Sender {
@@ -101,10 +100,11 @@ impl QoS0Sender {
         after: Arc<AtomicU64>,
         limit: usize,
         stopping: CancellationToken,
-        runtime: tokio::runtime::Handle,
     ) -> Self {
-        runtime.spawn(stopping.clone().run_until_cancelled_owned(log_drops(Arc::clone(&peers.counters))));
-        Self { peers, after, limit, stopping, queues: Mutex::default(), runtime }
+        peers
+            .runtime
+            .spawn(stopping.clone().run_until_cancelled_owned(log_drops(Arc::clone(&peers.counters))));
+        Self { peers, after, limit, stopping, queues: Mutex::default() }
     }
 
     /// Queues one message for a peer.
@@ -174,7 +174,7 @@ impl QoS0Sender {
         queues.insert(node, Arc::clone(&queue));
         let (peers, stopping) = (Arc::clone(&self.peers), self.stopping.clone());
         let sent = Arc::clone(&queue);
-        self.runtime.spawn(async move {
+        self.peers.runtime.spawn(async move {
             tokio::select! {
                 () = deliver(&peers, node, &sent) => {}
                 () = stopping.cancelled() => {}

@@ -1,7 +1,10 @@
 //! The threads of a replica.
 //!
-//! All tasks share one worker thread: an entry passes a dozen of them, and waking another thread costs more than most of their work.
-//! Long work gives the tasks to another thread first (`long_work.rs`).
+//! Raft, the member's loop and `apply` share one worker thread: an entry passes a dozen of their tasks, and waking another thread costs more
+//! than most of their work. Long work gives the tasks to another thread first (`long_work.rs`).
+//!
+//! That thread limits the whole cluster. So where there are cores to spare, the connections to peers have threads of their own, with their
+//! sockets, TLS and HTTP/2, and with the QoS 0 messages that bypass the log.
 //!
 //! A tokio runtime must not be dropped inside another runtime, where the server's tasks run. So a separate thread owns it and drops it.
 
@@ -22,32 +25,47 @@ const LAST_WORK: Duration = Duration::from_secs(5);
 
 pub(super) struct Lifetime {
     runtime: Handle,
+    peer_runtime: Handle,
     stopping: CancellationToken,
     end: Mutex<Option<oneshot::Sender<()>>>,
     ended: watch::Receiver<bool>,
 }
 
 impl Lifetime {
-    /// Starts the replica's runtime. `disk` is the lock on the data directory, which is released after all threads have ended.
-    pub(super) fn begin(stopping: CancellationToken, disk: File) -> Result<Self, Error> {
+    /// Starts the replica's runtimes. `disk` is the lock on the data directory, which is released after all threads have ended.
+    pub(super) fn begin(peer_threads: usize, stopping: CancellationToken, disk: File) -> Result<Self, Error> {
         let failed = |error: std::io::Error| Error::Threads { why: error.to_string() };
         let runtime = Runtime::start("raft", 1).map_err(failed)?;
+        let of_peers = if peer_threads > 0 {
+            Some(Runtime::start("peers", peer_threads).map_err(failed)?)
+        } else {
+            None
+        };
         let handle = runtime.handle().clone();
+        let peer_runtime = of_peers.as_ref().unwrap_or(&runtime).handle().clone();
         let (end, told) = oneshot::channel();
         let (tell, ended) = watch::channel(false);
         let keep = move || {
             // An error means that the last handle was dropped, which also ends the runtime.
             block_on(told).ok();
+            if let Some(of_peers) = of_peers {
+                of_peers.end(LAST_WORK);
+            }
             runtime.end(LAST_WORK);
             drop(disk);
             tell.send_replace(true);
         };
         Thread::spawn("raft-keeper", keep).map_err(failed)?;
-        Ok(Self { runtime: handle, stopping, end: Mutex::new(Some(end)), ended })
+        Ok(Self { runtime: handle, peer_runtime, stopping, end: Mutex::new(Some(end)), ended })
     }
 
     pub(super) fn runtime(&self) -> &Handle {
         &self.runtime
+    }
+
+    /// The same as [`runtime`](Self::runtime) if the peers have no threads of their own.
+    pub(super) fn peer_runtime(&self) -> &Handle {
+        &self.peer_runtime
     }
 
     /// Ends all tasks and waits until the threads have ended.
