@@ -25,27 +25,37 @@ fn listeners() -> Result<String> {
     Ok(block.context("deploy/README.md shows no listener with proxy_protocol")?.to_owned())
 }
 
-/// Starts three nodes with the listeners from `deploy/README.md`, and waits until they are ready.
-async fn three_nodes() -> Result<Machines> {
-    let mut machines = Machines::new(&NAMES)?;
+/// Starts a node with the listeners from `deploy/README.md`. `own` is its address in the examples.
+pub(super) fn start_node(
+    machines: &mut Machines,
+    machine: usize,
+    own: &str,
+    name: &str,
+    seeds: &str,
+) -> Result<()> {
     // Trust 127.0.0.1 as the balancer's address, because connections to any loopback address come from there.
     machines.play("10.0.0.10/32", "127.0.0.1/32");
     // Lower HAProxy's connection limit, because a test machine may not allow enough open files for 100,000 clients.
     machines.play("maxconn 100000", "maxconn 1000");
+    let text = listeners()?.replace("10.0.0.1:", &format!("{own}:"));
+    let rest = format!(
+        "[node]\nname = \"{name}\"\ndata_dir = \"data\"\n[cluster]\naddress = \"{own}:2883\"\nseeds = {seeds}\n[http]\naddress = \
+         \"{own}:9884\"\n"
+    );
+    let config = machines.directory(machine).join("quartet.toml");
+    fs::write(&config, machines.here(machine, &format!("{text}\n{rest}")))?;
+    let anybody =
+        (0..2).map(|listener| (format!("QUARTET__LISTENER__{listener}__ANONYMOUS"), "allow".to_owned()));
+    machines.node(machine, name, config, anybody.collect());
+    machines.process(machine).start()
+}
+
+/// Starts three nodes, and waits until they are ready.
+async fn three_nodes() -> Result<Machines> {
+    let mut machines = Machines::new(&NAMES)?;
+    let seeds = "[\"node-1=10.0.0.1:2883\", \"node-2=10.0.0.2:2883\", \"node-3=10.0.0.3:2883\"]";
     for (node, own) in NAMES.iter().enumerate().take(BALANCER) {
-        let name = format!("node-{}", node + 1);
-        let text = listeners()?.replace("10.0.0.1:", &format!("{own}:"));
-        let seeds = "seeds = [\"node-1=10.0.0.1:2883\", \"node-2=10.0.0.2:2883\", \"node-3=10.0.0.3:2883\"]";
-        let rest = format!(
-            "[node]\nname = \"{name}\"\ndata_dir = \"data\"\n[cluster]\naddress = \"{own}:2883\"\n{seeds}\n[http]\naddress = \
-             \"{own}:9884\"\n"
-        );
-        let config = machines.directory(node).join("quartet.toml");
-        fs::write(&config, machines.here(node, &format!("{text}\n{rest}")))?;
-        let anybody =
-            (0..2).map(|listener| (format!("QUARTET__LISTENER__{listener}__ANONYMOUS"), "allow".to_owned()));
-        machines.node(node, &name, config, anybody.collect());
-        machines.process(node).start()?;
+        start_node(&mut machines, node, own, &format!("node-{}", node + 1), seeds)?;
     }
     for node in 0..BALANCER {
         ready(&machines, node).await?;
@@ -53,9 +63,9 @@ async fn three_nodes() -> Result<Machines> {
     Ok(machines)
 }
 
-async fn ready(machines: &Machines, node: usize) -> Result<()> {
+pub(super) async fn ready(machines: &Machines, node: usize) -> Result<()> {
     let address = machines.address(node, 9884);
-    eventually(&format!("{} is ready", NAMES[node]), SOON, || async {
+    eventually(&format!("the node at {address} is ready"), SOON, || async {
         let told = http::get(address, "/readyz").await?;
         ensure!(told.status == 200, "{told:?}");
         Ok(Some(()))

@@ -13,6 +13,7 @@
 
 mod alerts;
 mod balancers;
+mod divided_clusters;
 mod makefile;
 mod missing_packages;
 mod package;
