@@ -26,7 +26,7 @@ endif
 TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint proto fix \
   test test-all test-long test-kubernetes test-install test-arm64 check-mac \
   bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-tenants bench-bounds \
-  bench-neighbours chaos-table habits screenshots clean
+  bench-neighbours bench-looks chaos-table habits screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -175,6 +175,9 @@ bench-tenants: $(MEASURED) ## 10,000 tenants beside none (docs/measurements.md)
 
 bench-neighbours: $(MEASURED) ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
 	@benches/neighbours.py $(QUARTET) $(ARGS)
+
+bench-looks: $(MEASURED) ## How long a scrape, a status or a list holds up a large cluster (docs/measurements.md)
+	@benches/looks.py $(QUARTET) $(ARGS)
 
 bench-bounds: setup-tests $(MEASURED) ## Rates and times under attack, load and faults, each beside its bound (benches/README.md)
 	@QUARTET_BIN=$(abspath $(QUARTET)) benches/bounds.sh $(ARGS)

@@ -167,14 +167,17 @@ class Quartet(Broker):
             self.spawn_node(node, self.program, "server", "--config", self.write(f"{node}.toml", config), **self.environment)
 
     def counters(self):
+        return dict(zip(["entries", "syncs"], self.sums("quartet_entries_proposed_total", "quartet_fsync_seconds_count")))
+
+    def sums(self, *metrics: str) -> list[float]:
+        """The sum of each metric over all nodes."""
         text = ""
         for port in self.http:
             connection = HTTPConnection(HOST, port, timeout=10)
             connection.request("GET", "/metrics")
             text += connection.getresponse().read().decode()
             connection.close()
-        metrics = {"entries": "quartet_entries_proposed_total", "syncs": "quartet_fsync_seconds_count"}
-        return {name: sum(map(float, re.findall(rf"^{metric} (\S+)", text, re.M))) for name, metric in metrics.items()}
+        return [sum(map(float, re.findall(rf"^{metric}(?:{{.*}})? (\S+)", text, re.M))) for metric in metrics]
 
 
 class Mosquitto(Broker):

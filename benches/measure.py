@@ -16,6 +16,9 @@ from brokers import HOST, BenchError
 # Seconds that a load may take beyond its duration: a broker that is behind still delivers its backlog.
 LOAD_TIMEOUT = 300
 
+# The most pairs that a case of the suite has, as `table.py` scales them.
+SUITE_CLIENTS = 5000
+
 
 def sync_milliseconds(directory):
     """The median time of appending 4 KiB to a file and syncing it, a thousand times a second."""
@@ -87,8 +90,10 @@ def megabytes(broker):
 
 def load(program, broker, flags, seconds, meanwhile=lambda: None, persistent=True):
     targets, pids = ",".join(f"{HOST}:{port}" for port in broker.ports), ",".join(map(str, broker.pids))
-    version = "" if "-V " in flags else "-V 311"
-    sessions = "--persistent" if persistent else ""
+    # A case of the suite has its own version, and clean sessions.
+    is_of_suite = "--case " in flags
+    version = "" if "-V " in flags or is_of_suite else "-V 311"
+    sessions = "--persistent" if persistent and not is_of_suite else ""
     command = f"bench --targets {targets} --pid {pids} --duration {seconds}s {version} {sessions} --quiet --json - {flags}"
     with subprocess.Popen([program, *command.split()], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
@@ -124,7 +129,7 @@ def counts_a_message(program, broker, flags, seconds):
     def count():
         # Behind connecting, which takes some seconds for a fleet, and behind the load's second of warm-up.
         clients = re.search(r"--clients (\d+)", flags)
-        time.sleep(1.5 + int(clients[1]) / 4000)
+        time.sleep(1.5 + (int(clients[1]) if clients else SUITE_CLIENTS) / 4000)
         counts.update(counts_a_second(broker, seconds))
 
     delivered = load(program, broker, flags, seconds + 1, count)["delivered"]

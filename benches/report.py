@@ -13,7 +13,7 @@ def number(value):
 
 
 def values(result, figure):
-    return [turn[figure] for turn in result["turns"]]
+    return [turn[figure] for turn in result["turns"] if figure in turn]
 
 
 def table(head, rows):
@@ -27,10 +27,10 @@ def ratio(ours, theirs, figure):
 
 
 def markdown(run):
-    rates, costs, notes = [], [], []
+    rates, costs, ceilings, notes = [], [], [], []
     for title, results in run["cases"].items():
         for name, result in results.items():
-            middle = {figure: median(values(result, figure)) for figure in result["turns"][0]}
+            middle = {figure: median(values(result, figure)) for turn in result["turns"] for figure in turn}
             label = [title if name == "Quartet" else "", name]
             counts = [number(result["counts"].get(count)) for count in COUNTS]
             cores = [number(middle["cores"]), ratio(results["Quartet"], result, "cores")]
@@ -40,6 +40,9 @@ def markdown(run):
             ratios = [ratio(results["Quartet"], result, figure) for figure in ("taken", "delivered")]
             latency = f"{number(middle['delivery_ms'])} ({number(middle['delivery_ms'] / run['sync_ms'])})"
             rates.append([*label, number(middle["taken"]), number(middle["delivered"]), *ratios, latency, number(middle["handshake_ms"] or None)])
+            if "raft_us" in middle and values(results["Quartet"], "raft_us"):
+                raft = [number(middle["raft_us"]), ratio(results["Quartet"], result, "raft_us"), number(1e6 / middle["raft_us"])]
+                ceilings.append([*label, *raft, number(middle["written"]), ratio(results["Quartet"], result, "processor_us")])
             if "megabytes" in result:
                 notes.append(f"{title}: the largest process of {name} holds {number(result['megabytes'])} MB, {run['rest']} s after the load.")
             if wrong := sum(values(result, "wrong")):
@@ -54,6 +57,8 @@ def markdown(run):
         table(["case", "broker", "taken/s", "delivered/s", "Quartet takes", "Quartet delivers", "delivery, ms (syncs)", "handshake, ms"], rates),
         "Costs of all nodes together. Processor time and counts are for one delivered message; for an idle broker, for one second.",
         table(["case", "broker", "cores", "Quartet needs", "processor, µs", *COUNTS.values(), "MB a node"], costs),
+        "What limits real machines. Raft's thread is that of the busiest node, for one delivered message; it fills a core at the ceiling.",
+        table(["case", "broker", "Raft's thread, µs", "Quartet needs", "ceiling/s", "bytes that a node writes for a byte of payload", "all processor time"], ceilings),
         "\n".join(f"- {note}" for note in notes + [f"Not measured: {failure}" for failure in run["failures"]]),
     ]
     return "\n\n".join(filter(None, parts))

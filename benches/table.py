@@ -4,6 +4,7 @@
 import argparse
 import json
 import os
+import re
 import resource
 import signal
 import sys
@@ -12,9 +13,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
+import ceilings
 import measure
 import report
-from brokers import TARGET, BenchError, Mosquitto, Nats, Quartet, RabbitMq
+from brokers import TARGET, BenchError, Broker, Mosquitto, Nats, Quartet, RabbitMq
 
 # Seconds between the end of a load and the reading of memory.
 REST = 20
@@ -30,6 +32,12 @@ class Case(NamedTuple):
 
 def pairs(qos, count, **rest):
     return Case(f"QoS {qos}, {count} pairs", f"--qos {qos} --clients {count} --window 100", **rest)
+
+
+def of_suite(name: str, factor: float = 1) -> Case:
+    """A case of EMQ's Open MQTT Benchmark Suite, which runs it for half an hour on 16 cores."""
+    scale = "" if factor == 1 else f", scaled to {factor:.0%}"
+    return Case(f"EMQ's suite: {name}{scale}", f"--case {name} --factor {factor}")
 
 
 CASES = {
@@ -50,10 +58,32 @@ CASES = {
     # With a thousand pairs, these two need minutes for each turn, and take a core from the others meanwhile.
     "quiet-50": Case("QoS 1, 50 pairs, one a second each", "--qos 1 --clients 50 --rate 50 --size 16", (Nats, RabbitMq)),
     "quiet-8000": Case("QoS 1, 8,000 pairs, one a second each", "--qos 1 --clients 8000 --rate 8000 --size 16"),
+    "medium": Case("QoS 1, 4 pairs, window 12, 16 KiB", "--qos 1 --clients 4 --window 12 --size 16384"),
     "large": Case("QoS 1, 4 pairs, window 20, 64 KiB", "--qos 1 --clients 4 --window 20 --size 65536"),
     "broadcast": Case("QoS 1, 5 publishers to 1,000 subscribers, 250,000 a second", "--scenario broadcast --qos 1 --clients 1000 --hubs 5 --rate 250 --size 16"),
     "qos0-64": pairs(0, 64, peers=(Mosquitto, Nats)),
+    "suite-pairs": of_suite("p2p-50K-50K-50K-50K", 0.1),
+    "suite-shared": of_suite("sharedsub-50K-500-50K-50K", 0.1),
+    "suite-fan-out": of_suite("fanout-5-1000-5-250K", 0.2),
 }
+
+
+def payload_bytes(case: Case) -> int:
+    if size := re.search(r"--size (\d+)", case.flags):
+        return int(size[1])
+    # The sizes that `quartet bench` chooses.
+    return 16 if "--case " in case.flags else 64
+
+
+def loaded(case: Case, broker: Broker, options: argparse.Namespace) -> dict[str, float]:
+    """The figures of one turn. Quartet has two more than other brokers."""
+    figures: dict[str, float] = {}
+
+    def watch() -> None:
+        if isinstance(broker, Quartet):
+            figures.update(ceilings.during_load(broker, options.seconds, payload_bytes(case)))
+
+    return measure.load(options.program, broker, case.flags, options.seconds, watch) | figures
 
 
 def run_case(case, brokers, options):
@@ -65,7 +95,7 @@ def run_case(case, brokers, options):
         for _ in range(options.turns):
             for broker in brokers:
                 if case.flags:
-                    figures = measure.load(options.program, broker, case.flags, options.seconds)
+                    figures = loaded(case, broker, options)
                 else:
                     figures = measure.idle(broker, options.seconds)
                 results[broker.name]["turns"].append(figures)
@@ -90,6 +120,7 @@ def parse():
     parser.add_argument("--program", type=Path, default=program, help="the quartet to measure (default: %(default)s)")
     parser.add_argument("--baseline", type=Path, metavar="PROGRAM", action="append", default=[], help="another build of quartet, measured in the same turns; may be repeated")
     parser.add_argument("--mosquitto", type=Path, metavar="PROGRAM", help="the Mosquitto to measure (default: the newest that is installed)")
+    parser.add_argument("--peer-threads", type=int, metavar="N", help="set node.peer_threads, but not for baselines (default: by the cores)")
     parser.add_argument("--alone", action="store_true", help="measure only Quartet and its baselines")
     parser.add_argument("--out", type=Path, default=TARGET / "bench", help="for the results and the brokers' data (default: %(default)s)")
     options = parser.parse_args()
@@ -111,6 +142,9 @@ def main():
     options = parse()
     options.out.mkdir(parents=True, exist_ok=True)
     ours = [Quartet("Quartet", options.program)]
+    if options.peer_threads is not None:
+        ours[0].environment["QUARTET__NODE__PEER_THREADS"] = options.peer_threads
+        ours[0].setup += f"; `node.peer_threads = {options.peer_threads}`"
     ours += [Quartet(f"baseline {number}" if options.baseline[1:] else "baseline", program) for number, program in enumerate(options.baseline, 1)]
     # Mosquitto does not raise its own limit.
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
