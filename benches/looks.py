@@ -45,7 +45,7 @@ LISTS = """
     topics topics/counts topics/tree topics/tree?prefix=kept/&limit=1000 topics/tree?search=none
     tenants?limit=1000 tenants?fullest=true tenants?search=none tenants/customer-1
     users?limit=1000 users?search=none users?group=none users?tenant=customer-1 users/user-1
-""".split()
+"""
 
 
 def work_queues(count: int) -> str:
@@ -72,7 +72,8 @@ def publish(cluster: Cluster, topics: list[str], *, retain: bool = False) -> Non
         answers.read(4)
         for first in range(0, len(topics), 1000):
             some = topics[first : first + 1000]
-            connection.sendall(b"".join(packet(0x32 | retain, text(topic) + n.to_bytes(2, "big") + b"x") for n, topic in enumerate(some, 1)))
+            bodies = [text(topic) + packet_id.to_bytes(2, "big") + b"x" for packet_id, topic in enumerate(some, 1)]
+            connection.sendall(b"".join(packet(0x32 | retain, body) for body in bodies))
             if len(answers.read(4 * len(some))) < 4 * len(some):
                 raise BenchError("a message was not acknowledged")
 
@@ -117,7 +118,7 @@ def holds(scene: str, cluster: Cluster, *, names_readers: bool) -> Rows:
         "/metrics": lambda: node.get("/metrics"),
         "quartet status": lambda: subprocess.run(status, capture_output=True, check=False),
     }
-    for route in LISTS:
+    for route in LISTS.split():
         looks[f"/{route}"] = partial(node.get, f"/api/v1/{route}")
     found = sorted(((*node.longest_hold(look), what) for what, look in looks.items()), reverse=True)
     for milliseconds, reader, what in found:
@@ -169,7 +170,8 @@ def idle(program: Path, name: str) -> Rows:
         time.sleep(10)
         turns = [[measure.idle(nodes, 5)["cores"] / 3 for nodes in (empty, full)] for _ in range(3)]
         without, beside = (statistics.median(cores) for cores in zip(*turns, strict=True))
-        yield f"{name}: an idle node with {COLLECTORS:,} work queues, against none", f"{beside:.4f} against {without:.4f} cores: {beside / without:.1f} ×"
+        measured = f"{beside:.4f} against {without:.4f} cores: {beside / without:.1f} ×"
+        yield f"{name}: an idle node with {COLLECTORS:,} work queues, against none", measured
 
 
 def main() -> None:

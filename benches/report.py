@@ -4,6 +4,7 @@ from html import escape
 from statistics import median
 
 COUNTS = {"entries": "log entries", "syncs": "syncs", "wake_ups": "wake-ups", "system_calls": "system calls"}
+CEILINGS = ["Raft's thread, µs", "Quartet needs", "ceiling/s", "bytes that a node writes for a byte of payload", "all processor time"]
 
 
 def number(value):
@@ -58,7 +59,7 @@ def markdown(run):
         "Costs of all nodes together. Processor time and counts are for one delivered message; for an idle broker, for one second.",
         table(["case", "broker", "cores", "Quartet needs", "processor, µs", *COUNTS.values(), "MB a node"], costs),
         "What limits real machines. Raft's thread is that of the busiest node, for one delivered message; it fills a core at the ceiling.",
-        table(["case", "broker", "Raft's thread, µs", "Quartet needs", "ceiling/s", "bytes that a node writes for a byte of payload", "all processor time"], ceilings),
+        table(["case", "broker", *CEILINGS], ceilings),
         "\n".join(f"- {note}" for note in notes + [f"Not measured: {failure}" for failure in run["failures"]]),
     ]
     return "\n\n".join(filter(None, parts))

@@ -120,7 +120,7 @@ def parse():
     parser.add_argument("--program", type=Path, default=program, help="the quartet to measure (default: %(default)s)")
     parser.add_argument("--baseline", type=Path, metavar="PROGRAM", action="append", default=[], help="another build of quartet, measured in the same turns; may be repeated")
     parser.add_argument("--mosquitto", type=Path, metavar="PROGRAM", help="the Mosquitto to measure (default: the newest that is installed)")
-    parser.add_argument("--peer-threads", type=int, metavar="N", help="set node.peer_threads, but not for baselines (default: by the cores)")
+    parser.add_argument("--peer-threads", type=int, metavar="N", help="set node.peer_threads, but not for baselines")
     parser.add_argument("--alone", action="store_true", help="measure only Quartet and its baselines")
     parser.add_argument("--out", type=Path, default=TARGET / "bench", help="for the results and the brokers' data (default: %(default)s)")
     options = parser.parse_args()

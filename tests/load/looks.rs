@@ -5,7 +5,9 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Publisher, Version, http, speed, story};
+use quartet_tests::{
+    Client, Cluster, ClusterOptions, Connect, LIMIT, Publisher, Version, http, speed, story,
+};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -92,9 +94,12 @@ fn stalled_jobs_of_many_keys_are_all_counted_and_listed_oldest_first() -> Result
                 client.receive_publish().await?;
             }
         }
-        cluster.metric_becomes(0, "quartet_work_queue_stalled_jobs{work_queue=\"keyed\"}", JOBS.try_into()?).await?;
+        cluster
+            .metric_becomes(0, "quartet_work_queue_stalled_jobs{work_queue=\"keyed\"}", JOBS.try_into()?)
+            .await?;
 
-        let listed = cluster.run(0, &["queue", "jobs", "keyed", "--limit", "1000", "--json"]).await?.expect_code(0)?;
+        let listed =
+            cluster.run(0, &["queue", "jobs", "keyed", "--limit", "1000", "--json"]).await?.expect_code(0)?;
         let listed: Value = serde_json::from_str(&listed.stdout)?;
         let jobs = listed["jobs"].as_array().context("a list of jobs")?;
         let keys = Vec::from_iter(jobs.iter().map(|job| job["key"].as_str().unwrap_or_default().to_owned()));

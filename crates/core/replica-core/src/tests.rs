@@ -376,6 +376,7 @@ fn fan_out_capacity_is_fully_freed_only_once_the_message_is_queued_for_all_subsc
             steps: 1,
             urgency: Urgency::Urgent,
             since,
+            has_large_command: false,
         },
     );
     for (is_broadcasting, freed) in [(true, 49_999), (true, 49_999), (false, 1)] {

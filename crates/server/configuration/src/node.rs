@@ -92,8 +92,8 @@ impl Config {
              this key.")
             .or(NodeRole::Broker);
         let peer_threads = section.key("peer_threads", Restart,
-            "Threads for the connections to other nodes: their sockets, TLS and QoS 0 messages. With 0, Raft's thread does that work too. \
-             Without this key: one for every four cores, and four at most.")
+            "Threads for the connections to other nodes: their sockets, TLS and QoS 0 messages. At most 16. With 0, Raft's thread does \
+             that work too. Without this key, a node has one for every four cores, up to four.")
             .optional_if(|threads: &u16| match *threads <= MAXIMUM_PEER_THREADS {
                 true => Ok(()),
                 false => Err(format!("a node has too few connections to its peers for so many; write at most {MAXIMUM_PEER_THREADS}")),

@@ -30,8 +30,8 @@ pub struct ChosenConsumer {
     pub identifier: Option<NonZeroU32>,
 }
 
-/// Receives effects. Raft's thread calls it in log order, and the peers' threads call it with QoS 0 messages. So every method must return at
-/// once and never wait.
+/// Receives effects. Raft's thread calls it in log order, and the peers' threads call it with QoS 0 messages. So every method must return
+/// at once and never wait.
 pub trait Sink: Send + Sync + 'static {
     /// Performs the effects of the entry at `index`. Called only if there are any. Effects on connections that have ended are skipped.
     fn perform(&self, index: LogIndex, deliveries: Vec<ConnectionEffect>);

@@ -107,7 +107,7 @@ impl Inspector<'_> {
         names
     }
 
-    /// The status of the named work queue, if it exists. This scans all of the queue's keys at once; a running node takes the steps of a
+    /// The status of the named work queue, if it exists. This scans all of the queue's keys at once. What runs often takes the steps of a
     /// [`WorkScan`] instead.
     #[must_use]
     pub fn work_view(self, name: &str) -> Option<WorkView> {

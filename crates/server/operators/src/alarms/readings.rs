@@ -67,8 +67,8 @@ fn at_own_quotas(broker: &Broker) -> Vec<Reading> {
         .collect()
 }
 
-/// Returns the alarm and the position of each of these work queues that is stalled. An alarm is raised only if the position stays unchanged,
-/// so a worker may reconnect first. May read the disk.
+/// Returns the alarm and the position of each of these work queues that is stalled. An alarm is raised only if the position stays
+/// unchanged, so a worker may reconnect first. May read the disk.
 pub(super) fn stalled_queues(replica: &Replica, names: Vec<String>) -> Vec<(Alarm, u64)> {
     replica
         .work_views(names)

@@ -1,7 +1,7 @@
 //! The threads of a replica.
 //!
-//! Raft, the member's loop and `apply` share one worker thread: an entry passes a dozen of their tasks, and waking another thread costs more
-//! than most of their work. Long work gives the tasks to another thread first (`long_work.rs`).
+//! Raft, the member's loop and `apply` share one worker thread: an entry passes a dozen of their tasks, and waking another thread costs
+//! more than most of their work. Long work gives the tasks to another thread first (`long_work.rs`).
 //!
 //! That thread limits the whole cluster. So where there are cores to spare, the connections to peers have threads of their own, with their
 //! sockets, TLS and HTTP/2, and with the QoS 0 messages that bypass the log.

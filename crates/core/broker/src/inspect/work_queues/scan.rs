@@ -10,6 +10,7 @@ use crate::inspect::work_queues::{JobView, Stall, WorkView};
 use crate::receivers::inspector::Inspector;
 use crate::receivers::work_queue::WorkQueue;
 use crate::receivers::work_queue::key_queue::{KeyQueue, OpenJob, Stage};
+use crate::values::digest::length;
 use crate::values::message::MessageHandle;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
@@ -121,7 +122,7 @@ impl WorkScan {
     pub(super) fn stall(&self, inspector: Inspector<'_>, queue: &WorkQueue) -> Option<Stall> {
         let overdue = || self.earliest_of_workers.values().filter(|earliest| earliest.is_overdue);
         let oldest = overdue().map(|earliest| earliest.job).chain(self.oldest_stalled).min()?;
-        Some(Stall::Job(oldest.view(inspector, queue)?, self.stalled + overdue().count() as u64))
+        Some(Stall::Job(oldest.view(inspector, queue)?, self.stalled + length(overdue().count())))
     }
 }
 
