@@ -45,7 +45,7 @@ fn client_reaches_only_the_cluster_of_its_id_even_while_that_is_down() -> Result
         let at = machines.directory(BALANCER);
         let text = fs::read_to_string(deploy("haproxy/clusters.cfg"))?;
         fs::write(at.join("haproxy.cfg"), machines.here(BALANCER, &text))?;
-        content("haproxy", &["-c", "-f", "haproxy.cfg"], &at).await?;
+        content("haproxy", &["-c", "-dW", "-f", "haproxy.cfg"], &at).await?;
         let _haproxy = start("haproxy", &["-db", "-f", "haproxy.cfg"], &at)?;
         let balancer = machines.address(BALANCER, 1883);
         // Until its first checks, HAProxy takes the absent nodes for running ones.
