@@ -18,7 +18,6 @@
 //!   metrics         the counters of all of them
 //! ```
 
-mod operator_thread;
 mod shutdown;
 mod systemd;
 
@@ -34,7 +33,6 @@ use quartet_replica::{Replica, Serving};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use operator_thread::OperatorThread;
 use quartet_authentication::{self as authentication, Authentication};
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
@@ -178,8 +176,10 @@ pub async fn run(
         Arc::clone(&authentication),
     );
     let context = Arc::new(context);
-    let operator_thread = OperatorThread::start().map_err(Error::Replica)?;
-    let operators = operator_thread.runtime();
+    // Operators' calls and the checks behind the alarms can take milliseconds, for which neither Raft nor a client should wait.
+    let operator_thread = quartet_host::Runtime::start("operators", 1)
+        .map_err(|error| Error::Replica(quartet_replica::Error::Threads { why: error.to_string() }))?;
+    let operators = operator_thread.handle();
     let handle = Handle {
         operator_runtime: operators.clone(),
         replica: replica.clone(),

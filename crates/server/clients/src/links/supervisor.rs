@@ -1,4 +1,7 @@
 //! Starts and stops the tasks that run links (bridges to other systems) on this node. It sleeps while the cluster has no links.
+//!
+//! Four times a second, the `Supervisor` compares each link in the replicated state with its tasks here. `placement.rs` says how long this
+//! node waits before it claims a link that nobody runs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -74,13 +77,11 @@ impl Supervisor {
         // Sparkplug.
         let mut supervised: BTreeMap<(Utf8String, LogIndex, Option<u16>), Supervised> = BTreeMap::new();
         while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
-            let (status, mut before) = (self.context.replica.status(), std::mem::take(&mut supervised));
+            let status = self.context.replica.status();
+            let mut before = std::mem::take(&mut supervised);
             for link in self.context.replica.links() {
-                let version = link
-                    .link
-                    .definition
-                    .contains(r#""decode":"#)
-                    .then(|| self.context.replica.cluster_version());
+                let decodes = link.link.definition.contains(r#""decode":"#);
+                let version = if decodes { Some(self.context.replica.cluster_version()) } else { None };
                 let key = (link.name.clone(), link.link.changed_at, version);
                 let mut part = before.remove(&key).unwrap_or_default();
                 self.check(link, &mut part, &status);
@@ -91,6 +92,7 @@ impl Supervisor {
         }
     }
 
+    /// Ends the link's task if it is over or has lost the link, and starts one if it is this node's turn.
     fn check(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
         if let Some((task, taken_before)) = &mut part.task {
             // Check whether the link was taken from this node. A task that is waiting for its target would not notice.
@@ -98,10 +100,10 @@ impl Supervisor {
                 link.taken_at != *taken_before && link.runner.map(|runner| runner.origin()) != status.origin;
             match task.now_or_never() {
                 None if status.serving.is_yes() && !is_lost => {
-                    match self.check_side_queues(&link, part, status) {
-                        true => return,
-                        false => part.gave_up_at = Some(Instant::now()),
+                    if self.check_side_queues(&link, part, status) {
+                        return;
                     }
+                    part.gave_up_at = Some(Instant::now());
                 }
                 Some(Ok(Ok(())) | Err(_)) => part.gave_up_at = Some(Instant::now()),
                 Some(Ok(Err(LinkLost))) | None => {}
@@ -140,9 +142,8 @@ impl Supervisor {
             });
             if may_run { views.collect() } else { Vec::new() }
         });
-        let (mut before, Some(whole)) = (std::mem::take(&mut part.sides), part.progress.upgrade()) else {
-            return true;
-        };
+        let mut before = std::mem::take(&mut part.sides);
+        let Some(whole) = part.progress.upgrade() else { return true };
         for (side, tenant) in used {
             let carried = whole.report().carried;
             let running = match before.remove(&tenant) {
@@ -157,14 +158,18 @@ impl Supervisor {
                         .map(|task| SideTask { task, carried })
                 }
             };
-            part.sides.extend(running.map(|task| (tenant, task)));
+            if let Some(task) = running {
+                part.sides.insert(tenant, task);
+            }
         }
         true
     }
 
     fn start(&mut self, link: LinkView, progress: Arc<LinkProgress>, status: &Status) -> Option<Task> {
-        let (name, stream) = (link.first_name.as_str().to_owned(), stream_name(status.cluster_id, &link));
-        let (context, running) = (Arc::clone(&self.context), Arc::clone(&self.running));
+        let name = link.first_name.as_str().to_owned();
+        let stream = stream_name(status.cluster_id, &link);
+        let context = Arc::clone(&self.context);
+        let running = Arc::clone(&self.running);
         self.spawn(async move {
             let plan = plan(&link);
             if let Some(command) =
@@ -196,7 +201,8 @@ impl Supervisor {
         progress: Arc<LinkProgress>,
         status: &Status,
     ) -> Option<Task> {
-        let (plan, mut stream) = (plan(&link).ok()?, stream_name(status.cluster_id, &link));
+        let plan = plan(&link).ok()?;
+        let mut stream = stream_name(status.cluster_id, &link);
         // A webhook stores no position, and must see the same keys as before the move.
         if !matches!(plan.target, TargetPlan::Http(_)) {
             stream = format!("{stream}-{tenant}-{}", side.link.added_at.0);
@@ -226,12 +232,4 @@ fn plan(link: &LinkView) -> Result<LinkPlan, DefinitionError> {
     let mut plan = LinkPlan::new(&link.name, LinkDefinition::from_json(&link.link.definition)?)?;
     plan.added_as(&link.first_name, link.link.added_at, link.added_in);
     Ok(plan)
-}
-
-impl Drop for Supervisor {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.end(Duration::ZERO);
-        }
-    }
 }
