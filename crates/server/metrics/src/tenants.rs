@@ -1,6 +1,7 @@
 //! The metrics of tenants: their usage and their quotas. If there are many tenants, only those with the highest relative usage get series.
 
 use std::cmp::Reverse;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -12,9 +13,6 @@ use super::series::{IN_CLUSTER, Series};
 
 /// The maximum number of tenants that get metric series. Each tenant has up to 16 series.
 const SHOWN: usize = 200;
-
-/// How many tenants are read from the state at a time, so that applying the log is held up for only about a millisecond.
-const STEP: usize = 1024;
 
 /// The tenants' usage and quotas from the replicated state, and their traffic on this node.
 pub struct TenantReport {
@@ -62,19 +60,16 @@ impl TenantReport {
 
     fn ranked(replica: &Replica, traffic: impl Fn(TenantId) -> (u64, u64)) -> Vec<Figures> {
         let mut all: Vec<Figures> = Vec::new();
-        loop {
+        replica.read_in_steps(|broker| {
             let from = all.last().map_or("", |last| &last.tenant.name);
-            let step = replica.read(|broker| {
-                let tenants = broker.registry().tenants().after(from).take(STEP);
-                Vec::from_iter(tenants.map(|tenant| (Arc::clone(tenant), broker.tenant_use(tenant))))
-            });
-            if step.is_empty() {
-                break;
-            }
-            all.extend(step.into_iter().map(|(tenant, used)| {
-                let (publishes, slowed) = traffic(tenant.id);
-                Figures { tenant, used, publishes, slowed }
-            }));
+            let Some(tenant) = broker.registry().tenants().after(from).next().cloned() else {
+                return ControlFlow::Break(());
+            };
+            all.push(Figures { used: broker.tenant_use(&tenant), tenant, publishes: 0, slowed: 0 });
+            ControlFlow::Continue(())
+        });
+        for figures in &mut all {
+            (figures.publishes, figures.slowed) = traffic(figures.tenant.id);
         }
         let totals = Quota::ALL.map(|quota| (quota, all.iter().map(|one| one.of(quota)).sum()));
         all.sort_by_cached_key(|one| Reverse(one.fullness(&totals)));

@@ -2,9 +2,11 @@
 //!
 //! Before work that may take long, another thread takes over all other tasks. That costs a wake-up, so short work does without it.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use quartet_codec::batch::BatchReader;
 use quartet_host::thread::block_in_place;
 
@@ -23,7 +25,7 @@ const TURN: Duration = Duration::from_millis(5);
 
 /// How long a thread simply blocks on a lock before it hands its tasks to another thread. Most entries are applied within this time, so the
 /// wait is cheaper than the hand-over.
-pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(1);
+const SHORT_WAIT: Duration = Duration::from_millis(1);
 
 /// Subscription counts from the broker's state, used to estimate how long a command may take.
 #[derive(Clone, Copy)]
@@ -56,6 +58,22 @@ pub(crate) fn batch_may_be_long(batch: &Bytes, subscriptions: SubscriptionCounts
 /// Does `work` on this thread. If it `is_long`, the other tasks continue on another one.
 pub(crate) fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     if is_long { block_in_place(work) } else { work() }
+}
+
+/// Locks `mutex`. If its holder does long work, this thread's other tasks go on in another thread meanwhile. `blocked` counts the threads
+/// that wait like that.
+pub(crate) fn lock<'a, T>(mutex: &'a Mutex<T>, blocked: Option<&AtomicUsize>) -> MutexGuard<'a, T> {
+    if let Some(guard) = mutex.try_lock_for(SHORT_WAIT) {
+        return guard;
+    }
+    if let Some(blocked) = blocked {
+        blocked.fetch_add(1, Ordering::Relaxed);
+    }
+    let guard = block_in_place(|| mutex.lock());
+    if let Some(blocked) = blocked {
+        blocked.fetch_sub(1, Ordering::Relaxed);
+    }
+    guard
 }
 
 /// How long a task has worked since it last yielded. Many short steps in a row delay other tasks as much as one long step.

@@ -36,12 +36,7 @@ impl StateLock {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Applier> {
-        self.applier.try_lock_for(long_work::SHORT_WAIT).unwrap_or_else(|| {
-            self.waiting.fetch_add(1, Ordering::Relaxed);
-            let applier = long_work::run(true, || self.applier.lock());
-            self.waiting.fetch_sub(1, Ordering::Relaxed);
-            applier
-        })
+        long_work::lock(&self.applier, Some(&self.waiting))
     }
 
     /// Reads the state between two entries.

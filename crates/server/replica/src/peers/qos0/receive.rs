@@ -171,10 +171,7 @@ impl Drop for IncomingMessages<'_> {
 
 /// Locks the inbox. If its holder is in a long delivery, this thread's other tasks go on in another thread meanwhile.
 fn lock(receiver: &QoS0Receiver) -> MutexGuard<'_, Inbox<QoS0Message>> {
-    receiver
-        .inbox
-        .try_lock_for(long_work::SHORT_WAIT)
-        .unwrap_or_else(|| long_work::run(true, || receiver.inbox.lock()))
+    long_work::lock(&receiver.inbox, None)
 }
 
 /// Delivers messages to local connections. The caller must hold the inbox lock, so that no entry is performed between taking the messages
