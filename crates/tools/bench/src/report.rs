@@ -214,7 +214,8 @@ impl Report {
             persistent: options.persistent,
             keys: options.keys,
             tls: options.target_flags.tls.any() || urls().any(|url| url.scheme.tls),
-            websocket: options.target_flags.has_websocket() || urls().any(|url| url.scheme.websocket),
+            websocket: options.target_flags.transport.has_websocket()
+                || urls().any(|url| url.scheme.websocket),
             warm_up_seconds: options.warm_up.as_secs_f64(),
             duration_seconds: options.duration.as_secs_f64(),
         };

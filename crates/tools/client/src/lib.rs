@@ -25,6 +25,7 @@ mod session_state;
 pub mod subscriber;
 mod target;
 mod transport;
+mod transport_flags;
 
 use std::time::Duration;
 
@@ -42,6 +43,7 @@ pub use transport::{
     BrokerUrl, DEFAULT_WEBSOCKET_PATH, Layer, OpenError, Proxy, Scheme, Stream, Tls, TlsError, TlsFlags,
     TlsVersion, Transport, UrlError,
 };
+pub use transport_flags::TransportFlags;
 
 /// The broker's address and the client's part of CONNECT.
 #[derive(Clone, Debug)]

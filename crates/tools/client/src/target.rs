@@ -3,7 +3,7 @@
 use clap::Args;
 use quartet_packet::{Topic, Utf8String};
 
-use crate::{BrokerUrl, DEFAULT_WEBSOCKET_PATH, TlsFlags, Transport};
+use crate::{BrokerUrl, TlsFlags, Transport, TransportFlags};
 
 /// The connection flags of `quartet pub` that apply to many clients, and the names that an ACL may demand.
 #[derive(Args, Clone, Debug, Default)]
@@ -16,21 +16,9 @@ pub struct TargetFlags {
     #[arg(short = 'I', long, value_name = "PREFIX", value_parser = id_prefix)]
     pub id_prefix: Option<String>,
 
-    /// Connect with a WebSocket
-    #[arg(long)]
-    ws: bool,
-
-    /// Connect with a WebSocket at this path [default: /mqtt]
-    #[arg(long, value_name = "PATH")]
-    ws_path: Option<String>,
-
-    /// Connect from this local address
-    #[arg(short = 'A', long, value_name = "ADDRESS")]
-    bind: Option<String>,
-
-    /// Connect through a SOCKS5 proxy: `socks5h://USER:PASSWORD@HOST:PORT`
-    #[arg(long, value_name = "URL")]
-    proxy: Option<String>,
+    /// The way to all targets.
+    #[command(flatten)]
+    pub transport: TransportFlags,
 
     /// TLS for all targets.
     #[command(flatten)]
@@ -38,15 +26,10 @@ pub struct TargetFlags {
 }
 
 impl TargetFlags {
-    /// Whether the flags ask for a WebSocket.
-    pub fn has_websocket(&self) -> bool {
-        self.ws || self.ws_path.is_some()
-    }
-
     /// Whether any of the flags is given.
     pub fn any(&self) -> bool {
-        let Self { topic_prefix, id_prefix, ws, ws_path, bind, proxy, tls } = self;
-        *ws || tls.any() || [topic_prefix, id_prefix, ws_path, bind, proxy].into_iter().any(Option::is_some)
+        let Self { topic_prefix, id_prefix, transport, tls } = self;
+        topic_prefix.is_some() || id_prefix.is_some() || transport.any() || tls.any()
     }
 }
 
@@ -66,17 +49,10 @@ impl Target {
     pub fn new(name: &str, flags: &TargetFlags) -> Result<Self, String> {
         let url = Self::parse(name)?;
         let of_url = url.transport(&flags.tls).map_err(|error| error.to_string())?;
-        let path = flags.ws_path.as_ref().map(|path| format!("/{}", path.trim_start_matches('/')));
-        let websocket =
-            path.or(of_url.websocket).or_else(|| flags.ws.then(|| DEFAULT_WEBSOCKET_PATH.to_owned()));
-        // Parsed here, because an error from clap would print the proxy's password.
-        let proxy = flags
-            .proxy
-            .as_deref()
-            .map(str::parse)
-            .transpose()
-            .map_err(|error| format!("--proxy: {error}"))?;
-        let transport = Transport { tls: of_url.tls, websocket, bind: flags.bind.clone(), unix: None, proxy };
+        let websocket = flags.transport.websocket_path(of_url.websocket);
+        let proxy = flags.transport.parse_proxy()?;
+        let transport =
+            Transport { tls: of_url.tls, websocket, bind: flags.transport.bind.clone(), unix: None, proxy };
         Ok(Self { name: name.to_owned(), url, transport })
     }
 

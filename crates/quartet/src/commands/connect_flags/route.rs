@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quartet_client::{BrokerUrl, DEFAULT_WEBSOCKET_PATH, Login, Scheme, TlsFlags, Transport};
+use quartet_client::{BrokerUrl, DEFAULT_WEBSOCKET_PATH, Login, Scheme, TlsFlags, Transport, TransportFlags};
 
 use crate::commands::dialect::{Dialect, wrong_usage};
 
@@ -22,25 +22,12 @@ pub(super) struct RouteFlags {
     #[arg(short = 'L', long, value_name = "URL")]
     url: Option<String>,
 
-    /// Connect with a WebSocket
-    #[arg(long)]
-    ws: bool,
-
-    /// Connect with a WebSocket at this path [default: /mqtt]
-    #[arg(long, value_name = "PATH")]
-    ws_path: Option<String>,
-
-    /// Connect from this local address
-    #[arg(short = 'A', long, value_name = "ADDRESS")]
-    bind: Option<String>,
+    #[command(flatten)]
+    transport: TransportFlags,
 
     /// Connect to this Unix socket instead of a port
     #[arg(long, value_name = "PATH", conflicts_with_all = ["bind", "proxy"])]
     unix: Option<PathBuf>,
-
-    /// Connect through a SOCKS5 proxy: `socks5h://USER:PASSWORD@HOST:PORT`
-    #[arg(long, value_name = "URL")]
-    proxy: Option<String>,
 
     /// Has no effect, since Nagle's algorithm is always disabled
     #[arg(long, hide = true)]
@@ -55,8 +42,7 @@ impl RouteFlags {
     pub(super) fn resolve(self, dialect: Dialect) -> anyhow::Result<(BrokerUrl, Transport)> {
         let url = self.url.as_deref().map(str::parse::<BrokerUrl>).transpose();
         let url = url.map_err(|why| wrong_usage(format!("-L: {why}")))?;
-        let proxy = self.proxy.as_deref().map(str::parse).transpose();
-        let proxy = proxy.map_err(|why| wrong_usage(format!("--proxy: {why}")))?;
+        let proxy = self.transport.parse_proxy().map_err(wrong_usage)?;
         let port = self.port.or(url.as_ref().map(|url| url.port));
         let asks_for_tls = match dialect {
             Dialect::Quartet => self.tls.any(),
@@ -67,18 +53,17 @@ impl RouteFlags {
                         .any()
             }
         };
+        let url_has_websocket = url.as_ref().is_some_and(|url| url.scheme.websocket);
         let scheme = Scheme {
             tls: asks_for_tls || url.as_ref().is_some_and(|url| url.scheme.tls),
-            websocket: self.ws
-                || self.ws_path.is_some()
-                || url.as_ref().is_some_and(|url| url.scheme.websocket),
+            websocket: self.transport.has_websocket() || url_has_websocket,
         };
-        let websocket_path =
-            self.ws_path.as_deref().unwrap_or(DEFAULT_WEBSOCKET_PATH).trim_start_matches('/');
+        // The path in the URL of `-L` is the topic.
+        let path_of_url = if url_has_websocket { Some(DEFAULT_WEBSOCKET_PATH.to_owned()) } else { None };
         let transport = Transport {
             tls: scheme.tls.then(|| self.tls.load()).transpose()?,
-            websocket: scheme.websocket.then(|| format!("/{websocket_path}")),
-            bind: self.bind,
+            websocket: self.transport.websocket_path(path_of_url),
+            bind: self.transport.bind,
             unix: self.unix,
             proxy,
         };
