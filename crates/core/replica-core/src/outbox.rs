@@ -1,4 +1,8 @@
-//! The outbox encodes the commands of local connections, and collects them in *parcels* (batches) until the member takes them.
+//! The outbox encodes the commands of this node's connections, and collects them in *parcels* until the member takes them and gives them
+//! their numbers.
+//!
+//! Most commands go straight into the last parcel. One with many receivers first waits for its turn, and so do the commands of a paused
+//! connection (`outbox/turns.rs`). `outbox/pickup.rs` decides when the parcels are taken.
 
 pub(crate) mod outgoing;
 pub(crate) mod pickup;
@@ -6,7 +10,6 @@ pub(crate) mod pickup;
 mod tests;
 pub(crate) mod turns;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem::take;
 use core::ops::AddAssign;
@@ -14,7 +17,7 @@ use core::ops::AddAssign;
 use bytes::BytesMut;
 use quartet_broker::{ConnectionCommand, Mutants, Origin, mutant};
 
-use crate::outbox::outgoing::{LARGE_BYTES, OutgoingCommand};
+use crate::outbox::outgoing::OutgoingCommand;
 use crate::outbox::turns::{FairQueue, HeldCommand, WIDE};
 use crate::{Moment, Urgency};
 
@@ -77,7 +80,7 @@ pub struct Parcel {
     pub(crate) commands: BytesMut,
     pub(crate) cost: WindowCost,
     pub(crate) steps: u64,
-    /// That of its most urgent command.
+    /// The urgency of its most urgent command.
     pub(crate) urgency: Urgency,
     /// When the batch's first command arrived, for the latency metric.
     pub(crate) since: Moment,
@@ -90,19 +93,8 @@ pub struct Parcel {
 pub struct Outbox {
     live: Option<Origin>,
     parcels: Vec<Parcel>,
-
     turns: FairQueue,
-    /// By the serial number of their connection.
-    paused: BTreeMap<u64, PausedCommands>,
     mutants: Mutants,
-}
-
-/// The commands that a connection has pushed since [`Outbox::pause`].
-#[derive(Debug, Default)]
-struct PausedCommands {
-    pauses: usize,
-    commands: Vec<HeldCommand>,
-    bytes: usize,
 }
 
 impl Outbox {
@@ -134,46 +126,36 @@ impl Outbox {
             return Pushed::Dropped;
         }
         let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
-        let (steps, receivers) =
-            (steps(outgoing.command) + counted, if receivers < WIDE { 0 } else { receivers });
+        let steps = steps(outgoing.command) + counted;
+        let receivers = if receivers < WIDE { 0 } else { receivers };
         let is_large = outgoing.is_large();
         let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(outgoing.append_to(out)) };
-        if let Some(paused) = self.paused.get_mut(&connection.serial) {
-            let mut bytes = BytesMut::new();
-            let cost = encode(&mut bytes);
-            paused.bytes += bytes.len();
-            paused.commands.push(HeldCommand { bytes, steps, cost });
-            return Pushed::Paused;
-        }
-        if self.turns.try_bypass(connection.serial, receivers)
-            || receivers == 0 && mutant!(self.mutants, TurnOvertaken)
+        let is_paused = self.turns.is_paused(connection.serial);
+        if !is_paused
+            && (self.turns.try_bypass(connection.serial, receivers)
+                || receivers == 0 && mutant!(self.mutants, TurnOvertaken))
         {
             pack(&mut self.parcels, connection.origin(), steps, is_large, urgency, now, encode);
             return Pushed::Packed;
         }
         let mut bytes = BytesMut::new();
         let cost = encode(&mut bytes);
-        self.turns.hold(connection.serial, HeldCommand { bytes, steps, cost });
+        self.turns.hold(connection.serial, HeldCommand { bytes, steps, cost, is_large });
+        if is_paused {
+            return Pushed::Paused;
+        }
         self.release(now(), FairQueue::is_due);
         Pushed::Held
     }
 
     /// Holds back the further commands of a connection, until each such call has had its [`resume`](Self::resume).
     pub fn pause(&mut self, serial: u64) {
-        self.paused.entry(serial).or_default().pauses += 1;
+        self.turns.pause(serial);
     }
 
     /// Ends one [`pause`](Self::pause). Returns whether a command became ready to be proposed.
     pub fn resume(&mut self, serial: u64, now: Moment) -> bool {
-        match self.paused.remove(&serial) {
-            Some(PausedCommands { pauses: 1, commands, .. }) => {
-                commands.into_iter().for_each(|command| self.turns.hold(serial, command))
-            }
-            Some(paused) => {
-                _ = self.paused.insert(serial, PausedCommands { pauses: paused.pauses - 1, ..paused })
-            }
-            None => {}
-        }
+        self.turns.resume(serial);
         self.release(now, FairQueue::is_due)
     }
 
@@ -187,9 +169,7 @@ impl Outbox {
     /// Makes all commands that were delayed or paused ready to be proposed. Call it before the node declares itself down, so
     /// that none is left behind.
     pub fn flush_delayed(&mut self, now: Moment) {
-        for (serial, paused) in take(&mut self.paused) {
-            paused.commands.into_iter().for_each(|command| self.turns.hold(serial, command));
-        }
+        self.turns.resume_all();
         self.release(now, |_| true);
     }
 
@@ -197,28 +177,21 @@ impl Outbox {
     #[must_use]
     pub fn delayed_bytes(&self, serial: u64) -> usize {
         self.turns.bytes_of(serial)
-            + self.paused.get(&serial).map_or(0, |paused| paused.bytes + paused.pauses)
     }
 
+    /// Moves waiting commands into parcels for as long as `is_due` allows it. Returns whether any was moved.
     fn release(&mut self, now: Moment, is_due: impl Fn(&FairQueue) -> bool) -> bool {
         let mut has_released = false;
         while let Some(origin) = self.live
             && is_due(&self.turns)
-            && let Some(HeldCommand { bytes, steps, cost }) = self.turns.pop()
+            && let Some(HeldCommand { bytes, steps, cost, is_large }) = self.turns.pop()
         {
-            pack(
-                &mut self.parcels,
-                origin,
-                steps,
-                bytes.len() >= LARGE_BYTES,
-                // It has waited already.
-                Urgency::Urgent,
-                || now,
-                |out| {
-                    out.unsplit(bytes);
-                    cost
-                },
-            );
+            let append = |out: &mut BytesMut| {
+                out.unsplit(bytes);
+                cost
+            };
+            // The command has waited already, so it is urgent now.
+            pack(&mut self.parcels, origin, steps, is_large, Urgency::Urgent, || now, append);
             has_released = true;
         }
         has_released
@@ -232,12 +205,12 @@ impl Outbox {
     /// The number of commands in the outbox, and their size in bytes.
     #[must_use]
     pub fn held(&self) -> (u64, u64) {
-        let parcels = self.parcels.iter().map(|parcel| (parcel.count.into(), parcel.commands.len() as u64));
-        let paused = self.paused.values().map(|paused| (paused.commands.len() as u64, paused.bytes as u64));
-        parcels
-            .chain(self.turns.sizes())
-            .chain(paused)
-            .fold((0, 0), |sum, more| (sum.0 + more.0, sum.1 + more.1))
+        let (mut commands, mut bytes) = self.turns.commands_and_bytes();
+        for parcel in &self.parcels {
+            commands += u64::from(parcel.count);
+            bytes += parcel.commands.len() as u64;
+        }
+        (commands, bytes)
     }
 }
 
@@ -261,12 +234,11 @@ fn pack(
             && last.steps + steps <= MAX_PARCEL_STEPS
     };
     if !parcels.last().is_some_and(fits) {
-        let (commands, cost) = Default::default();
         parcels.push(Parcel {
             origin,
             count: 0,
-            commands,
-            cost,
+            commands: BytesMut::new(),
+            cost: WindowCost::default(),
             steps: 0,
             urgency,
             since: now(),

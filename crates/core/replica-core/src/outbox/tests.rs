@@ -8,6 +8,7 @@ use quartet_codec::batch::NumberedCommands;
 use quartet_codec::command::decode_connection_command;
 use quartet_packet::QoS;
 
+use super::outgoing::LARGE_BYTES;
 use super::turns::MAX_IN_FLIGHT;
 use super::*;
 
