@@ -75,7 +75,8 @@ impl BacklogRead {
                 BacklogReadResult::Items(Refill { parts })
             }
             Self::History(mut search) => {
-                search.run(source).map(|history| BacklogReadResult::History(search, history))?
+                let history = search.run(source)?;
+                BacklogReadResult::History(search, history)
             }
             Self::Due(due) => BacklogReadResult::Due(due::read_due(due, source)?),
         })
@@ -100,21 +101,25 @@ pub struct BacklogReads {
 
 impl BacklogReads {
     /// Returns the disk reads to start now. Called after each applied entry.
-    pub fn next_reads(&mut self, now: Moment, broker: &Broker) -> impl Iterator<Item = BacklogRead> + use<> {
-        let (items, due) = (self.refills.next_reads(now, broker), self.due.next_reads(now, broker));
-        let batched = [
-            (!items.is_empty()).then_some(BacklogRead::Items(items)),
-            (!due.is_empty()).then_some(BacklogRead::Due(due)),
-        ];
-        batched
-            .into_iter()
-            .flatten()
-            .chain(self.searches.next_reads(now, broker).into_iter().map(Box::new).map(BacklogRead::History))
+    pub fn next_reads(&mut self, now: Moment, broker: &Broker) -> Vec<BacklogRead> {
+        let mut reads = Vec::new();
+        let items = self.refills.next_reads(now, broker);
+        if !items.is_empty() {
+            reads.push(BacklogRead::Items(items));
+        }
+        let due = self.due.next_reads(now, broker);
+        if !due.is_empty() {
+            reads.push(BacklogRead::Due(due));
+        }
+        for search in self.searches.next_reads(now, broker) {
+            reads.push(BacklogRead::History(Box::new(search)));
+        }
+        reads
     }
 
     /// Records that a disk read has finished. Returns the command that carries its result into the log.
-    pub fn finish_read(&mut self, now: Moment, find: BacklogReadResult) -> ClusterCommand {
-        match find {
+    pub fn finish_read(&mut self, now: Moment, result: BacklogReadResult) -> ClusterCommand {
+        match result {
             BacklogReadResult::Items(refill) => ClusterCommand::Refill(refill),
             BacklogReadResult::History(search, history) => {
                 self.searches.finish_step(now, search, &history);

@@ -61,6 +61,7 @@ pub use leader::date::MAX_CLOCK_SKEW;
 pub use leader::duties::IDLE_ADVANCE;
 pub use leader::overdue::Overdue;
 pub use leader::queues::StreamId;
+pub use leader::schedule::Spacing;
 pub use leader::upgrade::next_cluster_version;
 pub use leader::voters::{HandOverReason, LeadRank};
 pub use member::Member;

@@ -201,18 +201,15 @@ impl Member {
         self.leader.is_some()
     }
 
-    /// When this round of group commit stops gathering commands, which may be in the past. `None` unless group commit is active.
+    /// How far apart small entries are now. The leader's entries and this node's pickups both follow it.
     #[must_use]
-    pub fn gathers_until(&self, now: Moment) -> Option<Moment> {
-        let is_enabled = self.config.commit_interval.is_none() && self.facts.has_group_commit;
-        if is_enabled { self.group_commit.gathers_until(now) } else { None }
-    }
-
-    fn spacing(&self, now: Moment) -> Spacing {
-        match (self.config.commit_interval, self.gathers_until(now)) {
-            (Some(interval), _) => Spacing::Fixed(interval),
-            (None, Some(gathers_until)) => Spacing::GroupCommit { gathers_until },
-            (None, None) => Spacing::None,
+    pub fn spacing(&self, now: Moment) -> Spacing {
+        if let Some(interval) = self.config.commit_interval {
+            return Spacing::Fixed(interval);
+        }
+        match self.group_commit.gathers_until(now) {
+            Some(gathers_until) if self.facts.has_group_commit => Spacing::GroupCommit { gathers_until },
+            Some(_) | None => Spacing::None,
         }
     }
 
@@ -542,7 +539,7 @@ impl Member {
         self.checkpoints.add_apply_time(entry.took, entry.grown_backlogs);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {
-            outputs.extend(self.reads.next_reads(now, broker).map(Output::ReadBacklog));
+            outputs.extend(self.reads.next_reads(now, broker).into_iter().map(Output::ReadBacklog));
         }
         if let Some(vote) = self.digests.vote(self.config.node, broker) {
             self.propose(&ClusterCommand::VoteDigest(vote));

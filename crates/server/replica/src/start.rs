@@ -84,11 +84,7 @@ impl Parts {
         Self {
             shutdown: Shutdown::new(Arc::clone(&view)),
             applier: Arc::new(StateLock::new(Applier::new(0))),
-            inlet: Arc::new(Inlet::new(
-                MemoryShares::of(&config).window,
-                config.timing.commit_interval,
-                Arc::clone(&counters),
-            )),
+            inlet: Arc::new(Inlet::new(MemoryShares::of(&config).window, Arc::clone(&counters))),
             gates: Arc::new(Gates::new(config.access_list)),
             disk_judge: DiskJudge::new(),
             config: Arc::new(config),

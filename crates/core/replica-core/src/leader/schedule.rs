@@ -77,11 +77,14 @@ pub(super) struct WaitingCommands {
 }
 
 /// The least time between two small entries.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Spacing {
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Spacing {
+    /// No least time.
+    #[default]
     None,
     /// The rest of this round, unless a command is urgent.
     GroupCommit {
+        /// When this round stops gathering commands, which may be in the past.
         gathers_until: Moment,
     },
     /// What `cluster.commit_interval` says, for all commands.
@@ -138,10 +141,12 @@ impl Hold {
     /// Called when an entry is proposed, to score whether delaying its commands for batching paid off. `has_timed_out` means that it did
     /// not: the timer ended the wait, and not a new command.
     fn end(&mut self, has_timed_out: bool) {
-        if core::mem::take(&mut self.is_active) {
-            self.credit = match has_timed_out {
-                true => self.credit.saturating_sub(TIMEOUT_PENALTY),
-                false => MAX_CREDIT.min(self.credit + 1),
+        if self.is_active {
+            self.is_active = false;
+            self.credit = if has_timed_out {
+                self.credit.saturating_sub(TIMEOUT_PENALTY)
+            } else {
+                MAX_CREDIT.min(self.credit + 1)
             };
         } else if self.credit == 0 {
             self.entries_without_credit = (self.entries_without_credit + 1) % RETRY_ENTRIES;
@@ -171,7 +176,8 @@ impl Schedule {
             .or_else(|| self.spaced_until(now, waiting, spacing))
             .or_else(|| self.wait_until(now, waiting));
         if until.is_none() {
-            (self.unawaited_since, self.qos2_acks) = (None, 0);
+            self.unawaited_since = None;
+            self.qos2_acks = 0;
         }
         until
     }
@@ -181,7 +187,7 @@ impl Schedule {
             return None;
         }
         let until = *self.unawaited_since.get_or_insert(now) + UNAWAITED_AT_LEADER;
-        (now < until).then_some(until)
+        if now < until { Some(until) } else { None }
     }
 
     fn spaced_until(&self, now: Moment, waiting: WaitingCommands, spacing: Spacing) -> Option<Moment> {
@@ -194,15 +200,18 @@ impl Schedule {
             }
             Spacing::GroupCommit { .. } | Spacing::None => return None,
         };
-        (now < until && waiting.bytes < LARGE_BYTES).then_some(until)
+        if now < until && waiting.bytes < LARGE_BYTES { Some(until) } else { None }
     }
 
     /// Applies the third rule. If that does not delay the commands, notes that their entry is made.
     fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
-        let next_request =
-            waiting.has_new_request.then(|| now + (now - self.last_request.replace(now).unwrap_or(now)));
-        self.has_request |= waiting.has_new_request;
+        let mut next_request = None;
+        if waiting.has_new_request {
+            next_request = Some(now + (now - self.last_request.unwrap_or(now)));
+            self.last_request = Some(now);
+            self.has_request = true;
+        }
         let is_first_ack = self.had_request && !self.has_request && self.qos2_acks == 1;
         let (until, hold) = match self.pause_ends {
             None if waiting.bytes < LARGE_BYTES => (self.last_entry.map(|last| last + OVERLAP_AFTER), None),
@@ -216,11 +225,15 @@ impl Schedule {
             _ => (None, None),
         };
         if until.is_some_and(|until| now < until) {
-            hold.into_iter().for_each(|hold| hold.is_active = true);
+            if let Some(hold) = hold {
+                hold.is_active = true;
+            }
             return until;
         }
-        (self.last_entry, self.pause_ends, self.had_request) =
-            (Some(now), None, core::mem::take(&mut self.has_request));
+        self.last_entry = Some(now);
+        self.pause_ends = None;
+        self.had_request = self.has_request;
+        self.has_request = false;
         self.for_request.end(until.is_some());
         self.for_ack.end(until.is_some());
         None

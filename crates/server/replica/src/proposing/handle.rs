@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quartet_broker::NodeId;
-use quartet_replica_core::{Failure, Input, Member, Moment, Output, Serving, StreamId, Ticket};
+use quartet_replica_core::{Failure, Input, Member, Moment, Output, Serving, Spacing, StreamId, Ticket};
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::inlet::Inlet;
@@ -172,8 +172,12 @@ impl MemberHandle {
     fn wake_if_needed(&self, locked: &Locked) {
         // A new round of group commit may bring the next pickup forward.
         let now = tick::now();
-        let gathers =
-            locked.member.gathers_until(now).is_some_and(|end| now < end && end < locked.sleeps_until);
+        let gathers = match locked.member.spacing(now) {
+            Spacing::GroupCommit { gathers_until } => {
+                now < gathers_until && gathers_until < locked.sleeps_until
+            }
+            Spacing::Fixed(_) | Spacing::None => false,
+        };
         if gathers || !locked.outputs.is_empty() || due(&locked.member) < locked.sleeps_until {
             self.inlet.wake.notify_one();
         }

@@ -2,7 +2,6 @@
 //! for the member's lock.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{ConnectionCommand, Origin};
@@ -53,10 +52,10 @@ impl Waiting {
 
 impl Inlet {
     /// Creates an inlet with a proposal window of `bytes`. A quarter of the window is set aside for large permits.
-    pub(crate) fn new(bytes: usize, commit_interval: Option<Duration>, counters: Arc<Counters>) -> Self {
+    pub(crate) fn new(bytes: usize, counters: Arc<Counters>) -> Self {
         let (small, large) = (Budget::new(bytes - bytes / 4), Budget::new(bytes / 4));
         Self {
-            waiting: Mutex::new(Waiting { outbox: Outbox::default(), pickup: Pickup::new(commit_interval) }),
+            waiting: Mutex::new(Waiting { outbox: Outbox::default(), pickup: Pickup::default() }),
             small,
             large,
             wake: Notify::new(),
@@ -187,15 +186,14 @@ impl Inlet {
     /// Takes the buffered commands if they are due. Also returns when the driver loop must call again, even if it is not woken.
     pub(super) fn take(&self, now: Moment, member: &Member) -> (Vec<Parcel>, Option<Moment>) {
         let Waiting { outbox, pickup } = &mut *self.waiting.lock();
-        let (mut parcels, gathers_until) = (Vec::new(), member.gathers_until(now));
+        let spacing = member.spacing(now);
+        let mut parcels = Vec::new();
         // The leader has no message to save, and holds its commands in its queues. So its next entry has them all.
         if pickup.is_due(now) || member.leads() {
             parcels = outbox.take();
-            pickup.done(now, !parcels.is_empty(), gathers_until.is_some());
+            pickup.done(now, !parcels.is_empty(), spacing);
         }
-        if let Some(until) = gathers_until {
-            pickup.follow_round(now, until);
-        }
+        pickup.follow_round(now, spacing);
         (parcels, pickup.next())
     }
 
@@ -225,7 +223,7 @@ mod tests {
     const CONNECTION: ConnectionId = ConnectionId { node: NodeId(1), boot: Boot(4), serial: 1 };
 
     fn inlet(bytes: usize) -> Arc<Inlet> {
-        let inlet = Arc::new(Inlet::new(bytes, None, Arc::default()));
+        let inlet = Arc::new(Inlet::new(bytes, Arc::default()));
         inlet.set_live(Some(CONNECTION.origin()));
         inlet
     }
