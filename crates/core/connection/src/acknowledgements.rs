@@ -27,6 +27,11 @@ impl Acknowledgements {
         self.acks.push(Ack { kind, packet_id, reason });
     }
 
+    /// Adds a number that the node reports about the client.
+    fn push_report(&mut self, kind: AckKind, number: NonZeroU16) {
+        self.acks.push(Ack::report(kind, number));
+    }
+
     /// Proposes all collected acknowledgements, in one command if they fit. A changed `reader_window` (the limit on messages in flight to
     /// this client) is sent with the first command.
     fn flush(
@@ -61,10 +66,10 @@ impl Connection {
         if let Some(batch) =
             self.habits.and(self.reader_window.as_mut()).and_then(|window| window.take_batch())
         {
-            self.acknowledgements.push(AckKind::Batch, batch, ReasonCode::Success);
+            self.acknowledgements.push_report(AckKind::Batch, batch);
         }
         if let Some(limit) = self.answer_window.as_mut().and_then(|window| window.take_report()) {
-            self.acknowledgements.push(AckKind::AnswerWindow, limit, ReasonCode::Success);
+            self.acknowledgements.push_report(AckKind::AnswerWindow, limit);
         }
         self.acknowledgements.flush(self.id, session, reader_window, outputs);
     }

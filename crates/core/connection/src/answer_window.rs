@@ -1,4 +1,5 @@
-//! Holds a client that publishes results to the pace of those results, at QoS 1 and 2.
+//! Limits the deliveries to a client that publishes a result for each, so that its results do not pile up in its memory. This applies at
+//! QoS 1 and 2.
 //!
 //! Libraries such as paho keep only a few of their own messages open, and queue the rest in memory. Our *answers* to them (PUBACK, PUBCOMP)
 //! stand in the socket behind our deliveries. With 1,024 deliveries in flight, a worker gets 20 results out for each 1,024 jobs that it
@@ -13,11 +14,14 @@
 //!      ▲                                                              │ own window not full: one more for each delivery
 //!      └──── grown past 1,024, or the limit has held the reader up ◄──┘
 //! ```
+//!
 //! A reader that acknowledges in batches can look the same, and must not wait for a batch that the limit holds back. So a long silence ends
 //! the limit, and so does a whole window that is acknowledged at once after a pause. The next limit then needs more evidence, as it does
 //! after one that has freed no results.
 //!
 //! This module only computes the limit. The broker enforces it, so further messages wait in their queue.
+
+use core::num::NonZeroU16;
 
 use quartet_broker::PagedMap;
 use quartet_packet::PacketId;
@@ -94,8 +98,10 @@ pub(crate) struct AnswerWindow {
     reported: u32,
     /// The last acknowledgement, or the first delivery after an idle time.
     silent_since: MonotonicTime,
-    /// When the last pause ended, and how many deliveries were finished at once then.
-    after_pause: (MonotonicTime, u32),
+    /// When the last pause ended.
+    pause_ended_at: MonotonicTime,
+    /// How many deliveries were finished at once then.
+    finished_after_pause: u32,
 }
 
 impl AnswerWindow {
@@ -110,7 +116,8 @@ impl AnswerWindow {
             limit: None,
             reported: NONE,
             silent_since: now,
-            after_pause: (MonotonicTime(0), 0),
+            pause_ended_at: MonotonicTime(0),
+            finished_after_pause: 0,
         }
     }
 
@@ -162,7 +169,8 @@ impl AnswerWindow {
             *streak = Streak { open, ..Streak::default() };
         }
         if now.0.saturating_sub(self.silent_since.0) >= PAUSE {
-            self.after_pause = (now, 0);
+            self.pause_ended_at = now;
+            self.finished_after_pause = 0;
         }
         self.silent_since = now;
         if is_end {
@@ -172,7 +180,7 @@ impl AnswerWindow {
 
     fn finish_delivery(&mut self, now: MonotonicTime) {
         self.streak.behind += 1;
-        self.after_pause.1 += u32::from(now.0.saturating_sub(self.after_pause.0.0) <= AT_ONCE);
+        self.finished_after_pause += u32::from(now.0.saturating_sub(self.pause_ended_at.0) <= AT_ONCE);
         let Streak { open, lead, refills, behind } = self.streak;
         if open >= SMALLEST_OWN
             && refills >= self.refills_needed
@@ -180,20 +188,22 @@ impl AnswerWindow {
         {
             let results = self.limit.map_or(0, |limit| limit.results);
             self.limit = Some(Limit { deliveries: SMALLEST.max(open / 2), own_window: open, results });
-            (self.streak, self.after_pause.1) = (Streak { open, lead, ..Streak::default() }, 0);
+            self.streak = Streak { open, lead, ..Streak::default() };
+            self.finished_after_pause = 0;
         }
         let Some(limit) = &mut self.limit else { return };
         limit.deliveries += u32::from(open < limit.own_window);
         if limit.deliveries > LARGEST && limit.is_proved() {
             self.limit = None;
-        } else if limit.deliveries > LARGEST || self.after_pause.1 == limit.deliveries {
+        } else if limit.deliveries > LARGEST || self.finished_after_pause == limit.deliveries {
             self.doubt();
         }
     }
 
     /// Removes a limit that seems to hold the reader up, or was not needed.
     fn doubt(&mut self) {
-        (self.limit, self.streak) = (None, Streak::default());
+        self.limit = None;
+        self.streak = Streak::default();
         self.refills_needed = self.refills_needed.saturating_mul(DOUBT);
     }
 
@@ -214,15 +224,15 @@ impl AnswerWindow {
         }
     }
 
-    /// The limit that the broker should enforce from now on, as `AckKind::AnswerWindow` carries it. A growing limit is reported in steps of
-    /// a quarter, since each report changes the session's row.
-    pub(crate) fn take_report(&mut self) -> Option<PacketId> {
+    /// The limit that the broker should enforce from now on, or 65,535 for none. A growing limit is reported in steps of a quarter, since
+    /// each report changes the session's row.
+    pub(crate) fn take_report(&mut self) -> Option<NonZeroU16> {
         let limit = self.limit.map_or(NONE, |limit| limit.deliveries);
         if (self.reported..=self.reported + self.reported / 4).contains(&limit) {
             return None;
         }
         self.reported = limit;
-        u16::try_from(limit).ok().and_then(PacketId::new)
+        u16::try_from(limit).ok().and_then(NonZeroU16::new)
     }
 }
 

@@ -94,13 +94,12 @@ pub(crate) struct ReaderWindow {
 impl ReaderWindow {
     /// `batch` is what the session remembers of its reader.
     pub(crate) fn new(now: MonotonicTime, batch: u16) -> Self {
-        let (handshakes, releases, left) = Default::default();
         Self {
-            handshakes,
+            handshakes: PagedMap::default(),
             counts: [0; 5],
-            releases,
+            releases: VecDeque::new(),
             packets: 0,
-            left,
+            left: VecDeque::new(),
             quickest: None,
             commit: 0,
             silent_since: now,
@@ -146,15 +145,16 @@ impl ReaderWindow {
         self.now = now;
         let Some(handshake) = self.handshakes.get(&packet_id).copied() else { return };
         if handshake.awaits != Awaits::PubAck {
-            (self.silent_since, self.doubled) = (now, 0);
+            self.silent_since = now;
+            self.doubled = 0;
         }
         if handshake.awaits == Awaits::PubRec {
             self.batch.received(handshake.packet, self.packets);
         }
         if is_end {
             self.set(packet_id, None);
-            if let (Awaits::PubComp, Some(began)) = (handshake.awaits, handshake.began) {
-                self.quickest = Some(self.quickest.unwrap_or(u64::MAX).min(now.0.saturating_sub(began.0)));
+            if handshake.awaits == Awaits::PubComp {
+                self.note_duration(handshake);
             }
             if !matches!(handshake.awaits, Awaits::PubAck | Awaits::Nothing) {
                 self.count_left();
@@ -171,13 +171,18 @@ impl ReaderWindow {
             if let Some(handshake) =
                 self.handshakes.get(&packet_id).copied().filter(|open| open.packet == packet)
             {
-                if let Some(began) = handshake.began {
-                    self.quickest =
-                        Some(self.quickest.unwrap_or(u64::MAX).min(self.now.0.saturating_sub(began.0)));
-                }
+                self.note_duration(handshake);
                 self.set(packet_id, Some(Handshake { awaits: Awaits::Nothing, ..handshake }));
                 self.count_left();
             }
+        }
+    }
+
+    /// Keeps the duration of the quickest handshake.
+    fn note_duration(&mut self, handshake: Handshake) {
+        if let Some(began) = handshake.began {
+            let took = self.now.0.saturating_sub(began.0);
+            self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
         }
     }
 
@@ -195,8 +200,14 @@ impl ReaderWindow {
 
     /// Returns the next time at which the window may grow or shrink without any packet arriving.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
-        let shrinks_at = self.left.back().map(|(since, _)| self.after_period(*since));
-        self.doubling_at().into_iter().chain(shrinks_at.filter(|_| self.proposed > smallest())).min()
+        let grows_at = self.doubling_at();
+        if self.proposed > smallest()
+            && let Some((since, _)) = self.left.back()
+        {
+            let shrinks_at = self.after_period(*since);
+            return Some(grows_at.map_or(shrinks_at, |grows_at| grows_at.min(shrinks_at)));
+        }
+        grows_at
     }
 
     /// Returns the new window limit to propose to the broker, or `None` if it has not changed enough.
@@ -204,7 +215,8 @@ impl ReaderWindow {
         while self.left.front().is_some_and(|(since, _)| self.after_period(*since) <= self.now) {
             self.left.pop_front();
         }
-        let (limit, open) = (self.limit(), self.in_window() + self.count(Awaits::Nothing));
+        let limit = self.limit();
+        let open = self.in_window() + self.count(Awaits::Nothing);
         let tolerance = (self.size().min(self.proposed) - smallest()) / TOLERANCE;
         let is_awaited = limit > self.proposed && open >= self.proposed;
         if !is_awaited && limit.abs_diff(self.proposed) <= tolerance {
@@ -215,7 +227,7 @@ impl ReaderWindow {
     }
 
     /// Returns the reader's batch if its session should remember another one.
-    pub(crate) fn take_batch(&mut self) -> Option<PacketId> {
+    pub(crate) fn take_batch(&mut self) -> Option<NonZeroU16> {
         self.batch.take_report()
     }
 
@@ -227,23 +239,22 @@ impl ReaderWindow {
     }
 
     fn size(&self) -> u32 {
-        self.left
-            .iter()
-            .map(|(_, count)| *count)
-            .fold(0, u32::saturating_add)
-            .max(self.doubled)
-            .max(smallest())
+        let recently_left = self.left.iter().map(|(_, count)| *count).fold(0, u32::saturating_add);
+        recently_left.max(self.doubled).max(smallest())
     }
 
     fn doubling_at(&self) -> Option<MonotonicTime> {
         let in_window = self.in_window();
         let would_grow = in_window == self.count(Awaits::PubRec) && in_window >= self.doubled.max(smallest());
+        if !would_grow {
+            return None;
+        }
         let silence = if self.opens_slowly && in_window >= self.batch.opening() {
             SLOW_DOUBLING
         } else {
             self.period().min(LONGEST_FIRST_SILENCE)
         };
-        would_grow.then(|| MonotonicTime(self.silent_since.0.saturating_add(silence)))
+        Some(MonotonicTime(self.silent_since.0.saturating_add(silence)))
     }
 
     fn period(&self) -> u64 {
@@ -275,8 +286,12 @@ impl ReaderWindow {
             Some(handshake) => self.handshakes.insert(packet_id, handshake),
             None => self.handshakes.remove(&packet_id),
         };
-        before.inspect(|before| self.counts[before.awaits.index()] -= 1);
-        handshake.inspect(|after| self.counts[after.awaits.index()] += 1);
+        if let Some(before) = before {
+            self.counts[before.awaits.index()] -= 1;
+        }
+        if let Some(after) = handshake {
+            self.counts[after.awaits.index()] += 1;
+        }
     }
 }
 

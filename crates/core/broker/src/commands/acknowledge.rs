@@ -1,5 +1,8 @@
-//! PUBACK, PUBREC, PUBREL and PUBCOMP. The acknowledgements of a connection are batched in one command, because they make up most of the
-//! log.
+//! Applies a client's PUBACK, PUBREC, PUBREL and PUBCOMP. The acknowledgements of a connection are batched in one command, because they
+//! make up most of the log.
+//!
+//! `Ack::advance_handshake` changes the session by one acknowledgement, and returns a `Step`. `Handshakes` performs each step: it answers
+//! the client, and releases messages. What other parts of the state must learn is collected in `MessageOutcomes`, and reported at the end.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU16;
@@ -59,9 +62,10 @@ impl Acknowledge {
 
     /// Takes each acknowledgement in turn, and sends the PUBREL or PUBCOMP that answers it.
     fn advance_handshakes(&self, broker: &mut Broker, effects: &mut Effects) -> MessageOutcomes {
-        let awaits_letters = broker.receivers.collectors.sums().with_letters > 0;
-        let mut outcomes =
-            MessageOutcomes { taken: awaits_letters.then(Vec::new), ..MessageOutcomes::default() };
+        let mut outcomes = MessageOutcomes::default();
+        if broker.receivers.collectors.sums().with_letters > 0 {
+            outcomes.taken = Some(Vec::new());
+        }
         let mut handshakes = Handshakes {
             client: self.connection,
             rules: self.rules(broker),
@@ -73,7 +77,9 @@ impl Acknowledge {
         };
         broker.receivers.sessions.change(self.session, |session| {
             let was_wound_down = session.outbound.is_wound_down();
-            if self.reader_window.is_some_and(|max| session.outbound.follow_reader(max)) {
+            if let Some(max) = self.reader_window
+                && session.outbound.follow_reader(max)
+            {
                 handshakes.outcomes.next = Next::SendMore;
             }
             for ack in &self.acks {
@@ -119,7 +125,11 @@ impl Acknowledge {
         Rules {
             mutants: broker.cluster.mutants,
             may_guess: broker.cluster.has(Capability::GuessedIds),
-            closes_to: closes_window.then(|| broker.receivers.what_a_stop_holds_back(self.session)),
+            closes_to: if closes_window {
+                Some(broker.receivers.what_a_stop_holds_back(self.session))
+            } else {
+                None
+            },
             keeps_habits: broker.cluster.has(Capability::Habits),
             has_answer_window: broker.cluster.has(Capability::AnswerWindow),
             passes_on: broker.cluster.has(Capability::PassingOn),
@@ -140,7 +150,8 @@ impl Acknowledge {
 
     /// Finds the most recently sent work-queue job that this command answers with PUBACK or PUBREC, and returns its position in the
     /// session's send order.
-    fn latest_job(&self, Session { outbound, .. }: &Session) -> Option<u64> {
+    fn latest_job(&self, worker: &Session) -> Option<u64> {
+        let outbound = &worker.outbound;
         let answers = self.acks.iter().filter(|ack| {
             matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
         });
@@ -176,10 +187,11 @@ struct Handshakes<'a> {
 impl Handshakes<'_> {
     fn advance(&mut self, ack: Ack, session: &mut Session) {
         // A work queue counts its own jobs.
-        let counted = (!session.outbound.has_job(ack.packet_id)).then_some(ack);
-        let returning = match self.rules.returns_denied && ack.leaves_out_denied() {
-            true => session.outbound.for_its_group(ack.packet_id),
-            false => None,
+        let counted = if session.outbound.has_job(ack.packet_id) { None } else { Some(ack) };
+        let returning = if self.rules.returns_denied && ack.leaves_out_denied() {
+            session.outbound.for_its_group(ack.packet_id)
+        } else {
+            None
         };
         match ack.step(session, self.rules, self.now) {
             Step::Answer(packet) => self.send(packet),
@@ -270,10 +282,10 @@ impl MessageOutcomes {
 
     /// Counts a message as delivered or undelivered. `ack` is `None` for a message that is counted elsewhere, such as a work queue's job.
     fn count(&mut self, ack: Option<Ack>) {
-        match ack.map(Ack::undelivered) {
-            Some(Some(reason)) => self.undelivered.push(reason),
-            Some(None) => self.delivered += 1,
-            None => {}
+        let Some(ack) = ack else { return };
+        match ack.undelivered() {
+            Some(reason) => self.undelivered.push(reason),
+            None => self.delivered += 1,
         }
     }
 }
@@ -315,37 +327,33 @@ impl Ack {
         self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
     }
 
+    /// Frees the packet identifier of the client's own QoS 2 message at its PUBREL, and returns the PUBCOMP.
+    fn complete_inbound_handshake(self, session: &mut Session, rules: Rules) -> ServerPacket {
+        let was_held = session.inbound.release(
+            self.packet_id,
+            session.last_connect,
+            rules.mutants,
+            &mut session.outbound.faults,
+        );
+        let confirms = rules.confirms_repeated_pubrel && session.version.is_v5();
+        if was_held && confirms {
+            session.inbound.outcomes.accept(self.packet_id);
+        }
+        let is_accepted = was_held || confirms && session.inbound.outcomes.is_accepted(self.packet_id);
+        let reason = if is_accepted { ReasonCode::Success } else { ReasonCode::PacketIdentifierNotFound };
+        ServerPacket::PubComp(self.packet_id, reason)
+    }
+
     /// Advances the handshake that this acknowledgement belongs to.
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
-        let Rules {
-            mutants,
-            passes_on,
-            may_guess,
-            closes_to,
-            keeps_habits,
-            has_answer_window,
-            confirms_repeated_pubrel,
-            ..
-        } = rules;
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
             outbound.freeing_answers.closes = 0;
         }
         let acked = match self.kind {
-            AckKind::PubRel => {
-                let (connected, faults) = (session.last_connect, &mut outbound.faults);
-                let held = session.inbound.release(self.packet_id, connected, mutants, faults);
-                let confirms = confirms_repeated_pubrel && session.version.is_v5();
-                if held && confirms {
-                    session.inbound.outcomes.accept(self.packet_id);
-                }
-                let is_accepted = held || confirms && session.inbound.outcomes.is_accepted(self.packet_id);
-                let reason =
-                    if is_accepted { ReasonCode::Success } else { ReasonCode::PacketIdentifierNotFound };
-                return Step::Answer(ServerPacket::PubComp(self.packet_id, reason));
-            }
+            AckKind::PubRel => return Step::Answer(self.complete_inbound_handshake(session, rules)),
             AckKind::PubComp if outbound.is_freeing(self.packet_id) => {
-                outbound.freeing_answers.has_answered |= may_guess;
+                outbound.freeing_answers.has_answered |= rules.may_guess;
                 return outbound.freed(self.packet_id, now).map_or(Step::Nothing, Step::Answer);
             }
             // After a restore or a standby's promotion, we send PUBRELs to clear packet ids that the client may still hold. This id is not
@@ -353,15 +361,15 @@ impl Ack {
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
             AckKind::CloseWindow => {
-                outbound.window_limits.closed_to = closes_to;
+                outbound.window_limits.closed_to = rules.closes_to;
                 return Step::Nothing;
             }
             AckKind::Batch => {
-                session.habits.batch = if keeps_habits { self.packet_id.get() } else { 0 };
+                session.habits.batch = if rules.keeps_habits { self.reported_number() } else { 0 };
                 return Step::Nothing;
             }
-            AckKind::AnswerWindow if has_answer_window => {
-                outbound.follow_answers(self.packet_id);
+            AckKind::AnswerWindow if rules.has_answer_window => {
+                outbound.follow_answers(self.reported_number());
                 return Step::Done(None);
             }
             AckKind::AnswerWindow => return Step::Nothing,
@@ -373,7 +381,7 @@ impl Ack {
                 outbound.pubcomp(self.packet_id)
             }
             AckKind::LeftOut => outbound.pubrec(self.packet_id, ReasonCode::Success),
-            AckKind::Discard if !passes_on || self.reason != ReasonCode::PacketTooLarge => {
+            AckKind::Discard if !rules.passes_on || self.reason != ReasonCode::PacketTooLarge => {
                 outbound.discard(self.packet_id)
             }
             AckKind::Discard | AckKind::Withheld => match outbound.withheld(self.packet_id) {

@@ -1,5 +1,7 @@
 //! [`Ack`]: an acknowledgement from a client, or from the client's node on its behalf.
 
+use core::num::NonZeroU16;
+
 use quartet_packet::{PacketId, ReasonCode};
 
 use crate::values::undelivered::Undelivered;
@@ -73,6 +75,22 @@ pub struct Ack {
 }
 
 impl Ack {
+    /// A `Batch` or an `AnswerWindow`. The log's format has its number in the place of the packet identifier.
+    #[must_use]
+    pub fn report(kind: AckKind, number: NonZeroU16) -> Self {
+        Self {
+            kind,
+            packet_id: PacketId::new(number.get()).unwrap_or(PacketId::MIN),
+            reason: ReasonCode::Success,
+        }
+    }
+
+    /// The number in a [`report`](Self::report).
+    #[must_use]
+    pub fn reported_number(self) -> u16 {
+        self.packet_id.get()
+    }
+
     /// Returns why the acknowledged message was not delivered. `None` if the acknowledgement reports no failed delivery.
     #[must_use]
     pub fn undelivered(self) -> Option<Undelivered> {

@@ -163,8 +163,8 @@ fn distant_reader_that_publishes_now_and_then_keeps_its_speed() {
 fn limit_ends_when_the_client_is_idle() {
     let limit = Some(Limit { deliveries: SMALLEST, own_window: 20, results: 0 });
     let mut window = AnswerWindow { limit, ..AnswerWindow::new(MonotonicTime(0)) };
-    assert_eq!(window.take_report(), PacketId::new(10));
+    assert_eq!(window.take_report(), NonZeroU16::new(10));
     window.wake(MonotonicTime(SILENCE), true);
-    assert_eq!((window.take_report(), window.deadline()), (PacketId::new(u16::MAX), None));
+    assert_eq!((window.take_report(), window.deadline()), (NonZeroU16::new(u16::MAX), None));
     assert_eq!(window.refills_needed, REFILLS);
 }

@@ -6,7 +6,7 @@
 //! The batch is measured in *rounds*. A round ends with the first PUBREC for a message that was sent in it. That message's batch was
 //! unanswered as a whole, so the most unanswered messages of the round are enough for this reader.
 
-use quartet_packet::PacketId;
+use core::num::NonZeroU16;
 
 /// Any silence opens the window this far. A session need not remember a smaller batch.
 const SMALLEST: u32 = 40;
@@ -72,9 +72,12 @@ impl Batch {
         }
     }
 
-    /// The batch that the session should remember from now on, as `AckKind::Batch` carries it.
-    pub(super) fn take_report(&mut self) -> Option<PacketId> {
-        let is_new = !core::mem::replace(&mut self.is_reported, true);
-        u16::try_from(self.remembered).ok().and_then(PacketId::new).filter(|_| is_new)
+    /// The batch size that the session should remember from now on. `None` if it was reported already.
+    pub(super) fn take_report(&mut self) -> Option<NonZeroU16> {
+        if self.is_reported {
+            return None;
+        }
+        self.is_reported = true;
+        NonZeroU16::new(u16::try_from(self.remembered).ok()?)
     }
 }

@@ -15,8 +15,6 @@
 
 use core::num::NonZeroU16;
 
-use quartet_packet::PacketId;
-
 use crate::receivers::session::outbound::Outbound;
 use crate::stores::cluster::ClusterState;
 use crate::values::capability::Capability;
@@ -109,7 +107,7 @@ impl WindowLimits {
         let resumed = if terms.notes_resumed { u16::try_from(released).unwrap_or(u16::MAX) } else { 0 };
         Self {
             for_resumed: spare.min(resumed),
-            at_qos2: terms.follows_reader.then_some(SMALLEST_READER_WINDOW),
+            at_qos2: if terms.follows_reader { Some(SMALLEST_READER_WINDOW) } else { None },
             answer_window: None,
             byte_units: terms.byte_units,
             closed_to: None,
@@ -117,18 +115,22 @@ impl WindowLimits {
     }
 
     /// Adds the window's limits to a hash. Adds nothing for the default value, so that older releases get the same digest.
-    pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn mix(self, mut hasher: DigestHasher) -> DigestHasher {
         let Self { for_resumed, at_qos2, answer_window, byte_units, closed_to } = self;
-        // The offset keeps this word apart from that of `byte_units`.
-        let answer_window = answer_window.map(|most| u64::from(most.get()) << 16);
-        let mixer = answer_window.into_iter().fold(mixer, DigestHasher::word);
-        let mixer = closed_to.map(|to| to == ClosedTo::All).into_iter().fold(mixer, DigestHasher::flag);
-        let mixer =
-            byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
-        match self == Self::default() {
-            true => mixer,
-            false => mixer.word(for_resumed.into()).word(at_qos2.map_or(0, NonZeroU16::get).into()),
+        if self == Self::default() {
+            return hasher;
         }
+        if let Some(max) = answer_window {
+            // The shift keeps this word apart from that of `byte_units`.
+            hasher = hasher.word(u64::from(max.get()) << 16);
+        }
+        if let Some(closed_to) = closed_to {
+            hasher = hasher.flag(closed_to == ClosedTo::All);
+        }
+        if let Some(units) = byte_units {
+            hasher = hasher.word(units.get().into());
+        }
+        hasher.word(for_resumed.into()).word(at_qos2.map_or(0, NonZeroU16::get).into())
     }
 }
 
@@ -146,25 +148,26 @@ impl Outbound {
 
     /// The free window slots for ordinary messages. The adaptive QoS 2 limit also holds back QoS 1 messages, so that they do not overtake.
     fn free_slots(&self) -> u64 {
-        let free_at_qos2 = |max: NonZeroU16| u64::from(max.get()).saturating_sub(self.sent.held.at_qos2);
-        let free_for_answers = |max: NonZeroU16| {
+        let mut free = self.free_slots_for_jobs();
+        if let Some(max) = self.window_limits.at_qos2 {
+            free = free.min(u64::from(max.get()).saturating_sub(self.sent.held.at_qos2));
+        }
+        if let Some(max) = self.window_limits.answer_window {
             let open =
                 self.active_inflight().saturating_sub(length(self.sent.owed.len()) + self.sent.held.jobs);
-            u64::from(max.get()).saturating_sub(open)
-        };
-        self.free_slots_for_jobs()
-            .min(self.window_limits.at_qos2.map_or(u64::MAX, free_at_qos2))
-            .min(self.window_limits.answer_window.map_or(u64::MAX, free_for_answers))
+            free = free.min(u64::from(max.get()).saturating_sub(open));
+        }
+        free
     }
 
     /// The bytes left under the window's byte limit. `None` if there is no limit, or if resends are pending: their bytes are already
     /// counted, so the limit could block them for ever.
     fn free_bytes(&self) -> Option<u64> {
-        let units = self.window_limits.byte_units.filter(|_| self.sent.owed.is_empty())?;
-        Some(
-            (u64::from(units.get()) * SMALLEST_WINDOW_BYTES)
-                .saturating_sub(self.sent.held.bytes - self.sent.held.job_bytes),
-        )
+        let max_bytes = u64::from(self.window_limits.byte_units?.get()) * SMALLEST_WINDOW_BYTES;
+        if !self.sent.owed.is_empty() {
+            return None;
+        }
+        Some(max_bytes.saturating_sub(self.sent.held.bytes - self.sent.held.job_bytes))
     }
 
     /// Whether all limits of the send window allow another message.
@@ -189,24 +192,27 @@ impl Outbound {
 
     /// The number of messages that the client is working on. `None` if it cannot be sent another message now.
     pub(crate) fn load(&self) -> Option<u64> {
-        self.sends_at_once().then(|| self.active_inflight())
+        if self.sends_at_once() { Some(self.active_inflight()) } else { None }
     }
 
-    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `load`, the adaptive QoS 2
+    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `load_if_ready`, the adaptive QoS 2
     /// limit and the byte limits do not apply.
     pub(crate) fn load_for_job(&self) -> Option<u64> {
-        (self.nothing_waits() && self.free_slots_for_jobs() > 0).then(|| self.active_inflight())
+        if self.nothing_waits() && self.free_slots_for_jobs() > 0 {
+            Some(self.active_inflight())
+        } else {
+            None
+        }
     }
 
     /// Whether a worker can be sent another job. It has `jobs` open jobs, of which `at_qos2` use QoS 2. While other messages wait for the
     /// worker, jobs may use only half of each limit.
     pub(crate) fn takes_job(&self, jobs: u64, at_qos2: u64, follows_reader: bool) -> bool {
         let max_at_qos2 = self.window_limits.at_qos2.map_or(u64::MAX, |max| max.get().into());
-        let is_below = match self.nothing_waits() {
-            true => !follows_reader || at_qos2 < max_at_qos2,
-            false => {
-                self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < max_at_qos2 / 2
-            }
+        let is_below = if self.nothing_waits() {
+            !follows_reader || at_qos2 < max_at_qos2
+        } else {
+            self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < max_at_qos2 / 2
         };
         is_below && self.free_slots_for_jobs() > 0
     }
@@ -224,10 +230,11 @@ impl Outbound {
     /// Whether the window is closed, and all that it holds back now is complete on this connection. The PUBRELs of earlier connections do
     /// not count, since a restarted client never answers them.
     pub(crate) fn is_wound_down(&self) -> bool {
-        self.window_limits.closed_to.is_some_and(|closed_to| match closed_to {
-            ClosedTo::All => self.active_inflight() <= length(self.sent.owed.len()),
-            ClosedTo::Jobs => self.sent.held.jobs == 0,
-        })
+        match self.window_limits.closed_to {
+            None => false,
+            Some(ClosedTo::All) => self.active_inflight() <= length(self.sent.owed.len()),
+            Some(ClosedTo::Jobs) => self.sent.held.jobs == 0,
+        }
     }
 
     /// Whether QoS 2 handshakes from earlier connections fill the whole window. The client then gets no message until it sends a PUBCOMP.
@@ -239,12 +246,14 @@ impl Outbound {
     /// Sets the limit on open QoS 2 handshakes, which the client's node has derived from the client's speed. Returns true if the limit has
     /// risen.
     pub(crate) fn follow_reader(&mut self, max: NonZeroU16) -> bool {
-        self.window_limits.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, max) < max)
+        let Some(before) = self.window_limits.at_qos2 else { return false };
+        self.window_limits.at_qos2 = Some(max);
+        before < max
     }
 
     /// Sets the answer window that the client's node has reported, unless the window of this connection is fixed.
-    pub(crate) fn follow_answers(&mut self, reported: PacketId) {
-        let is_limit = self.window_limits.at_qos2.is_some() && reported.get() < u16::MAX;
-        self.window_limits.answer_window = NonZeroU16::new(reported.get()).filter(|_| is_limit);
+    pub(crate) fn follow_answers(&mut self, reported: u16) {
+        let is_limit = self.window_limits.at_qos2.is_some() && reported < u16::MAX;
+        self.window_limits.answer_window = if is_limit { NonZeroU16::new(reported) } else { None };
     }
 }
