@@ -1,15 +1,36 @@
-//! How cluster versions before 4 recognise duplicate QoS 2 messages.
+//! How older cluster versions recognise duplicate QoS 2 messages.
+
+use core::num::NonZeroU64;
 
 use quartet_packet::PacketId;
 
 use crate::broker::Broker;
 use crate::commands::publish::{Arrival, Memory};
+use crate::gate::idempotency::Keyed;
 use crate::receivers::session::inbound::Inbound;
 use crate::receivers::session::inbound::compat::repetitions;
+use crate::receivers::session::{Session, inbound};
 use crate::values::capability::Capability;
 use crate::values::publish::Publish;
 
 impl Publish {
+    /// The content's hash as cluster versions before 7 make it. `None` if today's hash applies: the cluster is upgraded, and this is no
+    /// resend of a message from before the upgrade.
+    pub(super) fn content_hash_by_old_rules(
+        &self,
+        packet_id: PacketId,
+        keyed: Option<Keyed>,
+        session: &Session,
+        broker: &Broker,
+    ) -> Option<NonZeroU64> {
+        let old_hash = || inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message);
+        if !broker.cluster.has(Capability::StandardFirst) {
+            return Some(old_hash());
+        }
+        session.inbound.content_under(packet_id).filter(|known| *known == old_hash())
+    }
+
+    /// The rules of cluster versions before 4.
     pub(super) fn recognise_by_old_rules(&self, packet_id: PacketId, broker: &mut Broker) -> Arrival {
         let Some(session) = broker.receivers.sessions.get(self.session) else {
             return Arrival::New(Memory::Nothing);
