@@ -96,6 +96,29 @@ struct Birth {
 }
 
 impl Birth {
+    /// Returns the data of a Sparkplug birth message, if a link receives it or the broker retains a copy of it.
+    #[inline]
+    fn in_message(
+        broker: &Broker,
+        message: &Message,
+        publisher: Option<SessionSlot>,
+        matched: &Matched,
+    ) -> Option<Box<Self>> {
+        // Make no retained copy of a birth that was recovered from a lost site: edge nodes publish a new one when they reach the new site.
+        let retains_copy = broker.cluster.settings.sparkplug_aware && message.saved_at().is_none();
+        if !retains_copy && !matched.has_link {
+            return None;
+        }
+        if !broker.registry.tenants.sparkplug(&message.topic).is_some_and(sparkplug::SparkplugTopic::is_birth)
+        {
+            return None;
+        }
+        let session = publisher.and_then(|slot| broker.receivers.sessions.get(slot));
+        let user = session.map_or(ANONYMOUS, |session| session.user);
+        let certificate = if retains_copy { Certificate::of(message, user) } else { None };
+        Some(Box::new(Self { topic: message.topic.clone(), certificate }))
+    }
+
     /// If a link receives a Sparkplug death message on `topic`, identifies the birth that the death ends, so that a drop can be recorded
     /// for that device. Returns `None` for all other messages.
     fn ended_by(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
@@ -122,7 +145,8 @@ enum Retention {
 
 impl Retention {
     /// Records when the retained value changed, so that an older message recovered from a lost site cannot overwrite it.
-    fn note_date(&self, message: Option<&Message>, Broker { cluster, .. }: &mut Broker) {
+    fn note_date(&self, message: Option<&Message>, broker: &mut Broker) {
+        let cluster = &mut broker.cluster;
         let (topic, ended) = match self {
             Self::Unchanged => return,
             Self::Deleted(topic) => (topic, Some(cluster.date())),
@@ -138,18 +162,18 @@ impl Retention {
         topic: &Topic,
         publisher: Option<SessionSlot>,
     ) -> Self {
-        match (retain, has_payload) {
-            (false, _) => Self::Unchanged,
-            (true, false) => Self::Deleted(topic.detach()),
-            (true, true) => {
-                let session = publisher.and_then(|slot| broker.receivers.sessions.get(slot));
-                let client_id = session.map_or(&[][..], |session| session.client_id.as_bytes());
-                Self::Set {
-                    topic: topic.detach(),
-                    publisher: retained::publisher(broker.cluster.seed, client_id),
-                    user: session.map_or(ANONYMOUS, |session| session.user),
-                }
-            }
+        if !retain {
+            return Self::Unchanged;
+        }
+        if !has_payload {
+            return Self::Deleted(topic.detach());
+        }
+        let session = publisher.and_then(|slot| broker.receivers.sessions.get(slot));
+        let client_id = session.map_or(&[][..], |session| session.client_id.as_bytes());
+        Self::Set {
+            topic: topic.detach(),
+            publisher: retained::publisher(broker.cluster.seed, client_id),
+            user: session.map_or(ANONYMOUS, |session| session.user),
         }
     }
 }
@@ -180,22 +204,8 @@ impl FanOut {
         }
         let retention =
             Retention::of(broker, message.retain, !message.payload.is_empty(), &message.topic, publisher);
-        // Make no retained copy of a Sparkplug birth message that was recovered from a lost site: edge nodes publish a new birth when they
-        // reach the new site.
-        let is_aware = broker.cluster.settings.sparkplug_aware && message.saved_at().is_none();
-        let is_birth = || {
-            broker.registry.tenants.sparkplug(&message.topic).is_some_and(sparkplug::SparkplugTopic::is_birth)
-        };
-        let birth = ((is_aware || matched.has_link) && is_birth()).then(|| {
-            let user = publisher
-                .and_then(|slot| broker.receivers.sessions.get(slot))
-                .map_or(ANONYMOUS, |session| session.user);
-            Box::new(Birth {
-                topic: message.topic.clone(),
-                certificate: is_aware.then(|| Certificate::of(&message, user)).flatten(),
-            })
-        });
-        let birth = birth.or_else(|| Birth::ended_by(broker, &message.topic, &matched));
+        let birth = Birth::in_message(broker, &message, publisher, &matched)
+            .or_else(|| Birth::ended_by(broker, &message.topic, &matched));
         Self { birth, ..Self::new(message, matched, retention) }
     }
 
@@ -228,11 +238,13 @@ impl FanOut {
         side: SessionSlot,
         time: Timestamp,
     ) -> Self {
-        let (qos, limit) =
-            (message.qos, broker.ledger().side_queue_limit(side, QueueLoad::new(1, message.size())));
+        let qos = message.qos;
+        let limit = broker.ledger().side_queue_limit(side, QueueLoad::new(1, message.size()));
         let mut fan_out = Self { qos, ..Self::for_link(broker, message, side, time) }.admitted();
-        let tenant = broker.receivers.tenant_of_side_queue(side);
-        fan_out.matched.full_links.extend(limit.map(|limit| FullLink { slot: side, tenant, limit }));
+        if let Some(limit) = limit {
+            let tenant = broker.receivers.tenant_of_side_queue(side);
+            fan_out.matched.full_links.push(FullLink { slot: side, tenant, limit });
+        }
         fan_out
     }
 

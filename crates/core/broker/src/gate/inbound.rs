@@ -1,30 +1,33 @@
-//! The inbound gate: checks the user, bans, the ACL and the limits for every message that goes through the log.
+//! The inbound gate. Every message that goes through the log passes it, whoever its `Publisher` is.
+//!
+//! `Broker::admit_message` checks the publisher's rights (`inbound/rights.rs`) and the limits, and finds the receivers. It returns a
+//! `Refusal`, or an `Accepted` message that the caller then publishes. Between the two, the caller can answer the publisher.
+
+mod rights;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use quartet_packet::{QoS, Topic, sparkplug};
+use quartet_packet::{QoS, Topic};
 
 use crate::broker::Broker;
 use crate::gate::fan_out::refusal::QueueAdmission;
 use crate::gate::fan_out::{Custody, FanOut};
 use crate::mutant;
 use crate::receivers::session::Session;
-use crate::stores::acl::ClientIdentity;
+use crate::stores::cluster::ClusterState;
 use crate::stores::registry::admission::Login;
-use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
+use crate::stores::user_usage::ANONYMOUS;
 use crate::values::capability::Capability;
 use crate::values::delay::Delay;
 use crate::values::delivery::Lifetime;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
+use crate::values::message::Message;
 use crate::values::message::stored::StoredMessage;
-use crate::values::message::{Message, PublishedBy};
-use crate::values::principal::{Principal, Revocation};
-use crate::values::receiver::{ReceiverKind, SessionSlot};
-use crate::values::tenant::TenantId;
+use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
 /// A command with several messages stops once its log entry has made this many copies for subscribers, which bounds the time to apply the
@@ -135,7 +138,11 @@ impl Accepted {
 
     /// Delivers the message to its receivers.
     pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> Custody {
-        self.fan_out.map_or(Custody::Kept, |fan_out| fan_out.run(Permit(()), broker, effects))
+        match self.fan_out {
+            Some(fan_out) => fan_out.run(Permit(()), broker, effects),
+            // A delayed message is stored already.
+            None => Custody::Kept,
+        }
     }
 }
 
@@ -157,7 +164,20 @@ impl Publisher {
         }
     }
 
-    fn at_full_queue(self, keeps_failed_jobs: bool) -> AtFullQueue {
+    /// The session of a connected client that has sent a PUBLISH.
+    fn client(self) -> Option<SessionSlot> {
+        if let Self::Client(slot) = self { Some(slot) } else { None }
+    }
+
+    /// Whether this publisher can delay a message by its topic.
+    fn may_delay(self) -> bool {
+        matches!(
+            self,
+            Self::Client(_) | Self::Http | Self::HttpUser(_) | Self::Superseded(_) | Self::Saved { .. }
+        )
+    }
+
+    fn at_full_queue(self, cluster: &ClusterState) -> AtFullQueue {
         match self {
             Self::Client(_)
             | Self::Link(_)
@@ -166,7 +186,11 @@ impl Publisher {
             | Self::HttpUser(_)
             | Self::Superseded(_)
             | Self::Saved { .. } => AtFullQueue::Refuse,
-            Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
+            Self::DeadLetter
+                if cluster.has(Capability::FailedJobsKept) && !mutant!(cluster.mutants, FailedJobDropped) =>
+            {
+                AtFullQueue::Refuse
+            }
             // Queue the message even beyond the limit: it was already acknowledged to its publisher, and already uses disk space.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
             // These messages have no connected publisher that could be notified of a rejection.
@@ -189,45 +213,35 @@ impl Broker {
         content: Content,
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
-        let mut fan_out = Box::new(match content {
-            Content::Stored(stored) if self.may_publish(publisher, &stored.topic, None) => {
-                FanOut::of_stored(self, stored, publisher.session())
+        let mut fan_out = match content {
+            Content::Stored(stored) => {
+                if !self.may_publish(publisher, &stored.topic, None) {
+                    return Err(Refusal::Denied);
+                }
+                Box::new(FanOut::of_stored(self, stored, publisher.session()))
             }
-            Content::New(message)
-                if self.may_publish(publisher, &message.topic, message.published_by.as_deref()) =>
-            {
-                if let Some(limit) = self
-                    .limited_user(publisher, &message)
-                    .and_then(|user| self.message_limit(&message, user, effects))
-                    .filter(|limit| *limit != Limit::TenantRetained || !self.isolates_tenants(publisher))
+            Content::New(message) => {
+                if !self.may_publish(publisher, &message.topic, message.published_by.as_deref()) {
+                    return Err(Refusal::Denied);
+                }
+                if let Some(user) = self.limited_user(publisher, &message)
+                    && let Some(limit) = self.message_limit(&message, user, effects)
+                    && !(limit == Limit::TenantRetained && self.isolates_tenants(publisher))
                 {
                     self.count_limit(limit, &message.topic);
                     return Err(Refusal::Limit(limit));
                 }
-                if matches!(
-                    publisher,
-                    Publisher::Client(_)
-                        | Publisher::Http
-                        | Publisher::HttpUser(_)
-                        | Publisher::Superseded(_)
-                        | Publisher::Saved { .. }
-                ) && let Some(delay) = self.cluster.delay_of(&message.topic)
+                if publisher.may_delay()
+                    && let Some(delay) = self.cluster.delay_of(&message.topic)
                 {
                     return self.store_delayed(publisher, &delay, message, effects);
                 }
-                self.route(publisher, message)
+                Box::new(self.route(publisher, message))
             }
-            Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
-        });
+        };
         let mut is_throttled = false;
-        match publisher.at_full_queue(
-            self.cluster.has(Capability::FailedJobsKept) && !mutant!(self.cluster.mutants, FailedJobDropped),
-        ) {
-            AtFullQueue::Refuse => match fan_out.queue_admission(
-                publisher.session().filter(|slot| publisher == Publisher::Client(*slot)),
-                self,
-                effects,
-            ) {
+        match publisher.at_full_queue(&self.cluster) {
+            AtFullQueue::Refuse => match fan_out.queue_admission(publisher.client(), self, effects) {
                 QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
                 QueueAdmission::Reserve => is_throttled = true,
                 QueueAdmission::Free => {}
@@ -238,7 +252,8 @@ impl Broker {
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })
     }
 
-    /// Whether a link's message would be rejected by a full queue of its own tenant. The message is not published.
+    /// Makes the check for full queues that a link's message would have to pass, and returns true if a queue of the message's own tenant
+    /// rejects it. The message is not published, but the check may evict others.
     pub(crate) fn is_refused_by_tenant(
         &mut self,
         link: SessionSlot,
@@ -318,131 +333,14 @@ impl Broker {
         for message in &messages {
             match self.admit_message(publisher, Content::New(message.clone()), effects) {
                 Err(Refusal::QueueFull(Limit::BacklogBudget)) if may_exceed_budget(self) => {}
-                other => drop(other?),
+                Err(refusal) => return Err(refusal),
+                Ok(_) => {}
             }
         }
         for message in messages {
             self.route(publisher, message).admitted().run(Permit(()), self, effects);
         }
         Ok(())
-    }
-
-    /// Whether the state of the publisher's user, the bans and the ACL allow publishing to `topic`.
-    #[inline]
-    pub(crate) fn may_publish(&self, publisher: Publisher, topic: &Topic, by: Option<&PublishedBy>) -> bool {
-        let by_acl = |slot| {
-            self.receivers
-                .sessions
-                .get(slot)
-                .is_some_and(|session| self.rights().may_publish(session.client(), topic))
-        };
-        match publisher {
-            Publisher::Client(_)
-            | Publisher::Will(_)
-            | Publisher::HttpUser(_)
-            | Publisher::Superseded(_)
-            | Publisher::Delayed { .. }
-            | Publisher::Saved { checks_rights: true, .. }
-                if self.cluster.settings.sparkplug_aware && sparkplug::is_of_broker(topic) =>
-            {
-                false
-            }
-            // Only the ACL is checked: a client whose access was revoked is disconnected before its command gets here (invariant 23).
-            Publisher::Client(slot) => by_acl(slot),
-            // Revoked access blocks the will, unless only the client's password is no longer valid. Its user is then still valid, and
-            // subscribers want to know that the device is gone.
-            Publisher::Will(slot) => {
-                self.revocation(slot).is_none_or(|why| why == Revocation::SecretEnded) && by_acl(slot)
-            }
-            Publisher::HttpUser(login) | Publisher::Superseded(login) => {
-                by.is_some_and(|PublishedBy { client_id, user, .. }| {
-                    let client = ClientIdentity {
-                        principal: &Principal(user.clone()),
-                        client_id,
-                        kind: ReceiverKind::Client,
-                        grants: None,
-                        tenant: login.tenant,
-                    };
-                    self.registry
-                        .refusal(client_id.as_str(), user.as_str(), login, self.cluster.date())
-                        .is_none()
-                        && self.rights().may_publish(client, topic)
-                })
-            }
-            Publisher::Saved { checks_rights, .. } => {
-                by.filter(|_| checks_rights).is_none_or(|by| self.may_still_publish(by, None, None, topic))
-            }
-            Publisher::Delayed { added, address } => {
-                self.named_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
-            }
-            Publisher::DeadLetter
-            | Publisher::Link(_)
-            | Publisher::Moved { .. }
-            | Publisher::Http
-            | Publisher::Event
-            | Publisher::System
-            | Publisher::Certificate { .. }
-            | Publisher::Imported(_) => true,
-        }
-    }
-
-    /// The client recorded as the publisher of a message that has no publishing session, such as a delayed message. `None` for an
-    /// operator's request, which has no client id.
-    fn named_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
-        by.filter(|by| {
-            !by.client_id.is_empty()
-                && self.cluster.has(Capability::DelayedRechecked)
-                && !mutant!(self.cluster.mutants, DelayedNotRechecked)
-        })
-    }
-
-    /// The tenant of a publisher, derived from the prefix of its client id. The topic must belong to that tenant too, because the client id
-    /// may have had the prefix before the tenant existed.
-    pub(crate) fn publishing_tenant(&self, client_id: &str, topic: &Topic) -> Option<TenantId> {
-        let tenant = self.registry.tenants.of_client(client_id)?;
-        tenant.namespace().contains(topic).then_some(tenant.id)
-    }
-
-    /// The hash of the user whose limits apply to a message that has no publishing session: a delayed or recovered message, or one sent
-    /// over HTTP.
-    fn named_user(&self, message: &Message) -> u64 {
-        self.named_client(message.published_by.as_deref()).map_or(ANONYMOUS, |by| {
-            in_tenant(
-                user(self.cluster.seed, by.user.as_bytes()),
-                self.publishing_tenant(&by.client_id, &message.topic),
-            )
-        })
-    }
-
-    /// Whether the original publisher of a delayed or recovered message may still publish to `topic`. `added` is when its user was added,
-    /// which distinguishes that user from a later one with the same name.
-    pub(crate) fn may_still_publish(
-        &self,
-        by: &PublishedBy,
-        added: Option<u32>,
-        address: Option<IpAddr>,
-        topic: &Topic,
-    ) -> bool {
-        let (client_id, name) = (&by.client_id, by.user.as_str());
-        let is_removed = added.is_some() && added != self.registry.users.get(name).map(|user| user.added);
-        let tenant = self.publishing_tenant(client_id, topic);
-        let refusal = self.registry.refusal(
-            client_id.as_str(),
-            name,
-            Login { address, secret: None, tenant },
-            self.cluster.date(),
-        );
-        let kind = self
-            .receivers
-            .receiver(client_id.as_str())
-            .map_or(ReceiverKind::Client, |receiver| receiver.kind);
-        let client =
-            ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind, grants: None, tenant };
-        // Two reasons that would reject a CONNECT do not block an already accepted message: the client id now belongs to another user, or
-        // the tenant is disabled, which keeps all its data.
-        !is_removed
-            && refusal.is_none_or(|why| matches!(why, Revocation::ClientId | Revocation::TenantDisabled))
-            && self.rights().may_publish(client, topic)
     }
 
     /// The hash of the user whose limits on retained messages apply to this message. `None` if this publisher's messages are not rejected
@@ -487,8 +385,11 @@ impl Broker {
         if (message.retain && message.payload.is_empty()) || !(message.retain || is_short) {
             return None;
         }
-        let delay =
-            self.cluster.delay_of(&message.topic).filter(|_| self.cluster.has(Capability::NoStaleRetained));
+        let delay = if self.cluster.has(Capability::NoStaleRetained) {
+            self.cluster.delay_of(&message.topic)
+        } else {
+            None
+        };
         if delay.as_ref().is_some_and(Delay::cancels) {
             return None;
         }
@@ -515,12 +416,11 @@ impl Broker {
         } else {
             session.map(|session| session.login)
         };
-        self.delay(delay, message, login.and_then(|login| login.address), effects)
-            .inspect_err(|limit| {
-                self.queues().count_refused(*limit);
-                self.counts.at_quotas.note(*limit, login.and_then(|login| login.tenant), self.cluster.time);
-            })
-            .map_err(Refusal::CannotWait)?;
+        if let Err(limit) = self.delay(delay, message, login.and_then(|login| login.address), effects) {
+            self.queues().count_refused(limit);
+            self.counts.at_quotas.note(limit, login.and_then(|login| login.tenant), self.cluster.time);
+            return Err(Refusal::CannotWait(limit));
+        }
         Ok(Accepted { fan_out: None, is_throttled: false })
     }
 
@@ -529,9 +429,9 @@ impl Broker {
     fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
         // A dead letter, a message that a link republishes, and the retained copy of a Sparkplug birth are new messages, so they must not
         // keep the id or the key of their original. A link has derived a key of its own.
-        message.id = message.id.filter(|_| {
-            !matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. })
-        });
+        if matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. }) {
+            message.id = None;
+        }
         if matches!(publisher, Publisher::DeadLetter | Publisher::Certificate { .. })
             && let Some(by) = &mut message.published_by
         {

@@ -130,7 +130,7 @@ impl FanOut {
         self.full_queue(None, true, broker, effects).map(|(_, limit)| limit)
     }
 
-    /// Whether a full queue rejects the message, and only this tenant's messages.
+    /// Checks for a full queue, which may evict messages. Returns true if one rejects this message, and only the messages of its tenant.
     pub(crate) fn is_refused_by_tenant(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
         let full =
             (self.qos > QoS::AtMostOnce).then(|| self.full_queue(None, false, broker, effects)).flatten();
