@@ -21,7 +21,7 @@
 //! at once, because the window must not delay it ([MQTT-4.9.0-3]). Messages that do not fit into the new window are *owed*: they are resent
 //! as slots become free, before any new message.
 //!
-//! `outbound/window.rs` decides whether the window has a free slot.
+//! `outbound/window.rs` decides whether the window has a free slot, and `outbound/filling.rs` chooses the message for it.
 //!
 //! QoS 0 messages are queued only if the client is offline, or if earlier QoS 0 messages are still queued. They need no window slot. At the
 //! front of the queue they are sent in batches (`outbound/qos0_batch.rs`) and removed.
@@ -30,6 +30,7 @@
 //! retained messages have positions between the items of the queue (`replays.rs`), and `outbound/replaying.rs` sends them.
 
 pub(crate) mod acknowledgements;
+mod filling;
 pub(crate) mod freeing;
 mod inherited;
 mod past;
@@ -49,11 +50,7 @@ use crate::receivers::queue::{ExpiryChange, Queue, QueueItem};
 use crate::receivers::session::cursors::Cursors;
 use crate::receivers::session::inflight::{HeldMessages, Inflight, InflightMessage};
 use crate::receivers::session::outbound::freeing::FreeingAnswers;
-use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
-use crate::receivers::session::outbound::replaying::ReplayPause;
 use crate::receivers::session::outbound::window::{WindowLimits, WindowTerms};
-use crate::receivers::session::pulls::{PullOutcome, Pulls};
-use crate::receivers::session::pump_context::{PumpContext, Subscriber};
 use crate::receivers::session::replays::Replays;
 use crate::values::backlog::Backlog;
 use crate::values::collections::lazy_box::{Empty, LazyBox};
@@ -204,9 +201,11 @@ impl Outbound {
 
     /// The number of PUBRELs that a new connection gets at once.
     pub(crate) fn pending_pubrels(&self) -> u32 {
-        let received =
-            self.sent.inflight.values().filter(|message| message.step == Inflight::AwaitingPubComp);
-        received.fold(0, |count, _| count + 1)
+        let mut count = 0;
+        for message in self.sent.inflight.values() {
+            count += u32::from(message.step == Inflight::AwaitingPubComp);
+        }
+        count
     }
 
     /// Resends the unacknowledged messages on a new connection, as far as its window allows. The previous connection
@@ -225,7 +224,8 @@ impl Outbound {
             released += u64::from(message.step == Inflight::AwaitingPubComp);
         }
         order.sort_unstable();
-        (self.window, self.window_limits) = (terms.window, WindowLimits::new(terms, released));
+        self.window = terms.window;
+        self.window_limits = WindowLimits::new(terms, released);
         // The window may be smaller than before. PUBRELs do not wait for it.
         let mut free_slots =
             (u64::from(terms.window) + u64::from(self.window_limits.for_resumed)).saturating_sub(released);
@@ -282,25 +282,6 @@ impl Outbound {
         self.replays.set_writing(false);
     }
 
-    /// Sends messages until the window is full: first pending resends, then the retained or stream messages that are due for new
-    /// subscriptions, then the messages that have waited longest. Returns true if the log entry's work budget ran out first.
-    pub(crate) fn pump(
-        &mut self,
-        to: ConnectionId,
-        subscriber: &Subscriber<'_>,
-        pulls: &mut Pulls<'_>,
-        context: &mut PumpContext<'_>,
-    ) -> bool {
-        let mut batch = Qos0Batch::default();
-        let more = self.fill(to, subscriber, pulls, context, &mut batch);
-        if batch.is_empty() {
-            return more;
-        }
-        context.effects.push(send(to, ServerPacket::Replaying));
-        self.replays.set_writing(true);
-        more && !self.awaits_writing()
-    }
-
     /// Whether the next message has to wait until the connection has written the previous batch of QoS 0 messages.
     pub(crate) fn awaits_writing(&self) -> bool {
         let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
@@ -310,102 +291,6 @@ impl Outbound {
     /// Whether QoS 0 messages are queued. New QoS 0 messages must then be queued too, to keep their order.
     pub(crate) fn holds_qos0(&self) -> bool {
         self.queue.qos0() > 0 || self.queue.backlog().is_some_and(Backlog::holds_qos0)
-    }
-
-    fn fill(
-        &mut self,
-        to: ConnectionId,
-        subscriber: &Subscriber<'_>,
-        pulls: &mut Pulls<'_>,
-        context: &mut PumpContext<'_>,
-        batch: &mut Qos0Batch,
-    ) -> bool {
-        loop {
-            if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
-                let packet_id = *packet_id;
-                if !self.has_free_slot() {
-                    return false;
-                }
-                let taken = self.take(packet_id);
-                let Some(message) = self.faults.expect(taken, FaultKind::Identifier) else {
-                    return false;
-                };
-                match &message.step {
-                    Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
-                        context.effects.send(to, || {
-                            self.publish(packet_id, message.sequence, delivery, true, context.now)
-                        });
-                    }
-                    Inflight::AwaitingPubComp => {
-                        context.effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
-                    }
-                }
-                let owed = false;
-                self.put(packet_id, InflightMessage { owed, ..message });
-                continue;
-            }
-            if self.replay_is_due() {
-                match self.continue_replay(to, subscriber, context, batch) {
-                    ReplayPause::Over => continue,
-                    ReplayPause::Waits => return false,
-                    ReplayPause::OutOfWork => return true,
-                }
-            }
-            let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
-            if self.has_free_slot() {
-                match pulls.next(self.queue.front().map(QueueItem::handle), context) {
-                    PullOutcome::Message(delivery, from) => {
-                        self.begin(delivery, Some(from), to, context.now, context.effects);
-                        continue;
-                    }
-                    PullOutcome::OutOfWork => return true,
-                    PullOutcome::Nothing => {}
-                }
-            } else if !is_qos0 {
-                return false;
-            }
-            if self.queue.front().and_then(QueueItem::delivery).is_some_and(|front| self.cursors.skips(front))
-            {
-                let Some(left) = context.work.left.checked_sub(1) else { return true };
-                context.work.left = left;
-                context.work.skipped += 1;
-                self.queue
-                    .pop()
-                    .into_iter()
-                    .for_each(|item| context.messages.release(item.handle(), context.effects));
-                continue;
-            }
-            let (expired, size) = match self.queue.front() {
-                Some(QueueItem::Message(delivery)) => (delivery.expired(context.now), delivery.size),
-                // No item is left in memory. Items on disk are sent after the next refill.
-                None => return false,
-            };
-            if expired && context.work.left == 0 {
-                return true;
-            }
-            if is_qos0 && !expired && (self.replays.is_writing() || !batch.fits(size)) {
-                return false;
-            }
-            match self.queue.pop().inspect(|QueueItem::Message(delivery)| self.cursors.pass(delivery)) {
-                Some(QueueItem::Message(delivery)) if is_qos0 && !expired => {
-                    let handle = delivery.handle;
-                    batch.send(to, delivery, context);
-                    context.messages.release(handle, context.effects);
-                }
-                Some(QueueItem::Message(delivery)) if expired => {
-                    context.work.left -= 1;
-                    context.work.expired += 1;
-                    context.messages.release(delivery.handle, context.effects);
-                }
-                Some(QueueItem::Message(delivery)) => {
-                    self.begin(delivery, None, to, context.now, context.effects);
-                }
-                None => {
-                    self.faults.count(FaultKind::Queue);
-                    return false;
-                }
-            }
-        }
     }
 
     pub(crate) fn queue(&self) -> &Queue {
@@ -453,9 +338,11 @@ impl Outbound {
     pub(crate) fn recompute_digest(&self) -> u64 {
         // `mix_unfreed` hashes `freeing`. The other ignored fields are derived.
         let SentMessages { inflight, owed: _, held: _, freeing: _, digest: _ } = &*self.sent;
-        let elements = inflight.iter();
-        let inflight = elements.fold(0, |digest, (id, message)| digest ^ message.element(*id));
-        self.combine_digests(inflight, self.queue.recompute_digest(), self.replays.recompute_digest())
+        let mut digest = 0;
+        for (packet_id, message) in inflight.iter() {
+            digest ^= message.element(*packet_id);
+        }
+        self.combine_digests(digest, self.queue.recompute_digest(), self.replays.recompute_digest())
     }
 
     fn combine_digests(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
@@ -547,6 +434,7 @@ impl Outbound {
         chosen
     }
 
+    /// The packet that sends a message in flight. Its identifier may have to be cleared at the client first (`outbound/freeing.rs`).
     fn publish(
         &self,
         packet_id: PacketId,
@@ -558,14 +446,14 @@ impl Outbound {
         if self.is_freeing(packet_id) && self.freeing_answers.probe != Some(packet_id) {
             return ServerPacket::FreeId(packet_id);
         }
-        let (handle, message_expiry) = (delivery.handle, delivery.remaining(now));
+        let handle = delivery.handle;
+        let message_expiry = delivery.remaining(now);
         if self.is_link {
-            let (position, time) = (sequence + 1, delivery.link_time);
             return ServerPacket::Linked(LinkDelivery {
                 handle,
                 packet_id,
-                position,
-                time,
+                position: sequence + 1,
+                time: delivery.link_time,
                 dup,
                 message_expiry,
             });

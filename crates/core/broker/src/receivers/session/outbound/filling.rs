@@ -1,0 +1,149 @@
+//! Fills a session's send window. The order is: resends, then the retained or stream messages that are due for new subscriptions, then
+//! the messages that have waited longest in the session's queue or in its shared groups.
+
+use quartet_packet::{PacketId, ReasonCode};
+
+use crate::receivers::queue::QueueItem;
+use crate::receivers::session::inflight::{Inflight, InflightMessage};
+use crate::receivers::session::outbound::Outbound;
+use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
+use crate::receivers::session::outbound::replaying::ReplayPause;
+use crate::receivers::session::pulls::{PullOutcome, Pulls};
+use crate::receivers::session::pump_context::{PumpContext, Subscriber};
+use crate::values::connection_id::ConnectionId;
+use crate::values::effect::{ServerPacket, send};
+use crate::values::faults::FaultKind;
+
+/// The result of one step of filling the window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    /// One message was sent or dropped, and another may follow.
+    GoOn,
+    /// The window is full, or nothing can be sent now.
+    Done,
+    /// The log entry's work budget is used up.
+    OutOfWork,
+}
+
+impl Outbound {
+    /// Sends messages until the window is full. Returns true if the log entry's work budget ran out first.
+    pub(crate) fn pump(
+        &mut self,
+        to: ConnectionId,
+        subscriber: &Subscriber<'_>,
+        pulls: &mut Pulls<'_>,
+        context: &mut PumpContext<'_>,
+    ) -> bool {
+        let mut batch = Qos0Batch::default();
+        let mut progress = Progress::GoOn;
+        while progress == Progress::GoOn {
+            progress = self.send_next(to, subscriber, pulls, context, &mut batch);
+        }
+        let is_out_of_work = progress == Progress::OutOfWork;
+        if batch.is_empty() {
+            return is_out_of_work;
+        }
+        context.effects.push(send(to, ServerPacket::Replaying));
+        self.replays.set_writing(true);
+        is_out_of_work && !self.awaits_writing()
+    }
+
+    fn send_next(
+        &mut self,
+        to: ConnectionId,
+        subscriber: &Subscriber<'_>,
+        pulls: &mut Pulls<'_>,
+        context: &mut PumpContext<'_>,
+        batch: &mut Qos0Batch,
+    ) -> Progress {
+        if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
+            return self.resend(*packet_id, to, context);
+        }
+        if self.replay_is_due() {
+            return match self.continue_replay(to, subscriber, context, batch) {
+                ReplayPause::Over => Progress::GoOn,
+                ReplayPause::Waits => Progress::Done,
+                ReplayPause::OutOfWork => Progress::OutOfWork,
+            };
+        }
+        let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
+        if self.has_free_slot() {
+            match pulls.next(self.queue.front().map(QueueItem::handle), context) {
+                PullOutcome::Message(delivery, from) => {
+                    self.begin(delivery, Some(from), to, context.now, context.effects);
+                    return Progress::GoOn;
+                }
+                PullOutcome::OutOfWork => return Progress::OutOfWork,
+                PullOutcome::Nothing => {}
+            }
+        } else if !is_qos0 {
+            return Progress::Done;
+        }
+        self.send_front_of_queue(to, context, batch)
+    }
+
+    /// Resends a message that did not fit into the window after a reconnect.
+    fn resend(&mut self, packet_id: PacketId, to: ConnectionId, context: &mut PumpContext<'_>) -> Progress {
+        if !self.has_free_slot() {
+            return Progress::Done;
+        }
+        let taken = self.take(packet_id);
+        let Some(message) = self.faults.expect(taken, FaultKind::Identifier) else { return Progress::Done };
+        match &message.step {
+            Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
+                context
+                    .effects
+                    .send(to, || self.publish(packet_id, message.sequence, delivery, true, context.now));
+            }
+            Inflight::AwaitingPubComp => {
+                context.effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
+            }
+        }
+        self.put(packet_id, InflightMessage { owed: false, ..message });
+        Progress::GoOn
+    }
+
+    /// Sends the first queued message. It is dropped instead if it has expired, or if it will be read from its stream again.
+    fn send_front_of_queue(
+        &mut self,
+        to: ConnectionId,
+        context: &mut PumpContext<'_>,
+        batch: &mut Qos0Batch,
+    ) -> Progress {
+        // If no item is left in memory, those on disk are sent after the next refill.
+        let Some(item @ QueueItem::Message(front)) = self.queue.front() else { return Progress::Done };
+        let is_qos0 = item.is_qos0();
+        let is_skipped = self.cursors.skips(front);
+        let is_expired = front.expired(context.now);
+        if is_skipped || is_expired {
+            if context.work.left == 0 {
+                return Progress::OutOfWork;
+            }
+            context.work.left -= 1;
+        } else if is_qos0 && (self.replays.is_writing() || !batch.fits(front.size)) {
+            return Progress::Done;
+        }
+
+        let Some(QueueItem::Message(delivery)) = self.queue.pop() else {
+            self.faults.count(FaultKind::Queue);
+            return Progress::Done;
+        };
+        let handle = delivery.handle;
+        if is_skipped {
+            context.work.skipped += 1;
+            context.messages.release(handle, context.effects);
+            return Progress::GoOn;
+        }
+        self.cursors.pass(&delivery);
+        if is_expired {
+            context.work.expired += 1;
+            context.messages.release(handle, context.effects);
+        } else if is_qos0 {
+            batch.send(to, delivery, context);
+            context.messages.release(handle, context.effects);
+        } else {
+            self.begin(delivery, None, to, context.now, context.effects);
+        }
+        Progress::GoOn
+    }
+}
