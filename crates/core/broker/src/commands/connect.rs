@@ -1,4 +1,7 @@
-//! CONNECT: create, resume or take over a session [MQTT-3.1.2-4], [MQTT-3.1.2-5], [MQTT-3.1.4-3].
+//! Applies a CONNECT, which creates, resumes or takes over a session [MQTT-3.1.2-4], [MQTT-3.1.2-5], [MQTT-3.1.4-3].
+//!
+//! `Connect::apply` finds the session of the client id, checks whether the client must be refused, and closes the old connection. Then it
+//! attaches the new one to that session or to a new one.
 //!
 //! A CONNECT may be applied long after it was read, if its node is slow. So the command carries the log index that the node had applied
 //! when it read the packet. It is rejected if another CONNECT with the same client id was applied after that index. Otherwise a stale
@@ -16,6 +19,7 @@ use crate::receivers::session::Session;
 use crate::receivers::session::outbound::window::WindowTerms;
 use crate::stores::acl::ClientIdentity;
 use crate::stores::acl::grants::Grants;
+use crate::stores::cluster::ClusterState;
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
 use crate::values::capability::Capability;
@@ -93,24 +97,8 @@ impl Connect {
             return;
         }
         let existing = self.living_session(broker, effects);
-        match self.refusal(broker, existing) {
-            Some(CloseReason::Superseded) => {
-                broker.counts.counters.superseded += 1;
-                let (connection, reason) = (self.connection, CloseReason::Superseded);
-                effects.push(Effect::Close { connection, reason });
-                return;
-            }
-            Some(reason) => {
-                broker.counts.counters.refused += 1;
-                if let CloseReason::QuotaExceeded(limit) = reason {
-                    broker.counts.counters.reached.count(limit);
-                    broker.counts.at_quotas.note(limit, self.login.tenant, broker.cluster.time);
-                }
-                let connection = self.connection;
-                effects.push(Effect::Close { connection, reason });
-                return;
-            }
-            None => {}
+        if let Some(reason) = self.refusal(broker, existing) {
+            return self.refuse(reason, broker, effects);
         }
         let Some(slot) = existing else {
             return self.begin(broker, None, effects);
@@ -137,6 +125,20 @@ impl Connect {
             broker.receivers.sessions.change(slot, |session| session.undelivered.take()).flatten();
         broker.queues().release_session(slot, effects);
         self.begin(broker, undelivered, effects);
+    }
+
+    /// Closes the connection without a session, and counts why.
+    fn refuse(&self, reason: CloseReason, broker: &mut Broker, effects: &mut Effects) {
+        if reason == CloseReason::Superseded {
+            broker.counts.counters.superseded += 1;
+        } else {
+            broker.counts.counters.refused += 1;
+        }
+        if let CloseReason::QuotaExceeded(limit) = reason {
+            broker.counts.counters.reached.count(limit);
+            broker.counts.at_quotas.note(limit, self.login.tenant, broker.cluster.time);
+        }
+        effects.push(Effect::Close { connection: self.connection, reason });
     }
 
     /// Finds the session of this client id. If it has expired but background work has not removed it yet, deletes it and returns `None`.
@@ -176,12 +178,16 @@ impl Connect {
             self.login,
             broker.cluster.date(),
         );
-        if let Some(why) = revocation.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotRechecked)) {
+        if let Some(why) = revocation
+            && !mutant!(broker.cluster.mutants, ConnectNotRechecked)
+        {
             return Some(CloseReason::Revoked(why));
         }
         let own = session.filter(|session| session.admits(&self.principal));
-        let replaces = session.is_some_and(|session| own.is_none() && self.replaces_foreign(broker, session));
-        if own.is_none() && session.is_some_and(|session| !replaces || session.link.is_some()) {
+        if let Some(foreign) = session
+            && own.is_none()
+            && (foreign.link.is_some() || !self.replaces_foreign(broker, foreign))
+        {
             return Some(CloseReason::NotAuthorized);
         }
         let client = ClientIdentity {
@@ -192,9 +198,10 @@ impl Connect {
             grants: None,
             tenant: self.login.tenant,
         };
-        let will_to_check =
-            self.will.as_ref().filter(|_| broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse);
-        if will_to_check.is_some_and(|will| !broker.rights().may_publish(client, &will.message.topic)) {
+        if let Some(will) = &self.will
+            && broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse
+            && !broker.rights().may_publish(client, &will.message.topic)
+        {
             return Some(CloseReason::WillNotAuthorized);
         }
         // Ended sessions use memory until background work releases them, so a client that ends large sessions quickly could fill the node's
@@ -235,7 +242,10 @@ impl Connect {
             return Some(Limit::TenantSessions);
         }
         let replaces = session.is_some_and(|session| session.connection.is_some());
-        (!replaces && is_reached(Quota::Connections, counts.connections)).then_some(Limit::TenantConnections)
+        if !replaces && is_reached(Quota::Connections, counts.connections) {
+            return Some(Limit::TenantConnections);
+        }
+        None
     }
 
     /// The per-user limit that this CONNECT would exceed, if any. Taking over the user's own `session` or its connection adds no usage.
@@ -244,14 +254,16 @@ impl Connect {
         if user == ANONYMOUS {
             return None;
         }
-        let (usage, settings) =
-            (broker.receivers.sessions.indexes().users().of(user), &broker.cluster.settings);
+        let usage = broker.receivers.sessions.indexes().users().of(user);
+        let settings = &broker.cluster.settings;
         if session.is_none() && usage.sessions >= u64::from(settings.maximum_user_sessions) {
             return Some(Limit::UserSessions);
         }
         let replaces = session.is_some_and(|session| session.connection.is_some());
-        let full = usage.connections >= u64::from(settings.maximum_user_connections);
-        (full && !replaces).then_some(Limit::UserConnections)
+        if !replaces && usage.connections >= u64::from(settings.maximum_user_connections) {
+            return Some(Limit::UserConnections);
+        }
+        None
     }
 
     /// Creates a new session and attaches the connection to it.
@@ -275,16 +287,16 @@ impl Connect {
         let connection = self.connection;
         let session_expiry = broker.cluster.settings.session_expiry(self.version, self.session_expiry);
         let tenant = self.login.tenant.and_then(|id| broker.registry.tenants.get(id)).map(|tenant| &**tenant);
-        let (terms, era) =
-            (WindowTerms::new(&broker.cluster, self.receive_maximum, tenant), broker.cluster.era);
-        let (now, index, next_retained) =
-            (broker.cluster.time, broker.cluster.index, broker.store.retained.next_number());
-        let (seed, keeps_qos0) = (broker.cluster.seed, broker.cluster.settings.queue_qos0_messages);
+        let terms = WindowTerms::new(&broker.cluster, self.receive_maximum, tenant);
+        let ClusterState { era, time: now, index, seed, mutants, .. } = broker.cluster;
+        let next_retained = broker.store.retained.next_number();
+        let keeps_qos0 = broker.cluster.settings.queue_qos0_messages;
+        // Older cluster versions do not store these three.
         let maximum_packet_size =
-            self.maximum_packet_size.filter(|_| broker.cluster.has(Capability::PassingOn));
+            if broker.cluster.has(Capability::PassingOn) { self.maximum_packet_size } else { None };
         let login = if broker.cluster.has(Capability::Registry) { self.login } else { Login::default() };
-        let grants = Grants::new(self.grants).filter(|_| broker.cluster.has(Capability::Grants));
-        let resends = !mutant!(broker.cluster.mutants, InflightNotResent);
+        let grants = if broker.cluster.has(Capability::Grants) { Grants::new(self.grants) } else { None };
+
         let keeps_habits = broker.cluster.has(Capability::Habits);
         let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
@@ -306,7 +318,8 @@ impl Connect {
             session.version = self.version;
             session.set_maximum_packet_size(maximum_packet_size);
             session.login = login;
-            (session.had_grants, session.grants) = (grants.is_some(), grants);
+            session.had_grants = grants.is_some();
+            session.grants = grants;
             let shares = session.shares_not_granted();
             if !shares.is_empty() {
                 effects.push(Effect::Route(RouteChange::NotGranted { session: slot, shares }));
@@ -325,12 +338,13 @@ impl Connect {
                 unreleased,
                 releases,
                 follows_reader: terms.follows_reader,
-                habits: keeps_habits.then_some(session.habits),
+                habits: if keeps_habits { Some(session.habits) } else { None },
                 era,
             };
             effects.push(send(connection, packet));
-            let mut nowhere = Effects::of(None);
-            session.outbound.resume(terms, connection, now, if resends { effects } else { &mut nowhere });
+            let resends =
+                mutant!(mutants, InflightNotResent, right = &mut *effects, wrong = &mut Effects::of(None));
+            session.outbound.resume(terms, connection, now, resends);
             for (filter, subscription) in session.filters.of_system().take(MAX_RESUMED_REPLAYS) {
                 if subscription.options.qos > QoS::AtMostOnce || keeps_qos0 {
                     session.outbound.replay(filter.clone(), next_retained);

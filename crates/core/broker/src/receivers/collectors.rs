@@ -288,6 +288,7 @@ impl Collectors {
         Some(collector)
     }
 
+    /// Brings the index up to date with the collector that `get_mut` has last lent out.
     fn catch_up(&mut self) {
         if let Some((slot, before)) = self.index.borrowed.take() {
             self.index.update(slot, [before, self.get(slot).map(Summary::of).unwrap_or_default()]);
@@ -312,7 +313,8 @@ impl Collectors {
 
     /// The collectors whose deadline has come, in no order.
     pub(crate) fn due(&self, now: Timestamp) -> impl Iterator<Item = SessionSlot> {
-        let ((first, others), is_due) = (self.deadlines(), move |(at, _): &(Timestamp, _)| *at <= now);
+        let (first, others) = self.deadlines();
+        let is_due = move |(at, _): &(Timestamp, _)| *at <= now;
         first.filter(is_due).into_iter().chain(others.take_while(is_due)).map(|(_, slot)| slot)
     }
 
@@ -329,21 +331,27 @@ impl Collectors {
 
     /// Call this before a worker gets a job, and after it has lost its last.
     pub(crate) fn set_has_jobs(&mut self, worker: SessionSlot, queue: SessionSlot, has_jobs: bool) {
-        _ = if has_jobs {
-            self.index.workers.insert((worker, queue))
+        if has_jobs {
+            self.index.workers.insert((worker, queue));
         } else {
-            self.index.workers.remove(&(worker, queue))
-        };
+            self.index.workers.remove(&(worker, queue));
+        }
     }
 
     /// Checks an invariant: the index says what a new one would.
     pub(crate) fn is_indexed(&self) -> bool {
-        let (mut kept, mut new) = (self.clone(), Self::default());
+        let mut kept = self.clone();
         kept.catch_up();
-        self.iter().for_each(|(slot, collector)| new.restore(slot, Arc::clone(collector)));
-        let (CollectorIndex { borrowed: _, sums, deadlines, busy, streams, workers }, new) =
-            (kept.index, new.index);
-        (sums, deadlines, busy, streams) == (new.sums, new.deadlines, new.busy, new.streams)
+        let mut rebuilt = Self::default();
+        for (slot, collector) in self.iter() {
+            rebuilt.restore(slot, Arc::clone(collector));
+        }
+        let CollectorIndex { borrowed: _, sums, deadlines, busy, streams, workers } = kept.index;
+        let new = rebuilt.index;
+        sums == new.sums
+            && deadlines == new.deadlines
+            && busy == new.busy
+            && streams == new.streams
             && workers.is_superset(&new.workers)
     }
 
@@ -380,15 +388,15 @@ impl Collectors {
     pub(crate) fn digest(&self) -> u64 {
         // The used positions have a digest of their own.
         let Self { used_positions: _, rosters: _, by_slot, changed: _, index: _ } = self;
-        by_slot.iter().fold(0, |digest, (slot, collector)| {
-            let mixer = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
-            digest
-                ^ match &**collector {
-                    Collector::Stream(stream) => stream.mix(mixer.word(1)),
-                    Collector::Queue(queue) => queue.mix(mixer.word(2)),
-                }
-                .finish()
-        })
+        let mut digest = 0;
+        for (slot, collector) in by_slot {
+            let hasher = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
+            digest ^= match &**collector {
+                Collector::Stream(stream) => stream.mix(hasher.word(1)).finish(),
+                Collector::Queue(queue) => queue.mix(hasher.word(2)).finish(),
+            };
+        }
+        digest
     }
 }
 

@@ -68,11 +68,12 @@ impl<'a> Ledger<'a> {
         let slot = match name {
             QueueName::Session(slot) => slot,
             QueueName::Group(id) => {
-                let group = self.receivers.groups.get(id).filter(|_| {
-                    self.cluster.has(Capability::ReturnedCharged)
-                        && !mutant!(self.cluster.mutants, ReturnedUnowned)
-                });
-                return group.map_or(queued, Group::size);
+                if !self.cluster.has(Capability::ReturnedCharged)
+                    || mutant!(self.cluster.mutants, ReturnedUnowned)
+                {
+                    return queued;
+                }
+                return self.receivers.groups.get(id).map_or(queued, Group::size);
             }
         };
         let outside_queue = match self.kind(name) {
@@ -82,23 +83,16 @@ impl<'a> Ledger<'a> {
             | ReceiverKind::DeadLetters
             | ReceiverKind::SideQueue => None,
             ReceiverKind::Stream => self.receivers.collectors.stream(slot).map(MessageStream::size),
-            ReceiverKind::WorkQueue => self
-                .receivers
-                .collectors
-                .queue(slot)
-                .filter(|_| {
-                    self.cluster.has(Capability::KeyQueuesCharged)
-                        && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
-                })
-                .map(WorkQueue::size),
+            ReceiverKind::WorkQueue if !self.charges_key_queues() => None,
+            ReceiverKind::WorkQueue => self.receivers.collectors.queue(slot).map(WorkQueue::size),
         };
         queued.plus(outside_queue.unwrap_or_default())
     }
 
     /// The total size of the in-memory parts of all session and shared-subscription queues.
     pub(crate) fn in_memory(&self) -> Amount {
-        let (sessions, groups) =
-            (self.receivers.sessions.indexes().totals(), self.receivers.groups.on_disk());
+        let sessions = self.receivers.sessions.indexes().totals();
+        let groups = self.receivers.groups.on_disk();
         let (group_messages, group_bytes) = self.receivers.groups.waiting();
         Amount {
             messages: sessions.queued - sessions.on_disk.messages + group_messages - groups.messages,
@@ -108,8 +102,8 @@ impl<'a> Ledger<'a> {
 
     /// The total size of the on-disk parts of all session and shared-subscription queues.
     pub(crate) fn on_disk(&self) -> Amount {
-        let (sessions, groups) =
-            (self.receivers.sessions.indexes().totals().on_disk, self.receivers.groups.on_disk());
+        let sessions = self.receivers.sessions.indexes().totals().on_disk;
+        let groups = self.receivers.groups.on_disk();
         Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
     }
 
@@ -119,12 +113,12 @@ impl<'a> Ledger<'a> {
     }
 
     fn key_queues_in_memory(&self) -> Amount {
-        match self.cluster.has(Capability::KeyQueuesCharged)
-            && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
-        {
-            true => self.receivers.collectors.sums().in_memory,
-            false => Amount::default(),
-        }
+        if self.charges_key_queues() { self.receivers.collectors.sums().in_memory } else { Amount::default() }
+    }
+
+    /// Whether the per-key queues of a work queue count as its own. They do not in older cluster versions.
+    fn charges_key_queues(&self) -> bool {
+        self.cluster.has(Capability::KeyQueuesCharged) && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
     }
 
     /// The bytes that ended sessions and shared subscriptions still hold in memory. Background work releases them gradually. They are not
@@ -153,22 +147,22 @@ impl<'a> Ledger<'a> {
     /// The size of the disk budget, and how much of it is used.
     #[must_use]
     pub fn usage(&self) -> BacklogUse {
-        let (in_memory, on_disk) = (self.in_memory().plus(self.key_queues_in_memory()), self.on_disk());
+        let in_memory = self.in_memory().plus(self.key_queues_in_memory());
 
         // The exact usage is unknown, so take the lower of two overestimates, for memory and for disk. A sum over queues counts a shared
         // message several times, and the store's totals lag behind removals.
         let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
             + self.in_backlogs().weight().min(self.store.budget.estimate());
-        let (configured, percent) =
-            (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
-        let share = |basis: BudgetBasis| basis.disk / 100 * percent;
-        let basis = self.budget_basis().filter(|basis| percent > 0 && share(*basis) < configured);
-        BacklogUse {
-            used,
-            budget: basis.map(share).or((configured < u64::MAX).then_some(configured)),
-            basis,
-            messages_on_disk: on_disk.messages,
-        }
+        let configured = self.settings.backlog_budget;
+        let percent = u64::from(self.settings.backlog_disk_percent).min(100);
+        let share_of_disk = |basis: BudgetBasis| basis.disk / 100 * percent;
+        let basis = self.budget_basis().filter(|basis| percent > 0 && share_of_disk(*basis) < configured);
+        let budget = match basis {
+            Some(basis) => Some(share_of_disk(basis)),
+            None if configured < u64::MAX => Some(configured),
+            None => None,
+        };
+        BacklogUse { used, budget, basis, messages_on_disk: self.on_disk().messages }
     }
 
     /// The on-disk bytes of all streams, delayed messages, per-key job queues and failed jobs. A shared message is counted once for each of

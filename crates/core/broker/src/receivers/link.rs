@@ -83,13 +83,16 @@ impl LinkMarks {
         *self == Self::default()
     }
 
-    fn mix(&self, hasher: DigestHasher) -> DigestHasher {
+    fn mix(&self, mut hasher: DigestHasher) -> DigestHasher {
         let Self { skipped, dead_letters, offsets } = self;
-        let hasher = hasher.word(*skipped).word(length(dead_letters.len()));
-        let hasher = dead_letters.iter().copied().fold(hasher, DigestHasher::word);
-        offsets.iter().fold(hasher, |hasher, (Partition { topic, number }, next)| {
-            hasher.bytes(topic.as_bytes()).word((*number).into()).word(*next)
-        })
+        hasher = hasher.word(*skipped).word(length(dead_letters.len()));
+        for position in dead_letters {
+            hasher = hasher.word(*position);
+        }
+        for (Partition { topic, number }, next) in offsets {
+            hasher = hasher.bytes(topic.as_bytes()).word((*number).into()).word(*next);
+        }
+        hasher
     }
 }
 
@@ -100,6 +103,6 @@ impl Link {
         let hasher = DigestHasher::new(DigestKind::Link).word(length(definition.len())).flag(*paused);
         let hasher = hasher.word(added_at.0).word(changed_at.0);
         // The link's progress is hashed only if any is recorded, so that older releases get the same digest.
-        if marks.is_empty() { hasher } else { marks.mix(hasher) }.finish()
+        if marks.is_empty() { hasher.finish() } else { marks.mix(hasher).finish() }
     }
 }

@@ -107,10 +107,11 @@ impl BudgetState {
     pub(crate) fn pause(&self, tenant: Option<TenantId>, now: Timestamp) -> Option<SearchPause> {
         let is_active = |pause: &SearchPause| now < pause.until;
         let Some(tenant) = tenant else { return self.search_pause.filter(is_active) };
-        self.tenant_pauses.get(&tenant).copied().filter(is_active).or_else(|| {
-            let last = self.tenant_pauses.values().copied().filter(is_active).nth(MAX_PAUSED_TENANTS - 1)?;
-            Some(SearchPause { from_weight: 0, applies_to_lossless: true, ..last })
-        })
+        if let Some(own) = self.tenant_pauses.get(&tenant).copied().filter(is_active) {
+            return Some(own);
+        }
+        let last = self.tenant_pauses.values().copied().filter(is_active).nth(MAX_PAUSED_TENANTS - 1)?;
+        Some(SearchPause { from_weight: 0, applies_to_lossless: true, ..last })
     }
 
     pub(crate) fn begin_pause(&mut self, tenant: Option<TenantId>, pause: SearchPause, now: Timestamp) {
@@ -133,24 +134,29 @@ impl BudgetState {
             return 0;
         }
         let BacklogMeasure { index, live, balance: measured } = *measure;
-        let capacities =
-            nodes.iter().flat_map(|(node, &NodeCapacity { disk, short_of_memory, memory: _ })| {
-                [node.0, disk, short_of_memory.into()]
-            });
-        let capacities =
-            capacities.chain(nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0));
-        let basis = (*basis).into_iter().flat_map(|BudgetBasis { disk, node }| [disk, node.0]);
-        let pause = search_pause.iter().chain(tenant_pauses.values()).flat_map(
-            |&SearchPause { until, from_weight, applies_to_lossless }| {
-                [until.0, from_weight, applies_to_lossless.into()]
-            },
-        );
-        let words = [*backlogs, *balance, index.0, live, measured]
-            .into_iter()
-            .chain(capacities)
-            .chain(basis)
-            .chain(pause)
-            .chain(tenant_pauses.keys().map(|tenant| tenant.0.get().into()));
-        words.fold(DigestHasher::new(DigestKind::Room), DigestHasher::word).finish()
+        let mut hasher = DigestHasher::new(DigestKind::Room)
+            .word(*backlogs)
+            .word(*balance)
+            .word(index.0)
+            .word(live)
+            .word(measured);
+        for (node, &NodeCapacity { disk, short_of_memory, memory: _ }) in nodes {
+            hasher = hasher.word(node.0).word(disk).word(short_of_memory.into());
+        }
+        for capacity in nodes.values().filter(|capacity| capacity.memory > 0) {
+            hasher = hasher.word(capacity.memory);
+        }
+        if let Some(BudgetBasis { disk, node }) = *basis {
+            hasher = hasher.word(disk).word(node.0);
+        }
+        for &SearchPause { until, from_weight, applies_to_lossless } in
+            search_pause.iter().chain(tenant_pauses.values())
+        {
+            hasher = hasher.word(until.0).word(from_weight).word(applies_to_lossless.into());
+        }
+        for tenant in tenant_pauses.keys() {
+            hasher = hasher.word(tenant.0.get().into());
+        }
+        hasher.finish()
     }
 }

@@ -9,7 +9,6 @@ use core::ops::Bound;
 use crate::stores::user_usage::user;
 use crate::values::amount::Amount;
 use crate::values::calendar::Calendar;
-use crate::values::collections::index::replace;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 use crate::values::tenant::TenantId;
@@ -100,8 +99,12 @@ impl DelayedMessage {
     /// The publisher's user name. The owner of a tenant's message has the tenant before it. `None` if it is unknown.
     pub(crate) fn user(&self) -> Option<&str> {
         let by = self.by.as_ref()?;
-        let in_tenant = by.tenant.and_then(|_| Namespace::split_client_id(&by.user));
-        Some(in_tenant.map_or(&by.user, |(_, user)| user))
+        if by.tenant.is_some()
+            && let Some((_, user)) = Namespace::split_client_id(&by.user)
+        {
+            return Some(user);
+        }
+        Some(&by.user)
     }
 
     pub(crate) fn amount(&self) -> Amount {
@@ -110,13 +113,19 @@ impl DelayedMessage {
 
     fn element(&self) -> u64 {
         let Self { number, due, is_date, size, key, by } = self;
-        let mixer = DigestHasher::new(DigestKind::Delayed).word(*number).word(due.0).word((*size).into());
-        let mixer =
-            by.as_deref().into_iter().fold(mixer, |mixer, DelayedBy { user, added, address, tenant }| {
-                let mixer = mixer.flag(*is_date).bytes(user.as_bytes()).optional(added.map(u64::from));
-                address.iter().copied().fold(TenantId::mix(*tenant, mixer), DigestHasher::address)
-            });
-        (*key).into_iter().flatten().fold(mixer, DigestHasher::word).finish()
+        let mut hasher =
+            DigestHasher::new(DigestKind::Delayed).word(*number).word(due.0).word((*size).into());
+        if let Some(DelayedBy { user, added, address, tenant }) = by.as_deref() {
+            hasher = hasher.flag(*is_date).bytes(user.as_bytes()).optional(added.map(u64::from));
+            hasher = TenantId::mix(*tenant, hasher);
+            if let Some(address) = address {
+                hasher = hasher.address(*address);
+            }
+        }
+        if let Some([first, second]) = *key {
+            hasher = hasher.word(first).word(second);
+        }
+        hasher.finish()
     }
 }
 
@@ -200,12 +209,16 @@ impl DelayedMessages {
     /// Inserts a message without marking it for the next checkpoint.
     pub(crate) fn restore(&mut self, mut message: DelayedMessage) {
         self.update_totals(&message, Amount::default(), message.amount());
-        if let Some(((_, last), by)) = self.by_user.get_mut(message.owner()).zip(message.by.as_mut()) {
+        if let Some((_, last)) = self.by_user.get_mut(message.owner())
+            && let Some(by) = &mut message.by
+        {
             if by == last { *by = Arc::clone(last) } else { *last = Arc::clone(by) }
         }
         self.by_time[usize::from(message.is_date)].insert((message.due, message.number));
         self.by_publisher.insert((publisher_key(message.user()), message.number));
-        self.by_key.extend(message.key.map(|key| (key, message.number)));
+        if let Some(key) = message.key {
+            self.by_key.insert(key, message.number);
+        }
         self.size.replace_part(Amount::default(), message.amount());
         self.digest ^= message.element();
         self.by_number.insert(message.number, message);
@@ -226,11 +239,13 @@ impl DelayedMessages {
             .unwrap_or_else(|| (Amount::default(), message.by.clone().unwrap_or_default()));
         let mut new = old;
         new.replace_part(before, after);
-        replace(
-            &mut self.by_size,
-            [old, new].map(|sum| (sum.messages > 0).then(|| (sum.bytes, Arc::clone(&last.user)))),
-        );
-        self.by_user.extend((new.messages > 0).then(|| (Arc::clone(&last.user), (new, last))));
+        if old.messages > 0 {
+            self.by_size.remove(&(old.bytes, Arc::clone(&last.user)));
+        }
+        if new.messages > 0 {
+            self.by_size.insert((new.bytes, Arc::clone(&last.user)));
+            self.by_user.insert(Arc::clone(&last.user), (new, last));
+        }
     }
 
     pub(crate) fn tenants(&self) -> &TenantSums<u64> {
@@ -250,7 +265,9 @@ impl DelayedMessages {
         let message = self.by_number.remove(&number)?;
         self.by_time[usize::from(message.is_date)].remove(&(message.due, number));
         self.by_publisher.remove(&(publisher_key(message.user()), number));
-        message.key.inspect(|key| _ = self.by_key.remove(key));
+        if let Some(key) = &message.key {
+            self.by_key.remove(key);
+        }
         self.size.replace_part(message.amount(), Amount::default());
         self.update_totals(&message, message.amount(), Amount::default());
         self.digest ^= message.element();

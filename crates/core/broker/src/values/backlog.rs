@@ -1,4 +1,5 @@
-//! The *backlog* is the on-disk part of a queue. The *head* is the in-memory part, which feeds the window of in-flight messages.
+//! The summary that the replicated state keeps of a queue on disk. The *backlog* is the on-disk part of a queue. The *head* is the
+//! in-memory part, which feeds the window of in-flight messages.
 //!
 //! ```text
 //!          replicated state                                   each node's store, outside apply
@@ -123,11 +124,13 @@ impl BacklogRun {
     /// This range's contribution to the hash by which replicas compare their states.
     fn element(&self) -> u64 {
         let Self { first, count, bytes, since, expires_by, shared, sample } = self;
-        let hasher = DigestHasher::new(DigestKind::Backlog).word(*first).word(*count).word(*bytes);
-        let hasher = if *shared > 0 { hasher.word(*shared) } else { hasher };
-        let hasher = sample
-            .iter()
-            .fold(hasher, |hasher, Sample { number, bytes }| hasher.word(*number).word(bytes.get()));
+        let mut hasher = DigestHasher::new(DigestKind::Backlog).word(*first).word(*count).word(*bytes);
+        if *shared > 0 {
+            hasher = hasher.word(*shared);
+        }
+        if let Some(Sample { number, bytes }) = sample {
+            hasher = hasher.word(*number).word(bytes.get());
+        }
         hasher.word(since.0).optional(expires_by.map(|at| at.0)).finish()
     }
 }
@@ -136,8 +139,8 @@ impl Backlog {
     /// Builds the summary of an on-disk queue from its ranges of items. The next item will directly follow the last range.
     #[must_use]
     pub fn of_runs(id: BacklogId, runs: Vec<BacklogRun>) -> Self {
-        let (messages, bytes) =
-            (runs.iter().map(|run| run.count).sum(), runs.iter().map(|run| run.bytes).sum());
+        let messages = runs.iter().map(|run| run.count).sum();
+        let bytes = runs.iter().map(|run| run.bytes).sum();
         Self {
             id,
             end: runs.last().map_or(0, |run| run.positions().end),
@@ -198,7 +201,8 @@ impl Backlog {
 
     /// Counts how many items at the front of the queue have consecutive positions, up to `max`. They can be read from disk as one range.
     pub(crate) fn consecutive(&self, max: u64) -> u64 {
-        let (first, mut count) = (self.first(), 0);
+        let first = self.first();
+        let mut count = 0;
         for run in &self.runs {
             if run.first != first + count || count >= max {
                 break;
@@ -233,7 +237,8 @@ impl Backlog {
         now: Timestamp,
         shortest_run: Option<Amount>,
     ) -> u64 {
-        let (position, all) = (self.end, self.size.weight());
+        let position = self.end;
+        let total_weight = self.size.weight();
         let is_open = |run: &BacklogRun| {
             let Some(shortest_run) = shortest_run else { return false };
             let is_short = run.count < shortest_run.messages && run.bytes < shortest_run.bytes;
@@ -241,7 +246,7 @@ impl Backlog {
                 if run.shared > run.bytes / 2 && run.expires_by.is_none() { SHARED_PARTS } else { PARTS };
             run.positions().end == position
                 && run.sample.is_none()
-                && (is_short || run.size().weight() < all / parts)
+                && (is_short || run.size().weight() < total_weight / parts)
         };
         let bytes = u64::from(delivery.size);
         match self.runs.last().copied().filter(is_open) {
@@ -325,17 +330,19 @@ impl Backlog {
 
     fn run_with(&self, position: u64) -> Option<usize> {
         let at = self.runs.partition_point(|run| run.positions().end <= position);
-        self.runs.get(at).filter(|run| run.first <= position).map(|_| at)
+        if self.runs.get(at)?.first <= position { Some(at) } else { None }
     }
 
     /// Removes one item from anywhere in the queue, and returns the freed amount. Returns `None` if there is no such item, or if the gap
     /// would split the summary into more than [`MAX_RUNS`] ranges. Only lists of jobs call this, and they do not track bytes shared with
     /// other queues, so those need no update.
     pub(crate) fn remove(&mut self, position: u64, size: u32) -> Option<Amount> {
-        let (at, before) = (self.run_with(position)?, self.size);
+        let at = self.run_with(position)?;
+        let before = self.size;
         let run = self.runs[at];
-        let (items_before, items_after, bytes) =
-            (position - run.first, run.positions().end - position - 1, run.bytes.saturating_sub(size.into()));
+        let items_before = position - run.first;
+        let items_after = run.positions().end - position - 1;
+        let bytes = run.bytes.saturating_sub(size.into());
         if items_before > 0 && items_after > 0 && self.runs.len() >= MAX_RUNS {
             return None;
         }
@@ -347,10 +354,8 @@ impl Backlog {
             self.runs.insert(at + 1, rest);
             self.add_to_totals(&rest);
         }
-        self.replace(
-            at,
-            (items_before > 0).then_some(BacklogRun { count: items_before, bytes: bytes_before, ..run }),
-        );
+        let shorter = BacklogRun { count: items_before, bytes: bytes_before, ..run };
+        self.replace(at, if items_before > 0 { Some(shorter) } else { None });
         Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
     }
 
@@ -362,38 +367,47 @@ impl Backlog {
     /// Drops the newest items: the whole last range of the queue's summary. Dropping fewer would fragment the summary, because positions
     /// are not reused and each gap begins a new range.
     pub(crate) fn drop_newest(&mut self) -> Removed {
-        self.runs.len().checked_sub(1).map_or_else(Removed::default, |last| self.replace(last, None))
+        match self.runs.len().checked_sub(1) {
+            Some(last) => self.replace(last, None),
+            None => Removed::default(),
+        }
     }
 
     /// Drops one whole range of consecutive items: the newest range that begins within `positions`.
     pub(crate) fn drop_within(&mut self, positions: &Range<u64>) -> Removed {
-        let at = self.runs.partition_point(|run| run.first < positions.end).checked_sub(1);
-        at.filter(|at| self.runs[*at].first >= positions.start)
-            .map_or_else(Removed::default, |at| self.replace(at, None))
+        match self.runs.partition_point(|run| run.first < positions.end).checked_sub(1) {
+            Some(at) if self.runs[at].first >= positions.start => self.replace(at, None),
+            Some(_) | None => Removed::default(),
+        }
     }
 
     /// Drops the range of consecutive items that expires first. The caller checks that its time has come.
     pub(crate) fn expire(&mut self) -> Removed {
-        let at =
-            self.runs.iter().position(|run| run.expires_by.is_some() && run.expires_by == self.expires_at);
-        at.map_or_else(Removed::default, |at| self.replace(at, None))
+        match self.runs.iter().position(|run| run.expires_by.is_some() && run.expires_by == self.expires_at) {
+            Some(at) => self.replace(at, None),
+            None => Removed::default(),
+        }
     }
 
     fn shorten_first(&mut self, by: Amount) -> Removed {
         let Some(run) = self.runs.first().copied() else { return Removed::default() };
-        let (first, count, bytes) =
-            (run.first + by.messages, run.count - by.messages, run.bytes.saturating_sub(by.bytes));
+        let first = run.first + by.messages;
+        let count = run.count - by.messages;
+        let bytes = run.bytes.saturating_sub(by.bytes);
         let shared = (u128::from(run.shared) * u128::from(bytes)).checked_div(run.bytes.into());
         let shared = shared.and_then(|shared| shared.try_into().ok()).unwrap_or(0);
-        self.replace(0, (count > 0).then_some(BacklogRun { first, count, bytes, shared, ..run }))
+        self.replace(
+            0,
+            if count > 0 { Some(BacklogRun { first, count, bytes, shared, ..run }) } else { None },
+        )
     }
 
     /// Replaces the range of items at index `at` of the summary, or removes it if `new` is `None`, and updates the totals. Returns the
     /// amount by which the queue has shrunk.
     fn replace(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
-        let (before, old) = (self.size, self.runs[at]);
+        let old = self.runs[at];
         self.digest ^= old.element();
-        self.size = Amount { messages: before.messages - old.count, bytes: before.bytes - old.bytes };
+        self.size = Amount { messages: self.size.messages - old.count, bytes: self.size.bytes - old.bytes };
         match new {
             Some(new) => {
                 self.runs[at] = new;
@@ -419,7 +433,9 @@ impl Backlog {
         self.digest ^= run.element();
         self.size.messages += run.count;
         self.size.bytes += run.bytes;
-        self.expires_at = self.expires_at.into_iter().chain(run.expires_by).min();
+        if let Some(expires_by) = run.expires_by {
+            self.expires_at = Some(self.expires_at.map_or(expires_by, |earliest| earliest.min(expires_by)));
+        }
     }
 
     pub(crate) fn digest(&self) -> u64 {

@@ -117,16 +117,17 @@ impl Receiver {
     /// Parses a stored name such as `plant/stream`, whose suffix gives the kind of receiver. A name without a known suffix is a bridge.
     #[must_use]
     pub fn of_link(link: &str) -> Self {
-        let (kind, name) = [
+        for kind in [
             ReceiverKind::Stream,
             ReceiverKind::WorkQueue,
             ReceiverKind::DeadLetters,
             ReceiverKind::SideQueue,
-        ]
-        .into_iter()
-        .find_map(|kind| Some((kind, link.strip_suffix(kind.suffix())?)))
-        .unwrap_or((ReceiverKind::Link, link));
-        Self { kind, name: name.try_into().unwrap_or_default() }
+        ] {
+            if let Some(name) = link.strip_suffix(kind.suffix()) {
+                return Self { kind, name: name.try_into().unwrap_or_default() };
+            }
+        }
+        Self { kind: ReceiverKind::Link, name: link.try_into().unwrap_or_default() }
     }
 
     /// The client id or filter under which the receiver is stored, such as `$link/plant/stream`.

@@ -78,8 +78,11 @@ pub enum Quota {
 
 impl TenantId {
     /// Adds a tenant id to the state digest. `None` adds nothing, so that older releases compute the same digest.
-    pub(crate) fn mix(id: Option<Self>, mixer: DigestHasher) -> DigestHasher {
-        id.map_or(mixer, |id| mixer.flag(true).word(id.0.get().into()))
+    pub(crate) fn mix(id: Option<Self>, hasher: DigestHasher) -> DigestHasher {
+        match id {
+            Some(id) => hasher.flag(true).word(id.0.get().into()),
+            None => hasher,
+        }
     }
 }
 
@@ -96,13 +99,15 @@ impl Tenant {
         self.quotas.get(&quota).copied()
     }
 
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn mix(&self, mut hasher: DigestHasher) -> DigestHasher {
         let Self { id, name, state, quotas, note, added } = self;
-        let texts = [&**name, state.name(), note].map(str::as_bytes);
-        let mixer = texts.into_iter().fold(TenantId::mix(Some(*id), mixer), DigestHasher::bytes);
-        let quotas = quotas.iter();
-        quotas
-            .fold(mixer.word(added.0), |mixer, (quota, max)| mixer.bytes(quota.name().as_bytes()).word(*max))
+        hasher = TenantId::mix(Some(*id), hasher);
+        hasher =
+            hasher.bytes(name.as_bytes()).bytes(state.name().as_bytes()).bytes(note.as_bytes()).word(added.0);
+        for (quota, max) in quotas {
+            hasher = hasher.bytes(quota.name().as_bytes()).word(*max);
+        }
+        hasher
     }
 }
 

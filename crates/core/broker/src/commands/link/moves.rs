@@ -55,19 +55,26 @@ impl Broker {
             return Ok(());
         };
         let tally = messages.first().and_then(|message| self.dead_letter_tally(from, to, message, source));
-        let (ledger, now) = (self.ledger(), self.cluster.time);
+        let ledger = self.ledger();
+        let now = self.cluster.time;
         let size = messages.iter().map(Message::size).fold(0, u32::saturating_add);
         if source.is_some()
             && ledger.limit_of_move(to, size).is_none()
             && ledger.has_budget_for_dead_letter(to, size)
         {
             let lifetime = Lifetime::of_age(now, ledger.queue_limits(to).age);
-            messages.into_iter().for_each(|message| self.move_message(message, to, now, lifetime, effects));
+            for message in messages {
+                self.move_message(message, to, now, lifetime, effects);
+            }
         } else {
             let may_exceed_budget = |broker: &Self| broker.ledger().is_within_reserve(to);
             self.publish_all(Publisher::Moved { to, time: now }, messages, may_exceed_budget, effects)?;
         }
-        tally.into_iter().flatten().for_each(|note| self.receivers.notes.set(to, note));
+        if let Some(notes) = tally {
+            for note in notes {
+                self.receivers.notes.set(to, note);
+            }
+        }
         Ok(())
     }
 
@@ -89,7 +96,7 @@ impl Broker {
             }
             _ => from == link || self.receivers.tenant_of_side_queue(from) == Some(tenant.id),
         };
-        is_own.then(|| self.ledger().count_dead_letter(letters, tenant.id, message.size()))
+        if is_own { Some(self.ledger().count_dead_letter(letters, tenant.id, message.size())) } else { None }
     }
 
     /// Gives dead letters back to their link, whatever the budget holds. At the link's own limit they stay dead letters, under every rule.
@@ -118,9 +125,9 @@ impl Broker {
         {
             return Err(Refusal::QueueFull(limit));
         }
-        messages
-            .into_iter()
-            .for_each(|message| self.move_message(message, to, time, source.lifetime, effects));
+        for message in messages {
+            self.move_message(message, to, time, source.lifetime, effects);
+        }
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! Moves a tenant's messages into a side queue of a link (`receivers/link/isolation.rs`).
+//! Moves a tenant's messages into a side queue of a link. There they wait without holding up the other tenants
+//! (`receivers/link/isolation.rs`).
 //!
 //! For messages that go out, the link's runner decides that, since only it sees the target. For those that a link publishes here, the
 //! core decides, so that no message overtakes another between a refusal and the move.
@@ -57,9 +58,10 @@ impl Broker {
                 sides.insert(tenant_name(message).to_string(), side);
             }
         }
-        let (aside, direct) = match sides.is_empty() {
-            true => (Vec::new(), messages),
-            false => messages.into_iter().partition(|message| sides.contains_key(tenant_name(message))),
+        let (aside, direct) = if sides.is_empty() {
+            (Vec::new(), messages)
+        } else {
+            messages.into_iter().partition(|message| sides.contains_key(tenant_name(message)))
         };
         self.publish_all(Publisher::Link(self.receivers.link_of(link)), direct, |_| false, effects)?;
         for message in aside {
@@ -84,10 +86,10 @@ impl Broker {
         let is_possible = self.cluster.has(Capability::TenantIsolation)
             && self.receivers.sessions.get(link).is_some_and(|link| link.kind().has_runner())
             && Namespace(tenant_name(&message)).is_valid();
-        let side = is_possible
-            .then(|| self.open_side_queue(link, tenant_name(&message), effects))
-            .flatten()
-            .ok_or(Limit::SessionQueue)?;
+        if !is_possible {
+            return Err(Limit::SessionQueue);
+        }
+        let side = self.open_side_queue(link, tenant_name(&message), effects).ok_or(Limit::SessionQueue)?;
         let is_copy =
             self.receivers.sessions.get(link).is_some_and(|link| !link.outbound.replays().is_empty());
         let usage = self.ledger().usage();
@@ -95,26 +97,30 @@ impl Broker {
             return Err(Limit::BacklogBudget);
         }
         if self.cluster.has(Capability::Moves) && self.ledger().size_with_sent(side).messages == 0 {
-            let since = is_only_slow.then(|| self.cluster.date());
+            let since = if is_only_slow { Some(self.cluster.date()) } else { None };
             self.receivers.notes.update(side, &SLOW_NOTE, since.as_ref());
         }
         self.put_aside(side, message, time, source, effects);
         Ok(())
     }
 
-    /// The side queue in which a message has to wait, if the session that publishes it is a link's.
+    /// Opens and returns the side queue in which a message has to wait, if the session that publishes it is a link's.
     fn side_queue_for(
         &mut self,
         link: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> Option<SessionSlot> {
-        self.receivers.sessions.get(link).filter(|session| session.kind().has_runner())?;
-        self.registry.tenants.of_topic(message.topic.as_str())?;
-        let (isolation, tenant) = (self.receivers.isolation(link)?, tenant_name(message));
+        if !self.receivers.sessions.get(link)?.kind().has_runner()
+            || self.registry.tenants.of_topic(message.topic.as_str()).is_none()
+        {
+            return None;
+        }
+        let isolation = self.receivers.isolation(link)?;
+        let tenant = tenant_name(message);
         let has_to_wait = self.receivers.used_side_queue(link, tenant).is_some()
             || (isolation.is_on && self.is_refused_by_tenant(link, message, effects));
-        has_to_wait.then(|| self.open_side_queue(link, tenant, effects))?
+        if has_to_wait { self.open_side_queue(link, tenant, effects) } else { None }
     }
 
     fn check_room_aside(&mut self, side: SessionSlot, message: &Message) -> Result<(), Refusal> {
@@ -157,9 +163,11 @@ impl Broker {
         let index = self.cluster.index;
         for slot in Vec::from_iter(self.receivers.side_queues(link).map(|(_, slot, _)| slot)) {
             self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-            self.receivers
-                .sessions
-                .change(slot, |side| side.link.iter_mut().for_each(|link| link.changed_at = index));
+            self.receivers.sessions.change(slot, |side| {
+                if let Some(link) = &mut side.link {
+                    link.changed_at = index;
+                }
+            });
         }
     }
 

@@ -53,7 +53,8 @@ impl Broker {
     #[must_use]
     pub fn is_for_removed_tenant(&self, link: SessionSlot, topic: &Topic, date: Timestamp) -> bool {
         let Some(tenant) = self.registry.tenants.of_topic(topic.as_str()) else { return false };
-        let (notes, key) = (&self.receivers.notes, REMOVAL_NOTES.key(&tenant.name));
+        let notes = &self.receivers.notes;
+        let key = REMOVAL_NOTES.key(&tenant.name);
         if let Some(removed) = notes.value(link, &key) {
             return date <= removed;
         }

@@ -1,4 +1,5 @@
-//! [`Switch`]: changes that traffic must meet together. No message is judged by a mix of old and new rules.
+//! [`Switch`]: applies several changes of the ACL, settings, tenants and links in one command, so that no message is judged by a mix of old
+//! and new rules.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -91,7 +92,9 @@ impl Switch {
                 None => broker.registry.delete_annotation(key),
             }
         }
-        actions.into_iter().for_each(|action| _ = broker.record(action, asked_at, effects));
+        for action in actions {
+            broker.record(action, asked_at, effects);
+        }
         Ok(added)
     }
 

@@ -95,12 +95,15 @@ impl Ledger<'_> {
                 let Some((bytes, _)) = slice.shared else { continue };
                 let holders = holders_by_bytes.entry(bytes).or_default();
                 holders.count += 1;
-                (holders.depth, holders.largest) =
-                    (holders.depth.max((!candidate.drops_oldest, at)), holders.largest.max(candidate.weight));
-                holders.smallest = (!candidate.drops_oldest).then_some(candidate.weight).or(holders.smallest);
+                holders.depth = holders.depth.max((!candidate.drops_oldest, at));
+                holders.largest = holders.largest.max(candidate.weight);
+                if !candidate.drops_oldest {
+                    holders.smallest = Some(candidate.weight);
+                }
             }
         }
-        let (mut drops, mut joint) = (Vec::new(), BTreeMap::new());
+        let mut drops = Vec::new();
+        let mut joint = BTreeMap::new();
         for candidate in &candidates {
             for (at, slice) in slices(*candidate) {
                 if let Some(own) = slice.exclusive {
@@ -120,10 +123,12 @@ impl Ledger<'_> {
                 }
             }
         }
-        for candidate in candidates.iter().filter(|_| !joint.is_empty()) {
-            for (_, slice) in slices(*candidate) {
-                if let Some(at) = slice.shared.and_then(|(bytes, _)| joint.get(&bytes)) {
-                    drops[*at].1.push((candidate.name, slice.positions));
+        if !joint.is_empty() {
+            for candidate in &candidates {
+                for (_, slice) in slices(*candidate) {
+                    if let Some(at) = slice.shared.and_then(|(bytes, _)| joint.get(&bytes)) {
+                        drops[*at].1.push((candidate.name, slice.positions));
+                    }
                 }
             }
         }
@@ -144,26 +149,26 @@ impl Ledger<'_> {
         // The size index is sorted only to within an eighth, so scan down to 7/8 of the threshold.
         let is_about =
             |threshold: u64| move |name: &QueueName| self.size(*name).weight() >= threshold / 8 * 7;
-        let (threshold, (tenant, outside_above)) =
-            (claim.oldest_above.min(claim.above), claim.tenant.unzip());
+        let threshold = claim.oldest_above.min(claim.above);
+        let (tenant, outside_above) = claim.tenant.unzip();
         let queues = self.longest().take_while(is_about(outside_above.unwrap_or(threshold)));
         let of_tenant =
             tenant.into_iter().flat_map(|tenant| self.longest_of(tenant).take_while(is_about(threshold)));
         let names = BTreeSet::from_iter(queues.chain(of_tenant).chain(self.beyond_queues(MAX_CANDIDATES)));
-        let candidates =
-            names.iter().copied().filter(|name| self.is_evictable(*name)).map(|name| Candidate {
-                name,
-                weight: self.size(name).weight(),
-                drops_oldest: self.limits(name).when_full == WhenQueueFull::DropOldest,
-            });
-        let mut candidates =
-            Vec::from_iter(candidates.filter(|candidate| match self.tenant_of(candidate.name) {
-                own if own == tenant => {
-                    candidate.weight > if candidate.drops_oldest { claim.oldest_above } else { claim.above }
-                }
+        let mut candidates = Vec::new();
+        for name in names.iter().copied().filter(|name| self.is_evictable(*name)) {
+            let weight = self.size(name).weight();
+            let drops_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
+            let is_large_enough = match self.tenant_of(name) {
+                own if own == tenant && drops_oldest => weight > claim.oldest_above,
+                own if own == tenant => weight > claim.above,
                 Some(_) => false,
-                None => outside_above.is_some_and(|above| candidate.weight > above),
-            }));
+                None => outside_above.is_some_and(|above| weight > above),
+            };
+            if is_large_enough {
+                candidates.push(Candidate { name, weight, drops_oldest });
+            }
+        }
         candidates.sort_by_key(|candidate| Reverse(candidate.weight));
         (candidates, length(names.len()))
     }

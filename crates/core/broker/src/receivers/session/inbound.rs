@@ -98,7 +98,10 @@ impl Inbound {
     /// Reserves the identifier for this message until PUBREL. Returns false if the identifier was already held.
     pub(crate) fn hold(&mut self, packet_id: PacketId, message: KnownMessage) -> bool {
         let before = self.unreleased.insert(packet_id, message);
-        self.digest ^= element(packet_id, message) ^ before.map_or(0, |before| element(packet_id, before));
+        self.digest ^= element(packet_id, message);
+        if let Some(before) = before {
+            self.digest ^= element(packet_id, before);
+        }
         before.is_none()
     }
 
@@ -124,7 +127,10 @@ impl Inbound {
 
     /// The content of the last message with this identifier, if it is still known.
     pub(crate) fn content_under(&self, packet_id: PacketId) -> Option<NonZeroU64> {
-        self.unreleased.get(&packet_id).or_else(|| self.deduplication()?.released.get(&packet_id))?.content
+        match self.unreleased.get(&packet_id) {
+            Some(held) => held.content,
+            None => self.deduplication()?.released.get(&packet_id)?.content,
+        }
     }
 
     /// The message that waits for PUBREL, if this PUBLISH is its duplicate.
@@ -135,7 +141,8 @@ impl Inbound {
             let may_guess = !dup || client.has_misused_since(held) || !is_standard_first;
             may_guess && client.seems_given_up(packet_id, held, dup)
         });
-        (held.content.is_none_or(|held| held == content) && !is_given_up).then_some(held)
+        let has_same_content = held.content.is_none_or(|held| held == content);
+        if has_same_content && !is_given_up { Some(held) } else { None }
     }
 
     /// Records a packet that is not a resend with DUP. If its identifier is held, the client breaks [MQTT-2.2.1-3] or [MQTT-3.3.1-1].
@@ -257,8 +264,11 @@ impl Inbound {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.messages()
-            .fold(self.deduplication_digest(), |digest, (id, message)| digest ^ element(id, message))
+        let mut digest = self.deduplication_digest();
+        for (packet_id, message) in self.messages() {
+            digest ^= element(packet_id, message);
+        }
+        digest
     }
 
     /// The deduplication state is hashed on demand, since it changes with each packet.
@@ -283,8 +293,9 @@ pub(crate) fn content(seed: u64, message: &Message) -> NonZeroU64 {
     NonZeroU64::new(hasher.finish()).unwrap_or(NonZeroU64::MIN)
 }
 
+/// The hash of one held identifier. The digest is the XOR of all of them, so that it can be updated one identifier at a time.
 fn element(packet_id: PacketId, message: KnownMessage) -> u64 {
-    let mixer = DigestHasher::new(DigestKind::Unreleased).word(u64::from(packet_id.get()));
+    let hasher = DigestHasher::new(DigestKind::Unreleased).word(u64::from(packet_id.get()));
     // A default `message` is not hashed, so that older releases get the same digest.
-    if message == KnownMessage::default() { mixer.finish() } else { message.mix(mixer).finish() }
+    if message == KnownMessage::default() { hasher.finish() } else { message.mix(hasher).finish() }
 }
