@@ -44,14 +44,14 @@ pub(crate) struct DeferredMessages {
 }
 
 impl DeferredMessages {
-    /// Called when the next buffered packet is a PUBLISH at QoS 1 or 2. Returns whether it must stay unread, because a retry is under way
-    /// or too many bytes are deferred.
+    /// Called when the next buffered packet is a PUBLISH at QoS 1 or 2. Pauses reading and returns true if that must stay unread, because a
+    /// retry is under way or too many bytes are deferred.
     pub(crate) fn stops_publish(&mut self) -> bool {
         self.has_met_publish = self.tried.is_some() || self.bytes >= BYTES;
         self.has_met_publish
     }
 
-    /// Whether reading is still paused at a PUBLISH that `stops_publish` left unread.
+    /// Whether reading is still paused at a PUBLISH that `pause_if_blocked` left unread.
     pub(crate) fn pauses_reading(&self) -> bool {
         self.has_met_publish && (self.tried.is_some() || self.bytes >= BYTES)
     }
@@ -80,7 +80,9 @@ impl DeferredMessages {
     /// Stores a message that the broker has deferred, and schedules a retry. With `is_first` it goes to the front, because the other
     /// messages wait for it.
     pub(crate) fn add(&mut self, now: MonotonicTime, publish: Publish, is_first: bool) {
-        self.tried.take_if(|tried| Some(*tried) == publish.packet_id);
+        if self.tried == publish.packet_id {
+            self.tried = None;
+        }
         if self.tried.is_none() {
             self.due.get_or_insert(now.plus(AGAIN));
         }
@@ -88,9 +90,10 @@ impl DeferredMessages {
             return;
         }
         self.bytes += u64::from(publish.message.size());
-        match is_first {
-            true => self.waiting.push_front(publish),
-            false => self.waiting.push_back(publish),
+        if is_first {
+            self.waiting.push_front(publish);
+        } else {
+            self.waiting.push_back(publish);
         }
     }
 
@@ -99,7 +102,8 @@ impl DeferredMessages {
         if self.due.take_if(|due| *due <= now).is_some()
             && let Some(first) = self.waiting.pop_front()
         {
-            (self.tried, self.has_met_publish) = (first.packet_id, false);
+            self.tried = first.packet_id;
+            self.has_met_publish = false;
             self.bytes -= u64::from(first.message.size());
             outputs.push(propose(first));
         }
@@ -111,7 +115,9 @@ impl DeferredMessages {
         if let ServerPacket::PubAck(packet_id, _) | ServerPacket::PubRec(packet_id, _) = packet
             && self.tried.or_else(|| self.waiting.front()?.packet_id) == Some(*packet_id)
         {
-            (self.tried, self.due, self.bytes) = (None, None, 0);
+            self.tried = None;
+            self.due = None;
+            self.bytes = 0;
             outputs.extend(core::mem::take(&mut self.waiting).into_iter().map(propose));
         }
     }

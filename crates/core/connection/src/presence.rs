@@ -63,8 +63,9 @@ impl Connection {
         }
     }
 
-    /// Decides whether to retry a CONNECT that was superseded: another CONNECT with the same client id, on any node, was applied after this
-    /// one was read. If `true`, the connection waits as after [`ConnectDeferred`](crate::Input::ConnectDeferred).
+    /// Begins a retry of a CONNECT that was superseded: another CONNECT with the same client id, on any node, was applied after this
+    /// one was read. The connection then waits as after [`ConnectDeferred`](crate::Input::ConnectDeferred). Returns false if no retry
+    /// is allowed.
     ///
     /// A retry must be harmless even if the client is gone. So the client must have sent nothing after CONNECT, and the CONNECT must not
     /// discard a persistent session (`renew_connect` checks that).

@@ -1,9 +1,12 @@
-//! Checks a client's PUBLISH, and turns it into a command or a direct QoS 0 delivery.
+//! Checks a client's PUBLISH, and turns it into a command for the Raft log or into a direct QoS 0 delivery.
+//!
+//! `check_publish` makes the checks that need no replicated state. A failed one is an `Objection`. What follows depends on the QoS:
 //!
 //! ```text
 //!   QoS 0     objection? ─ yes ─► dropped          no ─► directly to the subscribers, or through the log
 //!   QoS 1, 2  always through the log, with a verdict: only the state knows whether its handshake is open already (invariant 5)
 //! ```
+//!
 //! If a message is rejected and the protocol offers no way to tell the client, which would then assume success, its connection is closed.
 
 use alloc::boxed::Box;
@@ -75,7 +78,7 @@ impl Objection {
         }
     }
 
-    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because `check` already counts
+    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because `check_publish` already counts
     /// those at every QoS.
     fn drop_reason(self) -> Option<DropReason> {
         match self {
@@ -102,6 +105,7 @@ struct Checked {
 }
 
 impl Connection {
+    /// Handles a PUBLISH of a connected client.
     pub(crate) fn publish(
         &mut self,
         session: SessionSlot,
@@ -142,6 +146,7 @@ impl Connection {
         }
     }
 
+    /// Resolves the topic alias, takes out the idempotency key, and makes the checks that need no replicated state.
     fn check(&mut self, publish: packet::Publish, outputs: &mut Vec<Output>) -> Result<Checked, Error> {
         let is_badly_formed = self.config.payload_format_check && !publish.payload_format_valid();
         let packet::Publish {
@@ -154,12 +159,10 @@ impl Connection {
         let mut topic = match topic_alias {
             // Paho for Java resends a packet as it was, with the alias of the old connection. If that closed the connection, it would
             // never publish again.
-            Some(alias) if is_resend => {
-                match self.inbound_aliases.resolve(topic.clone(), alias).ok().or(topic) {
-                    Some(topic) => topic,
-                    None => return self.without_topic(alias, qos),
-                }
-            }
+            Some(alias) if is_resend => match (self.inbound_aliases.resolve(topic.clone(), alias), topic) {
+                (Ok(topic), _) | (Err(_), Some(topic)) => topic,
+                (Err(_), None) => return self.without_topic(alias, qos),
+            },
             Some(alias) => self.inbound_aliases.resolve(topic, alias)?,
             // The decoder refuses a PUBLISH with neither a topic nor an alias.
             None => topic.ok_or_else(|| self.fault())?,
@@ -167,26 +170,35 @@ impl Connection {
         let may_have_key_in_topic = topic.is_dollar();
         let key = self.take_key(&mut topic, &properties);
         let has_key_in_properties = has_marks && !may_have_key_in_topic && matches!(key, Ok(Some(_)));
-        let most = usize::try_from(self.config.maximum_properties_size).unwrap_or(usize::MAX);
-        let is_large = properties.as_bytes().len() > most;
-        if is_large {
+        let max_properties = usize::try_from(self.config.maximum_properties_size).unwrap_or(usize::MAX);
+        let has_large_properties = properties.as_bytes().len() > max_properties;
+        if has_large_properties {
             outputs.push(Output::Dropped(DropReason::PropertiesTooLarge));
         }
-        let bad_character = Error::of_characters(&topic, &properties, &self.config);
+
+        let mut fatal = Error::of_characters(&topic, &properties, &self.config);
         let delayed = self.delayed_topic(&topic);
-        let real = delayed.as_ref().unwrap_or(&topic);
-        let rules = [
-            (is_reserved(real) || key.is_err(), Objection::ReservedTopic),
-            (matches!(bad_character, Some(Error::TopicCharacter(_))), Objection::TopicCharacter),
-            (bad_character.is_some(), Objection::PropertyCharacter),
-            (is_badly_formed, Objection::PayloadFormat),
-            (!self.is_publish_granted(real), Objection::NotAuthorized),
-            (is_large, Objection::PropertiesTooLarge),
-        ];
-        let objection = rules.into_iter().find_map(|(is_broken, objection)| is_broken.then_some(objection));
+        let target = delayed.as_ref().unwrap_or(&topic);
+        let mut objection = if is_reserved(target) || key.is_err() {
+            Some(Objection::ReservedTopic)
+        } else if matches!(fatal, Some(Error::TopicCharacter(_))) {
+            Some(Objection::TopicCharacter)
+        } else if fatal.is_some() {
+            Some(Objection::PropertyCharacter)
+        } else if is_badly_formed {
+            Some(Objection::PayloadFormat)
+        } else if !self.is_publish_granted(target) {
+            Some(Objection::NotAuthorized)
+        } else if has_large_properties {
+            Some(Objection::PropertiesTooLarge)
+        } else {
+            None
+        };
         let retain = retain && !is_bridge_state(&topic);
-        let is_too_long = !self.make_stored(&mut topic);
-        let objection = objection.or(is_too_long.then_some(Objection::TopicTooLong));
+        if !self.make_stored(&mut topic) {
+            objection.get_or_insert(Objection::TopicTooLong);
+            fatal.get_or_insert(Error::TopicTooLong);
+        }
         Ok(Checked {
             message: Message {
                 topic,
@@ -201,7 +213,7 @@ impl Connection {
             key: key.ok().flatten(),
             marks: PublishMarks { is_resent_by_alias, has_key_in_properties },
             objection,
-            fatal: bad_character.or(is_too_long.then_some(Error::TopicTooLong)),
+            fatal,
         })
     }
 
@@ -209,8 +221,13 @@ impl Connection {
     fn without_topic(&mut self, alias: NonZeroU16, qos: QoS) -> Result<Checked, Error> {
         let topic = Topic::try_from(format!("(topic alias {alias})").as_str()).map_err(|_| self.fault())?;
         let message = Message { topic, qos, ..Message::lost() };
-        let (marks, objection) = (PublishMarks::default(), Some(Objection::StaleAlias));
-        Ok(Checked { message, key: None, marks, objection, fatal: None })
+        Ok(Checked {
+            message,
+            key: None,
+            marks: PublishMarks::default(),
+            objection: Some(Objection::StaleAlias),
+            fatal: None,
+        })
     }
 
     /// Checks a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. `None` if it is dropped. Its idempotency key is
@@ -225,8 +242,11 @@ impl Connection {
         if let Some(error) = checked.fatal {
             return Err(error);
         }
-        outputs.extend(checked.objection.and_then(Objection::drop_reason).map(Output::Dropped));
-        Ok(checked.objection.is_none().then_some(checked.message))
+        let Some(objection) = checked.objection else { return Ok(Some(checked.message)) };
+        if let Some(reason) = objection.drop_reason() {
+            outputs.push(Output::Dropped(reason));
+        }
+        Ok(None)
     }
 
     fn publish_at_most_once(
@@ -238,10 +258,7 @@ impl Connection {
     ) {
         // While disk space is short, a retained message goes through the log only if it makes an existing one obsolete. Only the node can
         // look that up, so the message is handed to it for routing.
-        let (verdict, retains) = (
-            PublishVerdict::Admit,
-            message.retain && (!self.facts.is_short_of_disk || message.payload.is_empty()),
-        );
+        let retains = message.retain && (!self.facts.is_short_of_disk || message.payload.is_empty());
         // Use the log if the message changes the state (retained or delayed), or if direct routing would overtake an unanswered command.
         if retains || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();
@@ -250,7 +267,7 @@ impl Connection {
                 session,
                 packet_id: None,
                 message,
-                verdict,
+                verdict: PublishVerdict::Admit,
                 dup,
                 key: None,
                 marks: PublishMarks::default(),
@@ -262,19 +279,22 @@ impl Connection {
         }
     }
 
+    /// Proposes a QoS 1 or 2 message to the log. Its PUBACK or PUBREC is sent only when that command is applied.
     fn begin_handshake(
         &mut self,
         session: SessionSlot,
-        Checked { mut message, objection, fatal, key, marks }: Checked,
+        checked: Checked,
         packet_id: PacketId,
         dup: bool,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
+        let Checked { mut message, objection, fatal, key, marks } = checked;
         let is_open = message.qos == QoS::ExactlyOnce && self.in_flight.is_open(packet_id);
         self.traffic.duplicates += u64::from(is_open);
-        match message.qos == QoS::ExactlyOnce {
-            true => self.in_flight.publish_qos2(packet_id),
-            false => self.in_flight.publish_qos1(),
+        if message.qos == QoS::ExactlyOnce {
+            self.in_flight.publish_qos2(packet_id);
+        } else {
+            self.in_flight.publish_qos1();
         }
         let is_throttled = !self.is_v5() || self.config.throttles_bursts;
         if !is_throttled && self.in_flight.exceeds_receive_maximum() {
@@ -283,16 +303,18 @@ impl Connection {
         // In MQTT 3.x an acknowledgement means success, so the only way to reject a message is to close [MQTT3-3.3.5-2]. A resent message
         // whose handshake is already open gets the same acknowledgement as before.
         if !self.is_v5() {
-            let reserved = (objection == Some(Objection::ReservedTopic)).then_some(Error::DollarTopic);
-            if let Some(error) = fatal.filter(|_| !is_open).or(reserved) {
+            if !is_open && let Some(error) = fatal {
                 return Err(error);
+            }
+            if objection == Some(Objection::ReservedTopic) {
+                return Err(Error::DollarTopic);
             }
         }
         if message.qos == QoS::ExactlyOnce && mutant!(self.config.mutants, PubRecBeforeCommit) {
             self.write(&packet::Packet::PubRec(PubRec::new(packet_id)))?;
         }
-        let by_disk = self.refuse_while_disk_is_short(&mut message, is_open);
-        let verdict = objection.map_or(by_disk, Objection::verdict);
+        let disk_verdict = self.refuse_while_disk_is_short(&mut message, is_open);
+        let verdict = objection.map_or(disk_verdict, Objection::verdict);
         let publish = Publish {
             connection: self.id,
             session,

@@ -13,8 +13,8 @@ use quartet_broker::{
     mutant,
 };
 use quartet_packet::{
-    self as packet, Disconnect, Packet, PingResp, PubAck, PubComp, PubRel, ReasonCode, SubscriptionOptions,
-    SubscriptionRequest, UserProperties,
+    self as packet, Disconnect, Packet, PacketId, PingResp, PubRel, ReasonCode, SubscriptionRequest,
+    UserProperties,
 };
 
 use crate::answer_window::AnswerWindow;
@@ -31,25 +31,7 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         self.keep_alive.restart(now);
-        let answer = if let Packet::PubRec(ack) = &packet {
-            Some((ack.packet_id, ack.reason.is_error()))
-        } else if let Packet::PubAck(PubAck { packet_id, .. }) | Packet::PubComp(PubComp { packet_id, .. }) =
-            &packet
-        {
-            Some((*packet_id, true))
-        } else {
-            None
-        };
-        if let Some((packet_id, is_end)) = answer {
-            self.backed_up.read_acknowledgement();
-            if is_end {
-                self.freed_ids.completed(now, packet_id);
-            }
-            self.reader_window.iter_mut().for_each(|window| window.answered(now, packet_id, is_end));
-            if let Some(window) = &mut self.answer_window {
-                window.read_ack(now, packet_id, is_end, self.in_flight.unanswered());
-            }
-        }
+
         let result = match packet {
             Packet::Publish(publish) => {
                 if publish.packet_id.is_some() {
@@ -58,12 +40,15 @@ impl Connection {
                 self.publish(session, publish, outputs)
             }
             Packet::PubAck(ack) => {
+                self.note_acknowledgement(now, ack.packet_id, true);
                 self.acknowledgements.push(AckKind::PubAck, ack.packet_id, ack.reason);
                 Ok(())
             }
             Packet::PubRec(ack) => {
                 // A PUBREC with an error code ends the handshake, so no PUBREL follows [MQTT-4.3.3-4].
-                if !ack.reason.is_error() {
+                let ends_handshake = ack.reason.is_error();
+                self.note_acknowledgement(now, ack.packet_id, ends_handshake);
+                if !ends_handshake {
                     self.in_flight.owe();
                 }
                 self.acknowledgements.push(AckKind::PubRec, ack.packet_id, ack.reason);
@@ -76,11 +61,14 @@ impl Connection {
             }
             Packet::PubRel(ack) => {
                 self.in_flight.release(ack.packet_id);
-                self.wind_down.iter_mut().for_each(|wind_down| wind_down.read_pubrel(now, ack.packet_id));
+                if let Some(wind_down) = &mut self.wind_down {
+                    wind_down.read_pubrel(now, ack.packet_id);
+                }
                 self.acknowledgements.push(AckKind::PubRel, ack.packet_id, ack.reason);
                 Ok(())
             }
             Packet::PubComp(ack) => {
+                self.note_acknowledgement(now, ack.packet_id, true);
                 self.acknowledgements.push(AckKind::PubComp, ack.packet_id, ack.reason);
                 Ok(())
             }
@@ -105,6 +93,20 @@ impl Connection {
         }
     }
 
+    /// Shows a PUBACK, PUBREC or PUBCOMP to all that measure how fast the client answers.
+    fn note_acknowledgement(&mut self, now: MonotonicTime, packet_id: PacketId, ends_handshake: bool) {
+        self.backed_up.read_acknowledgement();
+        if ends_handshake {
+            self.freed_ids.completed(now, packet_id);
+        }
+        if let Some(window) = &mut self.reader_window {
+            window.answered(now, packet_id, ends_handshake);
+        }
+        if let Some(window) = &mut self.answer_window {
+            window.read_ack(now, packet_id, ends_handshake, self.in_flight.unanswered());
+        }
+    }
+
     /// Shows a PUBLISH at QoS 1 or 2 to the answer window, which begins with the first one that may be the result of a delivery.
     fn count_result(&mut self, now: MonotonicTime) {
         if self.answer_window.is_none()
@@ -114,7 +116,9 @@ impl Connection {
         {
             self.answer_window = Some(Box::new(AnswerWindow::new(now)));
         }
-        self.answer_window.iter_mut().for_each(|window| window.read_publish());
+        if let Some(window) = &mut self.answer_window {
+            window.read_publish();
+        }
     }
 
     fn subscribe(&mut self, session: SessionSlot, subscribe: packet::Subscribe, outputs: &mut Vec<Output>) {
@@ -122,25 +126,18 @@ impl Connection {
         if subscribe.beyond.count() > 0 {
             outputs.push(Output::FiltersUnread);
         }
-        let requests = subscribe.filters.into_iter().enumerate();
-        let filters = requests
-            .map(|(index, request)| {
-                let text = match &request.filter {
-                    Ok(filter) => filter.as_utf8().clone(),
-                    Err(invalid) => invalid.as_utf8().clone(),
-                };
-                let request = self.filter_request(request, &subscribe.user_properties, outputs);
-                if let FilterRequest::Refuse(code) = request {
-                    self.refusals.add(
-                        RefusalOf::Filter(subscribe.packet_id, index),
-                        code,
-                        text.as_str(),
-                        None,
-                    );
-                }
-                request
-            })
-            .collect();
+        let mut filters = Vec::with_capacity(subscribe.filters.len());
+        for (index, request) in subscribe.filters.into_iter().enumerate() {
+            let text = match &request.filter {
+                Ok(filter) => filter.as_utf8().clone(),
+                Err(invalid) => invalid.as_utf8().clone(),
+            };
+            let request = self.filter_request(request, &subscribe.user_properties, outputs);
+            if let FilterRequest::Refuse(code) = request {
+                self.refusals.add(RefusalOf::Filter(subscribe.packet_id, index), code, text.as_str(), None);
+            }
+            filters.push(request);
+        }
         let command = Subscribe {
             connection: self.id,
             session,
@@ -160,12 +157,11 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) -> FilterRequest {
         // Reject a filter with a disallowed character, because no message with such a topic is ever delivered.
-        let filter = request
-            .filter
-            .ok()
-            .filter(|filter| filter.disallowed().is_none())
-            .ok_or(ReasonCode::TopicFilterInvalid);
-        let wish = match filter.and_then(|filter| self.wish(filter, properties)) {
+        let filter = match request.filter {
+            Ok(filter) if filter.disallowed().is_none() => filter,
+            Ok(_) | Err(_) => return FilterRequest::Refuse(ReasonCode::TopicFilterInvalid),
+        };
+        let wish = match self.wish(filter, properties) {
             Ok(wish) => wish,
             Err(reason) => return FilterRequest::Refuse(reason),
         };
@@ -175,7 +171,8 @@ impl Connection {
             return FilterRequest::Refuse(ReasonCode::NotAuthorized);
         }
         if !self.config.system_topics && (is_system(pattern) || (self.config.events && is_event(pattern))) {
-            if !core::mem::replace(&mut self.system_denied, true) {
+            if !self.system_denied {
+                self.system_denied = true;
                 outputs.push(Output::SystemDenied);
             }
             return FilterRequest::Refuse(ReasonCode::NotAuthorized);
@@ -185,16 +182,15 @@ impl Connection {
         }
         self.has_shared |= wish.filter.is_shared() || wish.filter.as_str().starts_with(QUEUE_PREFIX);
         // A bridge needs No Local and Retain As Published. It cannot request these options in MQTT 3.x, so they are set here.
-        let options = match self.client.as_ref().is_some_and(|client| client.bridge) {
-            true => SubscriptionOptions {
-                no_local: !wish.filter.is_shared(),
-                retain_as_published: true,
-                ..request.options
-            },
-            false => request.options,
-        };
-        self.stored_filter(wish.filter)
-            .map_or_else(FilterRequest::Refuse, |filter| FilterRequest::Admit(filter, options))
+        let mut options = request.options;
+        if self.client.as_ref().is_some_and(|client| client.bridge) {
+            options.no_local = !wish.filter.is_shared();
+            options.retain_as_published = true;
+        }
+        match self.stored_filter(wish.filter) {
+            Ok(filter) => FilterRequest::Admit(filter, options),
+            Err(reason) => FilterRequest::Refuse(reason),
+        }
     }
 
     fn unsubscribe(

@@ -4,9 +4,10 @@
 //! topic aliases and reason strings if the client accepts them, and checks its Maximum Packet Size.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use quartet_broker::{AckKind, Cleared, Message, ServerPacket, Undelivered, mutant};
+use quartet_broker::{AckKind, Cleared, Message, MessageHandle, ServerPacket, Undelivered, mutant};
 use quartet_packet::{
     EncodeError, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, PublishHeader, QoS, ReasonCode, SubAck,
     UnsubAck, UserProperties, Utf8String, Version,
@@ -28,7 +29,9 @@ impl Connection {
         message: Option<&Cleared>,
         outputs: &mut Vec<Output>,
     ) {
-        if let Some(window) = self.answer_window.as_mut().filter(|_| ends_handshake(&packet)) {
+        if ends_handshake(&packet)
+            && let Some(window) = &mut self.answer_window
+        {
             window.wrote_answer();
         }
         let result = match packet {
@@ -40,7 +43,7 @@ impl Connection {
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let puback =
                     PubAck { reason_string, user_properties, ..PubAck::with_reason(packet_id, reason) };
-                self.check_sayable(reason).and_then(|()| self.write(&Packet::PubAck(puback)))
+                self.write_answer(&Packet::PubAck(puback), reason)
             }
             ServerPacket::PubRec(packet_id, _) if mutant!(self.config.mutants, PubRecBeforeCommit) => {
                 self.in_flight.received(packet_id, false, &mut self.faults);
@@ -48,18 +51,23 @@ impl Connection {
             }
             ServerPacket::PubRec(packet_id, reason) => {
                 self.in_flight.received(packet_id, reason.is_error(), &mut self.faults);
-                if let Some(wind_down) = self.wind_down.as_mut().filter(|_| !reason.is_error()) {
+                if !reason.is_error()
+                    && let Some(wind_down) = &mut self.wind_down
+                {
                     wind_down.wrote_pubrec(now, packet_id);
                 }
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let pubrec =
                     PubRec { reason_string, user_properties, ..PubRec::with_reason(packet_id, reason) };
-                self.check_sayable(reason).and_then(|()| self.write(&Packet::PubRec(pubrec)))
+                self.write_answer(&Packet::PubRec(pubrec), reason)
             }
             ServerPacket::PubRel(packet_id, reason) => {
                 let is_resumed = self.in_flight.released(&mut self.faults);
-                if !is_resumed && !reason.is_error() {
-                    self.reader_window(now).into_iter().for_each(|window| window.released(now, packet_id));
+                if !is_resumed
+                    && !reason.is_error()
+                    && let Some(window) = self.reader_window(now)
+                {
+                    window.released(now, packet_id);
                 }
                 self.wrote_request(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
@@ -128,9 +136,12 @@ impl Connection {
         self.backed_up.wrote_request();
     }
 
-    /// Before 5.0 an acknowledgement always means success, so a refused message ends the connection [MQTT3-3.3.5-2].
-    fn check_sayable(&self, reason: ReasonCode) -> Result<(), Error> {
-        if reason.is_error() && !self.is_v5() { Err(Error::Refused(reason)) } else { Ok(()) }
+    /// Writes a PUBACK or PUBREC. Before 5.0 it always means success, so a refused message ends the connection instead [MQTT3-3.3.5-2].
+    fn write_answer(&mut self, packet: &Packet, reason: ReasonCode) -> Result<(), Error> {
+        if reason.is_error() && !self.is_v5() {
+            return Err(Error::Refused(reason));
+        }
+        self.write(packet)
     }
 
     /// The reason string of an acknowledgement, if the client accepts one.
@@ -158,26 +169,24 @@ impl Connection {
         message: Option<&Cleared>,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
-        let (
-            ServerPacket::Publish {
-                size: _,
-                packet_id,
-                qos,
-                dup,
-                retain,
-                message_expiry,
-                subscription_identifiers,
-                label,
-                handle,
-                is_replayed: _,
-            },
-            Some(cleared),
-        ) = (packet, message)
+        let ServerPacket::Publish {
+            size: _,
+            packet_id,
+            qos,
+            dup,
+            retain,
+            message_expiry,
+            subscription_identifiers,
+            label,
+            handle,
+            is_replayed: _,
+        } = packet
         else {
-            // The message is missing. Close with an error instead of dropping the PUBLISH silently, so that the client gets it after
-            // reconnecting.
             return Err(self.fault());
         };
+        // If the message is missing, close with an error instead of dropping the PUBLISH silently, so that the client gets it after
+        // reconnecting.
+        let Some(cleared) = message else { return Err(self.fault()) };
         let message = cleared.message();
         if !self.config.system_topics
             && (is_system(message.topic.as_bytes()) || is_event(message.topic.as_bytes()))
@@ -206,10 +215,8 @@ impl Connection {
             self.leave_out(packet, DropReason::DisallowedCharacter, AckKind::Discard, outputs);
             return Ok(());
         }
-        let ids = self.client.as_mut().and_then(|client| client.message_ids.as_mut());
-        let id = ids.map(|ids| ids.of(message, *handle, self.id));
-        let id = id.map(|id| self.tenancy().map(|tenancy| tenancy.id_mask.hide(&id)).unwrap_or(id));
-        let labelled = self.is_v5().then(|| labelled(&message.properties, *label, id)).flatten();
+        let id = self.message_id_for_client(message, *handle);
+        let labelled = if self.is_v5() { labelled(&message.properties, *label, id) } else { None };
         let mut header = PublishHeader {
             dup: *dup,
             qos: *qos,
@@ -226,37 +233,54 @@ impl Connection {
         match naming {
             TopicForm::Topic => {}
             TopicForm::Definition(alias) => header.topic_alias = Some(alias),
-            TopicForm::Alias(alias) => (header.topic, header.topic_alias) = (None, Some(alias)),
+            TopicForm::Alias(alias) => {
+                header.topic = None;
+                header.topic_alias = Some(alias);
+            }
         }
-        let (version, limit) = (self.version(), self.maximum_packet_size());
+        let version = self.version();
+        let limit = self.maximum_packet_size();
         let mut size = measure(&header, version, message).map_err(|_| self.fault())?;
-        if let (TopicForm::Definition(_), true) = (naming, size > limit) {
+        // The packet may fit without the definition of an alias.
+        if size > limit && matches!(naming, TopicForm::Definition(_)) {
             header.topic_alias = None;
             size = measure(&header, version, message).map_err(|_| self.fault())?;
         }
-        if size <= limit {
-            if let (Some(alias), Some(topic), Some(aliases)) =
-                (header.topic_alias, header.topic, &mut self.outbound_aliases)
-            {
-                aliases.defined(alias, topic);
-            }
-            self.traffic.sent_publish(message.payload.len());
-            if let Some(packet_id) = packet_id {
-                self.wrote_request(now, *packet_id);
-                let is_qos2 = *qos == QoS::ExactlyOnce;
-                let window =
-                    if is_qos2 { self.reader_window(now) } else { self.reader_window.as_deref_mut() };
-                window.into_iter().for_each(|window| window.published(now, *packet_id, is_qos2));
-            }
-            let written = self.outbox.publish(&header, &message.payload, version, outputs);
-            return written.map_err(|_| self.fault());
+        let is_qos2 = *qos == QoS::ExactlyOnce;
+        if size > limit {
+            let code = if *dup && is_qos2 {
+                Undelivered::TOO_LARGE_AFTER_A_SEND
+            } else {
+                Undelivered::TooLarge.code()
+            };
+            self.drop_publish(DropReason::TooLargeForClient, *packet_id, code, outputs);
+            return Ok(());
         }
-        let code = match *dup && *qos == QoS::ExactlyOnce {
-            true => Undelivered::TOO_LARGE_AFTER_A_SEND,
-            false => Undelivered::TooLarge.code(),
-        };
-        self.drop_publish(DropReason::TooLargeForClient, *packet_id, code, outputs);
-        Ok(())
+
+        if let Some(alias) = header.topic_alias
+            && let Some(topic) = header.topic
+            && let Some(aliases) = &mut self.outbound_aliases
+        {
+            aliases.defined(alias, topic);
+        }
+        self.traffic.sent_publish(message.payload.len());
+        if let Some(packet_id) = packet_id {
+            self.wrote_request(now, *packet_id);
+            let window = if is_qos2 { self.reader_window(now) } else { self.reader_window.as_deref_mut() };
+            if let Some(window) = window {
+                window.published(now, *packet_id, is_qos2);
+            }
+        }
+        self.outbox.publish(&header, &message.payload, version, outputs).map_err(|_| self.fault())
+    }
+
+    /// Makes the `message-id` of a message, if the client has asked for those. A tenant's clients get it masked.
+    fn message_id_for_client(&mut self, message: &Message, handle: MessageHandle) -> Option<String> {
+        let id = self.client.as_mut()?.message_ids.as_mut()?.of(message, handle, self.id);
+        match self.tenancy() {
+            Some(tenancy) => Some(tenancy.id_mask.hide(&id)),
+            None => Some(id),
+        }
     }
 
     /// Drops a message that the client may no longer receive.
@@ -276,26 +300,22 @@ impl Connection {
         complete: AckKind,
         outputs: &mut Vec<Output>,
     ) {
-        let (Phase::Connected { .. }, ServerPacket::Publish { packet_id, qos, dup, .. }) =
-            (&self.phase, packet)
-        else {
-            return;
-        };
+        let Phase::Connected { .. } = self.phase else { return };
+        let ServerPacket::Publish { packet_id, qos, dup, .. } = packet else { return };
         outputs.push(Output::Dropped(why));
-        let reason = match why == DropReason::DisallowedCharacter {
-            true => Undelivered::Characters.code(),
-            false if why == DropReason::Damaged => Undelivered::Damaged.code(),
-            false => Undelivered::ReceiverDenied.code(),
+        let Some(packet_id) = *packet_id else { return };
+        let reason = if why == DropReason::DisallowedCharacter {
+            Undelivered::Characters.code()
+        } else if why == DropReason::Damaged {
+            Undelivered::Damaged.code()
+        } else {
+            Undelivered::ReceiverDenied.code()
         };
-        match (packet_id, qos, dup) {
-            (None, _, _) => {}
-            (Some(packet_id), QoS::ExactlyOnce, true) if !mutant!(self.config.mutants, WithheldAtOnce) => {
-                self.in_flight.owe();
-                self.acknowledgements.push(AckKind::LeftOut, *packet_id, reason);
-            }
-            (Some(packet_id), _, _) => {
-                self.acknowledgements.push(complete, *packet_id, reason);
-            }
+        if *qos == QoS::ExactlyOnce && *dup && !mutant!(self.config.mutants, WithheldAtOnce) {
+            self.in_flight.owe();
+            self.acknowledgements.push(AckKind::LeftOut, packet_id, reason);
+        } else {
+            self.acknowledgements.push(complete, packet_id, reason);
         }
     }
 
@@ -323,7 +343,8 @@ impl Connection {
 
     /// Encodes a packet into the output buffer. Fails if it exceeds the client's Maximum Packet Size.
     pub(crate) fn write(&mut self, packet: &Packet) -> Result<(), Error> {
-        let (version, limit) = (self.version(), self.maximum_packet_size());
+        let version = self.version();
+        let limit = self.maximum_packet_size();
         self.traffic.sent();
         self.outbox.packet(packet, version, limit).map_err(|error| {
             if let EncodeError::TooLarge { size, limit, .. } = error {

@@ -44,9 +44,13 @@ impl Connection {
         if !matches!(self.phase, Phase::AwaitConnAck | Phase::Deferred) || !self.may_outlive(connect) {
             return false;
         }
-        let (client_id, user) = (connect.client_id.clone(), connect.principal.0.clone());
-        let publisher =
-            Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None, key: None });
+        let publisher = Arc::new(PublishedBy {
+            client_id: connect.client_id.clone(),
+            user: connect.principal.0.clone(),
+            is_republished: false,
+            saved_at: None,
+            key: None,
+        });
         self.phase = Phase::Superseded(
             Superseded { login: connect.login, publisher, until: now.plus(READS_ON) }.into(),
         );
@@ -67,7 +71,8 @@ impl Connection {
         if !self.has_left() || connect.session_expiry > 0 || !self.may_outlive(connect) {
             return false;
         }
-        let (mut decoder, mut unread) = (self.decoder.clone(), buffer.clone());
+        let mut decoder = self.decoder.clone();
+        let mut unread = buffer.clone();
         loop {
             match decoder.decode(&mut unread) {
                 Ok(Some(Packet::Publish(publish))) if publish.qos == QoS::AtMostOnce => {}
@@ -89,16 +94,20 @@ impl Connection {
         let Packet::Publish(publish) = packet else { return };
         if publish.qos > QoS::AtMostOnce {
             self.inbound_aliases.note_skipped(&publish);
-            return outputs.extend(self.has_left().then_some(Output::Dropped(DropReason::NotConnected)));
-        }
-        match (self.admit_at_most_once(publish, outputs), &self.phase) {
-            (Ok(Some(message)), Phase::Superseded(superseded)) => {
-                let message = Message { published_by: Some(Arc::clone(&superseded.publisher)), ..message };
-                let publish = PublishSuperseded { connection: self.id, login: superseded.login, message };
-                outputs.push(Output::Propose(ConnectionCommand::PublishSuperseded(publish)));
+            if self.has_left() {
+                outputs.push(Output::Dropped(DropReason::NotConnected));
             }
-            (Ok(_), _) => {}
-            (Err(_), _) => self.end(SUPERSEDED, outputs),
+            return;
+        }
+        let Ok(checked) = self.admit_at_most_once(publish, outputs) else {
+            return self.end(SUPERSEDED, outputs);
+        };
+        if let Some(message) = checked
+            && let Phase::Superseded(superseded) = &self.phase
+        {
+            let message = Message { published_by: Some(Arc::clone(&superseded.publisher)), ..message };
+            let publish = PublishSuperseded { connection: self.id, login: superseded.login, message };
+            outputs.push(Output::Propose(ConnectionCommand::PublishSuperseded(publish)));
         }
     }
 

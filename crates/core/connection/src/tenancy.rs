@@ -76,8 +76,10 @@ impl Connection {
     /// Adds the tenant's prefix to `topic`, if the client has a tenant. Returns `false` if the result would be too long.
     #[inline]
     pub(crate) fn make_stored(&self, topic: &mut Topic) -> bool {
-        self.namespace()
-            .is_none_or(|namespace| namespace.stored_topic(topic).map(|stored| *topic = stored).is_some())
+        let Some(namespace) = self.namespace() else { return true };
+        let Some(stored) = namespace.stored_topic(topic) else { return false };
+        *topic = stored;
+        true
     }
 
     /// Returns the filter as the broker stores it: with the tenant's prefix, if the client has a tenant.

@@ -1,4 +1,8 @@
-//! The mailboxes (queues of outgoing packets) of all connections on this node, indexed by connection serial number.
+//! The mailboxes of all connections on this node, by the connection's serial number. A mailbox is the queue of packets that wait for one
+//! connection's task.
+//!
+//! When a log entry is applied, `deliver_entry` puts its packets into the mailboxes and wakes their tasks. The other functions add what
+//! does not come from the log: direct QoS 0 messages, and orders to stop.
 //!
 //! A CONNACK can arrive for a connection that no longer exists, because installing a snapshot closed it while its CONNECT was pending. Its
 //! session must still be disconnected, so it is sent to the channel of [`OrphanedSession`]s.
@@ -35,7 +39,7 @@ pub struct OrphanedSession {
 #[derive(Debug)]
 pub struct Mailboxes {
     by_serial: RwLock<PagedMap<u64, Arc<Mailbox>>>,
-    /// The memory budget for QoS 0 messages in all mailboxes. `bound` sets it before clients connect.
+    /// The memory budget for QoS 0 messages in all mailboxes. `set_memory_budget` sets it before clients connect.
     backlog: OnceLock<Arc<Qos0Backlog>>,
     /// Locked while one log entry's items are put into mailboxes. `performed` is the index of the last entry for which that is complete.
     performing: Mutex<()>,
@@ -49,18 +53,16 @@ impl Mailboxes {
     /// Creates an empty table, and the receiver of orphaned sessions.
     pub fn new(metrics: Arc<Metrics>) -> (Self, mpsc::Receiver<OrphanedSession>) {
         let (orphaned, receiver) = mpsc::channel(ORPHANED);
-        (
-            Self {
-                by_serial: RwLock::default(),
-                backlog: OnceLock::new(),
-                performing: Mutex::default(),
-                performed: AtomicU64::new(0),
-                orphaned,
-                metrics,
-                report_requests: ReportRequests::default(),
-            },
-            receiver,
-        )
+        let mailboxes = Self {
+            by_serial: RwLock::default(),
+            backlog: OnceLock::new(),
+            performing: Mutex::default(),
+            performed: AtomicU64::new(0),
+            orphaned,
+            metrics,
+            report_requests: ReportRequests::default(),
+        };
+        (mailboxes, receiver)
     }
 
     /// Sets the total memory budget for messages in mailboxes, from the node's memory limit.
@@ -147,7 +149,8 @@ impl Mailboxes {
 
     /// Puts items that do not come from the Raft log into the mailboxes with the given serial numbers.
     pub(crate) fn send(&self, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
-        let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
+        let by_serial = self.by_serial.read();
+        let mut reservation = MessageReservation::default();
         for (serial, item) in items {
             if let Some(mailbox) = by_serial.get(&serial) {
                 self.push(mailbox, item, &mut reservation);
@@ -159,35 +162,36 @@ impl Mailboxes {
     /// `OrphanedSession`.
     pub(crate) fn perform(&self, entry: LogIndex, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
         let performing = self.performing.lock();
-        let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
+        let by_serial = self.by_serial.read();
+        let mut reservation = MessageReservation::default();
         // Wake the tasks only at the end, so that each can send all its packets from this entry in one write.
         let mut filled = Vec::new();
         for (serial, item) in items {
-            match by_serial.get(&serial) {
-                Some(mailbox) => {
-                    mailbox.follows(entry);
-                    if let MailboxItem::Packet { packet: ServerPacket::ConnAck { .. }, .. } = &item {
-                        mailbox.finish.connected(entry);
-                    }
-                    let opens_route =
-                        matches!(&item, MailboxItem::Packet { packet, .. } if packet.opens_route());
-                    let wait =
-                        (opens_route && mailbox.is_of_client()).then_some(MailboxItem::AwaitRoutes(entry));
-                    for item in wait.into_iter().chain([item]) {
-                        self.count(mailbox.push_without_waking(
-                            item,
-                            self.backlog(),
-                            &mut reservation,
-                            || filled.push(mailbox),
-                        ));
-                    }
+            let Some(mailbox) = by_serial.get(&serial) else {
+                self.orphan(serial, item);
+                continue;
+            };
+            mailbox.follows(entry);
+            let mut push = |item| {
+                let outcome = mailbox
+                    .push_without_waking(item, self.backlog(), &mut reservation, || filled.push(mailbox));
+                self.count(outcome);
+            };
+            if let MailboxItem::Packet { packet, .. } = &item {
+                if matches!(packet, ServerPacket::ConnAck { .. }) {
+                    mailbox.finish.connected(entry);
                 }
-                None => self.orphan(serial, item),
+                if packet.opens_route() && mailbox.is_of_client() {
+                    push(MailboxItem::AwaitRoutes(entry));
+                }
             }
+            push(item);
         }
         self.performed.store(entry.0, Ordering::Release);
         drop(performing);
-        filled.into_iter().for_each(|mailbox| mailbox.wake());
+        for mailbox in filled {
+            mailbox.wake();
+        }
     }
 
     fn push(&self, mailbox: &Mailbox, item: MailboxItem, reservation: &mut MessageReservation) {

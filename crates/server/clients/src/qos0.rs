@@ -62,13 +62,16 @@ struct Receivers {
 }
 
 impl Receivers {
-    fn node(&mut self, node: NodeId) -> &mut Vec<ChosenConsumer> {
-        let place = self.nodes.iter().position(|(found, _)| *found == node);
-        let place = place.unwrap_or_else(|| {
-            self.nodes.push((node, Vec::new()));
-            self.nodes.len() - 1
-        });
-        &mut self.nodes[place].1
+    /// The chosen consumers on `node`. This adds the node to those that get the message.
+    fn add_node(&mut self, node: NodeId) -> &mut Vec<ChosenConsumer> {
+        let index = match self.nodes.iter().position(|(found, _)| *found == node) {
+            Some(index) => index,
+            None => {
+                self.nodes.push((node, Vec::new()));
+                self.nodes.len() - 1
+            }
+        };
+        &mut self.nodes[index].1
     }
 }
 
@@ -102,11 +105,13 @@ impl Qos0Router {
     ) -> Option<Message> {
         // Drop the message under severe memory pressure, unless it may be a Sparkplug birth: later data would then be decoded with outdated
         // metric names.
-        if self.memory.is_far_above() && !sparkplug::may_be_birth(&message.topic) && self.drops() {
+        if self.memory.is_far_above() && !sparkplug::may_be_birth(&message.topic) {
+            self.metrics.dropped(MessageDropped::Memory);
             return None;
         }
         let RunningReplica { replica, routes, origin, members } = self.running.get()?;
-        let (own, routed_at) = ((*origin.borrow())?, replica.applied());
+        let own = (*origin.borrow())?;
+        let routed_at = replica.applied();
         let mut has_learned = false;
         let receivers = loop {
             let routes = routes.read();
@@ -126,11 +131,13 @@ impl Qos0Router {
                 })
             };
             share(&routes, own, &message, may_receive, &mut receivers);
-            if unknown.borrow().is_empty() || std::mem::replace(&mut has_learned, true) {
+            if unknown.borrow().is_empty() || has_learned {
                 break receivers;
             }
+            // The rights of some consumers are not known here yet. Read them from the state, and choose once more.
             drop(routes);
             members.learn(unknown.take(), replica);
+            has_learned = true;
         };
         // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
         // message back until they have applied that entry.
@@ -143,8 +150,10 @@ impl Qos0Router {
     }
 
     /// Delivers a message from another node to the connections of this one.
-    pub(crate) fn deliver_here(&self, QoS0Message { message, chosen, routed_at }: QoS0Message) {
-        if self.drops() {
+    pub(crate) fn deliver_here(&self, received: QoS0Message) {
+        let QoS0Message { message, chosen, routed_at } = received;
+        if self.memory.is_far_above() {
+            self.metrics.dropped(MessageDropped::Memory);
             return;
         }
         let Some(RunningReplica { replica, routes, origin, .. }) = self.running.get() else { return };
@@ -157,21 +166,14 @@ impl Qos0Router {
                 here.push((connection.serial, merged.subscription_identifiers));
             }
         });
-        drop((was_elsewhere, routes));
-        let chosen = chosen.into_iter().filter(|consumer| consumer.boot == own.boot);
-        here.extend(
-            chosen.map(|consumer| (consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect())),
-        );
-        self.deliver(here, message);
-    }
-
-    /// Whether to drop a QoS 0 message because memory use is far above its limit. If so, counts the drop.
-    fn drops(&self) -> bool {
-        let drops = self.memory.is_far_above();
-        if drops {
-            self.metrics.dropped(MessageDropped::Memory);
+        drop(was_elsewhere);
+        drop(routes);
+        for consumer in chosen {
+            if consumer.boot == own.boot {
+                here.push((consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect()));
+            }
         }
-        drops
+        self.deliver(here, message);
     }
 
     fn deliver(&self, here: Vec<(u64, Vec<u32>)>, message: Message) {
@@ -203,7 +205,7 @@ fn receivers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Mes
     let mut receivers = Receivers::default();
     routes.route(&message.topic, Some(publisher), |_, merged, connection: ConnectionId| {
         if connection.node != own.node {
-            receivers.node(connection.node);
+            receivers.add_node(connection.node);
         } else if connection.boot == own.boot {
             receivers.here.push((connection.serial, merged.subscription_identifiers));
         }
@@ -222,7 +224,7 @@ fn share(
     routes.share(message, may_receive, |connection, identifier| {
         if connection.node != own.node {
             let ConnectionId { node, boot, serial } = connection;
-            receivers.node(node).push(ChosenConsumer { boot, serial, identifier });
+            receivers.add_node(node).push(ChosenConsumer { boot, serial, identifier });
         } else if connection.boot == own.boot {
             let identifiers = identifier.iter().map(|id| id.get()).collect();
             receivers.here.push((connection.serial, identifiers));

@@ -19,9 +19,12 @@ impl Task {
         } = self;
         // A node that is not serving may have outdated users and bans, so it makes the client retry instead of rejecting it for good.
         let is_current = context.serves();
-        let refuse = |why| match is_current {
-            true => Input::Closed(CloseReason::Revoked(why)),
-            false => Input::ConnectRefused(ConnectRefusal::NotServing),
+        let refuse = |why| {
+            if is_current {
+                Input::Closed(CloseReason::Revoked(why))
+            } else {
+                Input::ConnectRefused(ConnectRefusal::NotServing)
+            }
         };
         if !is_current && listener_tenant.is_none() && !*requires_tenant && connect.principal.0.is_empty() {
             return Ok(());
@@ -42,7 +45,10 @@ impl Task {
                 connect.login,
                 broker.date(),
             );
-            refusal.filter(|_| is_current).map(refuse).map_or(Ok(()), Err)
+            match refusal {
+                Some(why) if is_current => Err(refuse(why)),
+                Some(_) | None => Ok(()),
+            }
         })
     }
 }

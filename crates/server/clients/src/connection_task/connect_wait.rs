@@ -1,5 +1,5 @@
-//! What a CONNECT waits for before it is proposed: its turn among those of its client id, admission by the node and its limits, and the
-//! last input of the client's other connections.
+//! Waits until a CONNECT can be proposed. It waits for three things in turn: for the earlier CONNECTs with its client id, for admission by
+//! the node and its limits, and for the last input of the client's other connections.
 
 use std::net::IpAddr;
 use std::ops::ControlFlow;
@@ -116,7 +116,8 @@ impl ConnectWait {
     /// Waits until other connections with this client id have proposed all their input. The timeout is extended while their commands wait
     /// in the fair queue, which paces publishes with many receivers. Returns the last session owner that was waited for.
     async fn finish_others(&self, before: Option<&RecentConnection>) -> Option<ConnectionId> {
-        let (context, replica) = (&self.context, &self.context.replica);
+        let context = &self.context;
+        let replica = &context.replica;
         let is_finishing_here = || {
             let owner =
                 replica.owner_of(&self.client_id).filter(|owner| Some(owner.origin()) == context.origin());
@@ -133,10 +134,11 @@ impl ConnectWait {
         }
     }
 
-    /// Asks the client's other connections to propose their remaining input, as one round of `finish_others`. Returns `Continue` if another
+    /// Asks the client's other connections to propose their remaining input, as one round of `drain_other_connections`. Returns `Continue` if another
     /// node must be asked again.
     async fn ask_others(&self, before: Option<&RecentConnection>) -> ControlFlow<Option<ConnectionId>> {
-        let (context, replica) = (&self.context, &self.context.replica);
+        let context = &self.context;
+        let replica = &context.replica;
         if let Some(seen) = before {
             seen.finish.request().await;
             replica.wait_for_turns(seen.serial, 0).await;
@@ -145,7 +147,7 @@ impl ConnectWait {
         let mut finished = None;
         while let Some(owner) = replica.owner_of(&self.client_id).filter(|owner| finished != Some(*owner)) {
             let is_here = Some(owner.origin()) == context.origin();
-            let finish = is_here.then(|| context.mailboxes.finish(owner.serial)).flatten();
+            let finish = if is_here { context.mailboxes.finish(owner.serial) } else { None };
             let is_over = is_here && finish.as_ref().is_none_or(|finish| finish.is_over());
             if Some(owner) != self.first_owner
                 && !is_over
@@ -171,18 +173,16 @@ impl ClientContext {
     /// Returns why this node cannot accept a CONNECT now, if so. A client that resumes a session is admitted even when memory is short,
     /// because it will drain its queue.
     fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
-        let resumes = || !clean_start && self.replica.has_lasting_session(client_id);
-        match (
-            self.serves() && !self.replica.read(quartet_broker::Broker::awaits_first_acl),
-            self.memory.refuses_connects(),
-        ) {
-            (false, _) => Some(ConnectRefusal::NotServing),
-            (true, true) if !resumes() => Some(ConnectRefusal::Memory),
-            (true, _) => None,
+        if !self.serves() || self.replica.read(quartet_broker::Broker::awaits_first_acl) {
+            return Some(ConnectRefusal::NotServing);
         }
+        if self.memory.refuses_connects() && (clean_start || !self.replica.has_lasting_session(client_id)) {
+            return Some(ConnectRefusal::Memory);
+        }
+        None
     }
 
-    /// Like `refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants, because
+    /// Like `connect_refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants, because
     /// the client's session is not known yet.
     pub(super) fn early_refusal(&self, client_id: &Utf8String) -> Option<ConnectRefusal> {
         let is_certain = |refusal: &ConnectRefusal| {

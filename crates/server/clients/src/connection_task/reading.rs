@@ -1,5 +1,10 @@
-//! Reads a client's socket, with a permit that reserves space for the resulting Raft proposals. Between CONNECT and CONNACK, data is only
-//! buffered, to notice a close and to keep what the client sent before it.
+//! Reads a client's socket, and passes the bytes to its `Connection`.
+//!
+//! The bytes may become commands for the Raft log, and a node has limited room for those. So each read first takes a *permit*, which
+//! reserves that room. While no permit is free, the socket is not read, and TCP slows the client down.
+//!
+//! `receive` is the usual way in. Between CONNECT and CONNACK, bytes are only buffered, to notice a close and to keep what the client sent
+//! before it. `read_to_end_for_takeover` reads the socket to its end when a new connection of the same client takes over.
 
 use bytes::BytesMut;
 use futures::FutureExt;
@@ -121,35 +126,42 @@ impl Task {
                 Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size)
             }
         };
-        let (replica, serial) = (self.context.replica.clone(), self.id.serial);
+        let replica = self.context.replica.clone();
+        let serial = self.id.serial;
         let is_connected = self.connection.is_connected();
-        let most = if self.connection.is_awaited() { LAST_AWAITING_TURN } else { AWAITING_TURN };
-        let take = async move |replica: &Replica| {
-            match is_connected {
-                true => replica.wait_for_turns(serial, most).await,
+        let max_waiting = if self.connection.is_awaited() { LAST_AWAITING_TURN } else { AWAITING_TURN };
+        let acquire = async move |replica: &Replica| {
+            if is_connected {
+                replica.wait_for_turns(serial, max_waiting).await;
+            } else {
                 // Handling a CONNECT reads the replicated state, so wait while its lock is heavily contended.
-                false => replica.wait_while_crowded().await,
+                replica.wait_while_crowded().await;
             }
             replica.permit(bytes).await
         };
-        if let Some(permit) = take(&replica).now_or_never() {
+        if let Some(permit) = acquire(&replica).now_or_never() {
             return Ok(permit);
         }
         self.context.metrics.room_waits.inc();
-        Err(Box::pin(async move { take(&replica).await }))
+        Err(Box::pin(async move { acquire(&replica).await }))
     }
 
     /// Reads once and handles the bytes. Returns whether anything arrived, including the close.
-    fn read(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit, when: ReadSource) -> bool {
+    fn read(
+        &mut self,
+        transport: &mut impl Transport,
+        mut permit: ProposalPermit,
+        source: ReadSource,
+    ) -> bool {
         // Get the applied index before reading: a CONNECT that a newer one superseded while it sat unread in the socket must carry an old
         // index (invariant 8).
         let applied = self.context.replica.applied();
-        let had = self.incoming.buffer.len();
-        match self.read_once(transport, self.incoming.read_size, when) {
+        let buffered_before = self.incoming.buffer.len();
+        match self.read_once(transport, self.incoming.read_size, source) {
             ReadOutcome::Nothing => return false,
             ReadOutcome::Closed => self.input(Input::PeerClosed),
             // No MQTT data yet. WebSocket pings may come from a proxy, so they do not show that the client is alive.
-            ReadOutcome::Bytes(count) if self.incoming.buffer.len() == had => {
+            ReadOutcome::Bytes(count) if self.incoming.buffer.len() == buffered_before => {
                 if count > LARGEST_CONTROL_FRAME {
                     self.input(Input::Arriving { bytes: count });
                 }
@@ -183,10 +195,8 @@ impl Task {
             };
             if !self.read(transport, permit, ReadSource::System) {
                 if self.mailbox.finish.may_have_more() && self.context.replica.is_finishing(self.id.serial) {
-                    let (replica, bytes) = (
-                        self.context.replica.clone(),
-                        Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size),
-                    );
+                    let replica = self.context.replica.clone();
+                    let bytes = Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size);
                     return Some(Box::pin(
                         tokio::time::sleep(REFILL).then(async move |()| replica.permit(bytes).await),
                     ));
@@ -217,6 +227,7 @@ impl Task {
         self.give_bytes(applied, &mut permit);
     }
 
+    /// Passes the buffer to the connection, and performs the outputs that result. `applied` is the log index from before the read.
     fn give_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
@@ -226,7 +237,9 @@ impl Task {
         }
         let input = Input::Bytes { buffer: &mut self.incoming.buffer, applied };
         self.connection.handle(now, input, &mut self.outputs);
-        self.outgoing.large_packets.iter_mut().for_each(|packets| packets.heard());
+        if let Some(packets) = &mut self.outgoing.large_packets {
+            packets.heard();
+        }
         if self.connection.take_acknowledged()
             && let Some(stall) = &mut self.outgoing.stall
         {
@@ -236,8 +249,8 @@ impl Task {
     }
 
     /// Reads at most `most` bytes into the buffer, and adapts the size of the next read.
-    fn read_once(&mut self, transport: &mut impl Transport, most: usize, when: ReadSource) -> ReadOutcome {
-        let arrived = match when {
+    fn read_once(&mut self, transport: &mut impl Transport, most: usize, source: ReadSource) -> ReadOutcome {
+        let arrived = match source {
             ReadSource::Runtime => transport.read(&mut self.incoming.buffer, most),
             ReadSource::System => transport.read_now(&mut self.incoming.buffer, most),
         };
@@ -285,7 +298,8 @@ impl Task {
         }
     }
 
-    /// Whether the client has closed, with no data left to handle.
+    /// Asks the operating system whether the client has closed, and tells the connection if so. Returns true if the client has closed and
+    /// has left no data to handle.
     pub(super) fn has_left(&mut self, transport: &mut impl Transport) -> bool {
         if self.peer_has_closed(transport) {
             self.connection.set_left();
