@@ -1,4 +1,5 @@
-//! Encodes a batch, the payload of one Raft log entry: the leader's timestamp, followed by segments of commands.
+//! Encodes and decodes a batch, the payload of one Raft log entry: the leader's timestamp, followed by segments of commands. `BatchWriter`
+//! builds one, and `BatchReader` reads it back.
 //!
 //! ```text
 //!   batch     = version(1) time segment*
@@ -75,14 +76,18 @@ impl NumberedCommands {
     /// Splits off and returns the leading commands, for as long as `fits` accepts each one. `None` if it rejects the first.
     pub fn take_first(&mut self, mut fits: impl FnMut(&[u8]) -> bool) -> Option<Self> {
         let mut commands = self.iter();
-        let (mut count, mut length) = (0, 0);
+        let mut count = 0;
+        let mut length = 0;
         while let Some(command) = commands.next() {
             match command {
                 Ok((_, command)) if fits(&command) => count += 1,
                 Ok(_) => break,
-                // A decoding error cannot occur after `check`. If it does, take all remaining commands so that they are not stuck here for
+                // A decoding error cannot occur after `validate`. If it does, take all remaining commands so that they are not stuck here for
                 // ever. Applying them reports the error.
-                Err(_) => (count, commands.rest) = (self.count, Reader::new("segment", Bytes::new())),
+                Err(_) => {
+                    count = self.count;
+                    commands.rest = Reader::new("segment", Bytes::new());
+                }
             }
             length = self.commands.len() - commands.rest.len();
         }
@@ -140,13 +145,13 @@ impl Iterator for EncodedCommands {
         self.left = self.left.checked_sub(1)?;
         let number = CommandNumber(self.next);
         self.next = self.next.saturating_add(1);
-        Some(match self.rest.bytes() {
-            Ok(bytes) => Ok((number, bytes)),
+        match self.rest.bytes() {
+            Ok(bytes) => Some(Ok((number, bytes))),
             Err(malformed) => {
                 self.left = 0;
-                Err(malformed)
+                Some(Err(malformed))
             }
-        })
+        }
     }
 }
 
@@ -269,8 +274,14 @@ impl BatchReader {
 
     /// Whether the rest of the batch holds only commands for PUBLISH packets and for their acknowledgements.
     #[must_use]
-    pub fn has_only_handshakes(mut self) -> bool {
-        self.all(|segment| matches!(segment, Ok(Segment::Numbered(numbered)) if numbered.iter().flatten().all(|(_, command)| is_of_handshake(&command))))
+    pub fn has_only_handshakes(self) -> bool {
+        for segment in self {
+            let Ok(Segment::Numbered(numbered)) = segment else { return false };
+            if !numbered.iter().flatten().all(|(_, command)| is_of_handshake(&command)) {
+                return false;
+            }
+        }
+        true
     }
 
     fn segment(&mut self) -> Result<Segment, Malformed> {

@@ -1,5 +1,8 @@
 //! Applies one committed entry to the state, and collects its effects on this node.
 //!
+//! A node resends its commands until it sees them applied, so the log may hold a command twice. Each command has a number, and
+//! `Broker::admit` lets only the next number of its node through:
+//!
 //! ```text
 //!   entry ─► begin_entry ─► for each command:  admit ─┬ Next ──────► decode, apply
 //!                                                     ├ Repeated ──► skipped without decoding
@@ -11,7 +14,6 @@
 
 mod message_store;
 mod outcome;
-
 mod unwritten_bytes;
 mod warnings;
 
@@ -48,7 +50,12 @@ pub trait Host {
 
     /// Calls [`Broker::apply`], or [`Broker::end_entry`] if `command` is `None`. Returns false if the call panicked.
     /// The command is lent, since each move would copy some hundred bytes.
-    fn run(&mut self, broker: &mut Broker, command: &mut Option<Command>, effects: &mut Effects) -> bool;
+    fn try_apply(
+        &mut self,
+        broker: &mut Broker,
+        command: &mut Option<Command>,
+        effects: &mut Effects,
+    ) -> bool;
 
     /// Whether to compute the packets for the clients of all nodes, and pass them to [`observe`](Self::observe). Otherwise only this node's
     /// packets are computed.
@@ -112,18 +119,22 @@ impl<H: Host> Applying<'_, H> {
             EntryContent::Batch(batch) => self.apply_batch(index, batch)?,
             EntryContent::Raft(removed) => {
                 self.broker.begin_entry(index, self.broker.time());
-                removed.iter().for_each(|node| self.broker.remove_node(*node, &mut self.effects));
+                for node in removed {
+                    self.broker.remove_node(*node, &mut self.effects);
+                }
                 0
             }
         };
         // Each entry ends with some background work. Treat that as one more command after the last, so that a replay can skip it too if it
         // panics.
-        if !self.host.is_poisoned(end) && !self.host.run(self.broker, &mut None, &mut self.effects) {
+        if !self.host.is_poisoned(end) && !self.host.try_apply(self.broker, &mut None, &mut self.effects) {
             return Err(ApplyFailure::Panicked(end));
         }
         self.outcome.faults.add(&self.broker.take_faults());
 
-        self.outcome.access = (rights(self.broker) != rights_before).then(|| self.broker.access().clone());
+        if rights(self.broker) != rights_before {
+            self.outcome.access = Some(self.broker.access().clone());
+        }
         if self.host.observes_all() {
             self.host.observe(&self.effects, self.messages);
         }
@@ -142,7 +153,8 @@ impl<H: Host> Applying<'_, H> {
         for segment in reader {
             let count = match segment? {
                 Segment::Numbered(segment) => {
-                    self.apply_numbered(&segment, position).map(|()| segment.count)?
+                    self.apply_numbered(&segment, position)?;
+                    segment.count
                 }
                 Segment::Cluster(ClusterCommand::Upgrade(Upgrade { cluster_version }))
                     if cluster_version > NEWEST_CLUSTER_VERSION =>
@@ -150,7 +162,8 @@ impl<H: Host> Applying<'_, H> {
                     return Err(ApplyFailure::Outdated(cluster_version));
                 }
                 Segment::Cluster(command) => {
-                    self.apply_command(&mut Some(command.into()), position).map(|()| 1)?
+                    self.apply_command(&mut Some(command.into()), position)?;
+                    1
                 }
             };
             position = position.saturating_add(count);
@@ -159,10 +172,10 @@ impl<H: Host> Applying<'_, H> {
     }
 
     fn apply_numbered(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
-        let mut ahead = self.broker.receivers().has_many_sessions().then(|| segment.iter());
+        let mut ahead = if self.broker.receivers().has_many_sessions() { Some(segment.iter()) } else { None };
         for (position, command) in (first..).zip(segment.iter()) {
-            if let Some(ahead) =
-                ahead.as_mut().filter(|_| (position - first).is_multiple_of(PREFETCH_COMMANDS))
+            if let Some(ahead) = &mut ahead
+                && (position - first).is_multiple_of(PREFETCH_COMMANDS)
             {
                 prefetch(self.broker, ahead);
             }
@@ -212,7 +225,11 @@ impl<H: Host> Applying<'_, H> {
             watched = WatchedPublish::new(command, self.local, self.broker);
         }
         self.apply_command(&mut command, position)?;
-        self.outcome.warnings.extend(watched.and_then(|watched| watched.warning(self.broker)));
+        if let Some(watched) = watched
+            && let Some(warning) = watched.warning(self.broker)
+        {
+            self.outcome.warnings.push(warning);
+        }
         Ok(())
     }
 
@@ -234,16 +251,17 @@ impl<H: Host> Applying<'_, H> {
     fn apply_command(&mut self, command: &mut Option<Command>, position: u32) -> Result<(), ApplyFailure> {
         if self.host.is_poisoned(position) {
             self.outcome.tally.poisoned += 1;
-            let closes = !mutant!(self.broker.mutants(), PoisonedClientKept);
             let connection = command.as_ref().and_then(Command::connection);
-            self.broker.poisoned(connection.filter(|_| closes), &mut self.effects);
+            let to_close =
+                mutant!(self.broker.mutants(), PoisonedClientKept, right = connection, wrong = None);
+            self.broker.poisoned(to_close, &mut self.effects);
             return Ok(());
         }
         self.outcome.tally.applied += 1;
-        self.host
-            .run(self.broker, command, &mut self.effects)
-            .then_some(())
-            .ok_or(ApplyFailure::Panicked(position))
+        if !self.host.try_apply(self.broker, command, &mut self.effects) {
+            return Err(ApplyFailure::Panicked(position));
+        }
+        Ok(())
     }
 
     /// Drains the pending effects: storage effects update the message store, and effects for this node go into the outcome.
@@ -287,18 +305,24 @@ impl<H: Host> Applying<'_, H> {
 
 /// Prefetches the sessions of the next commands into the processor's cache.
 fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
-    let (mut slots, mut count) = ([SessionSlot(0); PREFETCH_COMMANDS as usize], 0);
-    let sessions = commands.take(slots.len()).flatten().filter_map(|(_, command)| session_of(command));
-    // A busy client has many commands in a row, so skip consecutive duplicates.
-    let mut last = None;
-    for (slot, session) in
-        slots.iter_mut().zip(sessions.filter(|session| last.replace(*session) != Some(*session)))
-    {
-        (*slot, count) = (session, count + 1);
+    let mut slots = [SessionSlot(0); PREFETCH_COMMANDS as usize];
+    let mut count = 0;
+    let mut previous = None;
+    for (_, command) in commands.take(slots.len()).flatten() {
+        // A busy client has many commands in a row, so skip consecutive duplicates.
+        if let Some(session) = session_of(command)
+            && previous != Some(session)
+            && let Some(slot) = slots.get_mut(count)
+        {
+            *slot = session;
+            count += 1;
+            previous = Some(session);
+        }
     }
     broker.receivers().prefetch(slots.get(..count).unwrap_or_default());
 }
 
+/// Looks up the message that `packet` carries, and counts it if it is on disk or missing.
 fn content_of(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Tally) -> DeliveryContent {
     let Some(handle) = packet.handle() else { return DeliveryContent::None };
     match messages.share(handle) {

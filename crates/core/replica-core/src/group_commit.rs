@@ -46,7 +46,8 @@ pub struct Publishers {
 impl Publishers {
     pub(crate) fn add(&mut self, connection: ConnectionId) {
         self.messages += 1;
-        self.changes += u64::from(self.last.replace(connection).is_some_and(|last| last != connection));
+        self.changes += u64::from(self.last.is_some_and(|last| last != connection));
+        self.last = Some(connection);
         self.first.get_or_insert(connection);
     }
 }
@@ -62,12 +63,14 @@ pub(crate) struct GroupCommit {
     /// In the first period with group commit, the messages of the period before. Otherwise 0.
     messages_before: u64,
     lone_entries: u32,
-    pays_until: Moment,
+    active_until: Moment,
     backs_off_until: Moment,
 }
 
 impl GroupCommit {
-    pub(crate) fn count(&mut self, now: Moment, Publishers { messages, changes, first, last }: Publishers) {
+    /// Counts the messages of an applied entry, and turns group commit on or off.
+    pub(crate) fn count(&mut self, now: Moment, publishers: Publishers) {
+        let Publishers { messages, changes, first, last } = publishers;
         self.applied_at = now;
         if messages == 0 || now < self.backs_off_until {
             return;
@@ -82,20 +85,23 @@ impl GroupCommit {
         if now >= self.period_ends {
             let is_busy = self.changes >= CHANGES && now < self.period_ends + PERIOD;
             self.messages_before = if is_busy && !self.pays(now) { self.messages } else { 0 };
-            (self.period_ends, self.changes, self.messages) = (now + PERIOD, 0, 0);
-            self.pays_until = if is_busy { self.period_ends + PERIOD } else { now };
+            self.period_ends = now + PERIOD;
+            self.changes = 0;
+            self.messages = 0;
+            self.active_until = if is_busy { self.period_ends + PERIOD } else { now };
         }
         self.messages += messages;
-        self.changes += changes + u64::from(core::mem::replace(&mut self.last_publisher, last) != first);
+        self.changes += changes + u64::from(self.last_publisher != first);
+        self.last_publisher = last;
     }
 
-    /// When the gathering after the last entry ends, or has ended. `None` unless group commit pays.
+    /// When the gathering after the last entry ends, or has ended. `None` unless group commit is active.
     pub(crate) fn gathers_until(&self, now: Moment) -> Option<Moment> {
-        self.pays(now).then(|| self.applied_at + GATHERING)
+        if self.pays(now) { Some(self.applied_at + GATHERING) } else { None }
     }
 
     fn pays(&self, now: Moment) -> bool {
-        now < self.pays_until
+        now < self.active_until
     }
 }
 

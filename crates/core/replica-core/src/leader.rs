@@ -63,27 +63,28 @@ pub(crate) struct Leader {
 
 impl Leader {
     pub(crate) fn new(now: Moment, term: u64, clock: Option<ReplicatedClock>) -> Self {
-        let (queues, upgrade, voters, schedule) = Default::default();
-        let duties = Duties::new(now, term);
         Self {
             term,
-            queues,
-            duties,
-            upgrade,
-            voters,
+            queues: Queues::default(),
+            duties: Duties::new(now, term),
+            upgrade: UpgradeWait::default(),
+            voters: Voters::default(),
             growth: LogGrowth::default(),
             clock,
             unsynced_start: None,
-            schedule,
+            schedule: Schedule::default(),
             held_until: None,
             in_flight: 0,
         }
     }
 
+    /// When the leader has work to do even if nothing else happens: an entry that was held back for batching, or one of its duties.
     pub(crate) fn due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
         self.held_until.into_iter().chain(self.duties.due(facts, config)).min()
     }
 
+    /// The leader's periodic work: it follows the voters' clocks, advances the cluster's time, declares silent nodes down, and begins an
+    /// upgrade.
     pub(crate) fn check(
         &mut self,
         now: Moment,
@@ -94,21 +95,12 @@ impl Leader {
         outputs: &mut Vec<Output>,
     ) {
         if Capability::Calendar.is_in(facts.cluster_version) {
-            let wall = |node| {
-                if node == config.node || mutant!(config.mutants, LocalClockTrusted) {
-                    Some(report.wall)
-                } else {
-                    peers.wall_of(node, now)
-                }
-            };
-            let clocks = Clocks::of(
-                report
-                    .members
-                    .iter()
-                    .filter(|member| member.is_voter)
-                    .map(|voter| wall(voter.node))
-                    .collect(),
-            );
+            let mut wall_clocks = Vec::new();
+            for voter in report.members.iter().filter(|member| member.is_voter) {
+                let is_own = voter.node == config.node || mutant!(config.mutants, LocalClockTrusted);
+                wall_clocks.push(if is_own { Some(report.wall) } else { peers.wall_of(voter.node, now) });
+            }
+            let clocks = Clocks::of(wall_clocks);
             self.sync_with_wall_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
         }
         self.growth.note(now, report.last, config.beat() * MAX_DELAY_BEATS);
@@ -129,29 +121,28 @@ impl Leader {
         has_applied_all: bool,
         outputs: &mut Vec<Output>,
     ) {
-        let begins = (self.clock.is_none() && has_applied_all)
-            .then(|| {
-                clocks.agreed().or(self.voters.has_heard_all().then(|| clocks.earliest_from(facts.date)))
-            })
-            .flatten();
         let mut skipped_to = None;
-        if let Some(date) = begins {
+        if self.clock.is_none()
+            && has_applied_all
+            && let Some(date) = self.date_after_downtime(clocks, facts)
+        {
             self.unsynced_start = UnsyncedStart::of(facts.date, date, now);
             let downtime = date.0.saturating_sub(facts.date.0);
-            let (clock, cut) = ReplicatedClock::begin(
-                facts.time,
-                None,
-                now,
-                Timestamp(facts.time.0.saturating_add(downtime)),
-            );
-            outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
-            (self.clock, skipped_to) = (Some(clock), cut.map(|_| date));
+            let resumes_at = Timestamp(facts.time.0.saturating_add(downtime));
+            let (clock, cut) = ReplicatedClock::begin(facts.time, None, now, resumes_at);
+            self.clock = Some(clock);
+            if let Some(cut) = cut {
+                outputs.push(Output::Notice(Notice::ClockJumped(cut)));
+                skipped_to = Some(date);
+            }
         }
-        let Some(at) = self.clock.as_mut().map(|clock| clock.stamp(now)) else { return };
+        let Some(clock) = &mut self.clock else { return };
+        let at = clock.stamp(now);
         let date = Timestamp(facts.date.0 + at.0.saturating_sub(facts.time.0));
         let correction = clocks.correction(date);
-        if let Some(missed) =
-            self.unsynced_start.zip(correction).and_then(|(start, agreed)| start.missed(date, agreed, now))
+        if let Some(start) = self.unsynced_start
+            && let Some(agreed) = correction
+            && let Some(missed) = start.missed(date, agreed, now)
         {
             // The wall clocks were set late, so the downtime was longer than it seemed. Add the missed time, but one day at most. The next
             // check corrects the date by the remainder.
@@ -163,6 +154,16 @@ impl Leader {
         }
     }
 
+    /// The date at which the cluster goes on after it was down: the one that the voters' clocks agree on, or else their earliest, once all
+    /// voters have answered.
+    fn date_after_downtime(&self, clocks: &Clocks, facts: &StateFacts) -> Option<Timestamp> {
+        match clocks.agreed() {
+            None if self.voters.has_heard_all() => Some(clocks.earliest_from(facts.date)),
+            agreed => agreed,
+        }
+    }
+
+    /// Notes that one of this leader's entries was applied or refused, so that the next one may follow.
     pub(crate) fn entry_done(&mut self, now: Moment) {
         self.in_flight = self.in_flight.saturating_sub(1);
         if self.in_flight == 0 {

@@ -76,7 +76,7 @@ impl OnlyVoter {
 pub enum Evidence {
     /// A node of an existing cluster has called this empty node, or another empty seed, as its member.
     CalledAsMember,
-    /// This process has counted the next boot on the disk.
+    /// This process has stored a new boot number on the disk: at its start, or after the cluster had declared it down.
     BootStored(Boot),
     /// The cluster knows this boot of the node: a peer has refused a call for it, or it was in the log at the start.
     BootKnown(Boot),
@@ -175,11 +175,13 @@ impl OwnDisk {
         }
     }
 
+    /// Returns the proof of a stale disk if the cluster knows a boot that another process has used.
+    ///
     /// A process that was declared down goes on under its next boot. A peer may know that boot from the log, and then refuse a late call
     /// that still names the one before. That proves nothing.
     fn judge_boot(&self, known: Boot) -> Option<Stale> {
         let (first, own) = self.boots.clone()?.into_inner();
-        (known > own || known == own && own == first).then_some(Stale::Boot { own, known })
+        if known > own || known == own && own == first { Some(Stale::Boot { own, known }) } else { None }
     }
 
     /// The proof that the node must never run on this disk again, if there is one.
@@ -204,10 +206,12 @@ impl OwnDisk {
     /// because the caller may be silent later: a standby restarts for its promotion.
     #[must_use]
     pub fn may_found(&self, now: Moment) -> Permission {
-        match self.is_called {
-            true => Permission::No,
-            false if now < self.started + CALLS_WITHIN => Permission::NotYet,
-            false => Permission::Yes,
+        if self.is_called {
+            Permission::No
+        } else if now < self.started + CALLS_WITHIN {
+            Permission::NotYet
+        } else {
+            Permission::Yes
         }
     }
 
@@ -224,10 +228,12 @@ impl OwnDisk {
     }
 
     fn unless(&self, is_behind: bool) -> Permission {
-        match self.stale.is_some() || is_behind {
-            true => Permission::No,
-            false if self.has_asked_members => Permission::Yes,
-            false => Permission::NotYet,
+        if self.stale.is_some() || is_behind {
+            Permission::No
+        } else if self.has_asked_members {
+            Permission::Yes
+        } else {
+            Permission::NotYet
         }
     }
 }

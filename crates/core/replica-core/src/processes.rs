@@ -7,7 +7,7 @@
 //!   a call ─► recognise ── the accepted process ───────────────► serve it
 //!                 ├─────── a boot that was used before ────────► refuse it: its disk is stale
 //!                 ├─────── registered in another log ──────────► refuse it: it has another history
-//!                 └─────── a new process ─► call back ─► admit ─► accept it, refuse it as a copy, or let it call again
+//!                 └─────── a new process ─► call back ─► decide ─► accept it, refuse it as a copy, or let it call again
 //! ```
 //!
 //! A node that is cut off from the original may accept a copy by mistake. That must not condemn the original. So a process whose boot is
@@ -63,10 +63,12 @@ impl Trust {
     /// The trust of a registered node, which has had a leader so long `ago`.
     #[must_use]
     pub fn of_registered(voters: usize, ago: Option<Duration>) -> Self {
-        match ago {
-            _ if voters <= 1 => Self::None,
-            Some(ago) if ago < Self::CURRENT_FOR => Self::Current,
-            _ => Self::Confirmed,
+        if voters <= 1 {
+            Self::None
+        } else if ago.is_some_and(|ago| ago < Self::CURRENT_FOR) {
+            Self::Current
+        } else {
+            Self::Confirmed
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Tells a slow network from a stuck one. While the bytes of a large message arrive, nothing is applied, but there is progress. Another
-//! leader or a resend would only begin the transfer anew.
+//! leader or a resend would only begin the transfer anew. A *line* is the network path between two nodes.
 //!
 //! That is different if only the leader's lines are slow. So a follower that has waited for a while sends some bytes to the other voters.
 //! If those lines are far faster, it stops counting bytes as progress, and the leader gives way as if it were stuck.

@@ -13,7 +13,6 @@
 //! Lost commands are sent again under their old numbers. No client is disconnected because of a lost command or a change of leader.
 
 use alloc::vec::Vec;
-use core::iter::from_fn;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -58,27 +57,29 @@ pub struct EstimatedCommands {
     pub numbered: NumberedCommands,
     /// The sending node's estimate of the work of applying the commands: about one unit per command, and one per receiver of a message.
     pub steps: u64,
-    /// That of the most urgent command.
+    /// The urgency of the most urgent command.
     pub urgency: Urgency,
 }
 
 impl Proposals {
     /// Builds the next message for the leader from the unsent commands. Returns `None` if there are none.
     pub(crate) fn take(cluster: &mut ClusterQueue, window: &mut Window) -> Option<Self> {
-        let (mut plain, mut numbered) = (0, 0);
-        let next_command = || {
-            let command = cluster.pop(|command| plain == 0 || plain + command.len() <= MESSAGE_BYTES)?;
-            plain += command.len();
-            Some(command)
-        };
-        let next_segment = || {
-            let segment = (numbered < MESSAGE_BYTES).then(|| window.take_unsent())??;
-            numbered += segment.numbered.commands.len();
-            Some(segment)
-        };
-        let message =
-            Self { cluster: from_fn(next_command).collect(), segments: from_fn(next_segment).collect() };
-        (!message.cluster.is_empty() || !message.segments.is_empty()).then_some(message)
+        let mut message = Self { cluster: Vec::new(), segments: Vec::new() };
+        let mut cluster_bytes = 0;
+        while let Some(command) =
+            cluster.pop(|command| cluster_bytes == 0 || cluster_bytes + command.len() <= MESSAGE_BYTES)
+        {
+            cluster_bytes += command.len();
+            message.cluster.push(command);
+        }
+        let mut segment_bytes = 0;
+        while segment_bytes < MESSAGE_BYTES
+            && let Some(segment) = window.take_unsent()
+        {
+            segment_bytes += segment.numbered.commands.len();
+            message.segments.push(segment);
+        }
+        if message.cluster.is_empty() && message.segments.is_empty() { None } else { Some(message) }
     }
 }
 

@@ -7,6 +7,7 @@
 //!                ◄── index ───────────────── … and applied there
 //!   applied up to index ─► CONNECT proposed
 //! ```
+//!
 //! Waiting for the old connection only improves the order of the client's packets, and safety does not depend on it. So the CONNECT
 //! proceeds if the other node does not answer in time.
 
@@ -73,6 +74,8 @@ pub(crate) struct TakeoverDrain {
 }
 
 impl TakeoverDrain {
+    /// On the client's new node: asks the node of its old connection, `owner`, to drain that. A node that has just failed to answer is not
+    /// asked.
     pub(crate) fn ask(
         &mut self,
         now: Moment,
@@ -87,6 +90,7 @@ impl TakeoverDrain {
         outputs.push(Output::AskPeer(ticket, owner));
     }
 
+    /// On the client's new node: handles the old node's answer.
     pub(crate) fn answered(
         &mut self,
         now: Moment,
@@ -101,7 +105,9 @@ impl TakeoverDrain {
                 self.silent.remove(&node);
                 return self.wait(ticket, until, Awaited::Entry(index.0));
             }
-            PeerAnswer::Failed => self.silent.extend([(node, now)]),
+            PeerAnswer::Failed => {
+                self.silent.insert(node, now);
+            }
             PeerAnswer::Applied(_) | PeerAnswer::Late => {
                 return outputs.push(self.unanswered(now, ticket, node));
             }
@@ -113,6 +119,7 @@ impl TakeoverDrain {
         outputs.push(Output::WaitOver { ticket, is_complete: false });
     }
 
+    /// On the client's old node: begins to read the connection `serial` to its end.
     pub(crate) fn finish(&mut self, now: Moment, ticket: Ticket, serial: u64, outputs: &mut Vec<Output>) {
         self.wait(ticket, now + DRAIN_TIMEOUT, Awaited::Socket);
         outputs.push(Output::ReadToEnd(ticket, serial));
@@ -166,6 +173,7 @@ impl TakeoverDrain {
         }
     }
 
+    /// Returns what follows if `node` has not answered in time: it is asked again if it is only busy, and otherwise counts as silent.
     fn unanswered(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
         if self.busy.get(&node).is_some_and(|reported| now - *reported < BUSY_GRACE) {
             return Output::AskAgain(ticket);

@@ -1,9 +1,9 @@
 //! The send window: this node's commands get sequence numbers here, and are kept for resending until they are applied.
 //!
 //! ```text
-//!   numbers   1 … cursor | cursor+1 … sent  | sent+1 … last
-//!              applied   |  sent, in doubt  |  not yet sent
-//!                        ◄───── rewind ─────┘
+//!   numbers   1 … applied | applied+1 … sent | sent+1 … last
+//!                done     |  sent, in doubt  |  not yet sent
+//!                         ◄───── rewind ─────┘
 //! ```
 //!
 //! A timeout does not show whether a proposal was committed. Retrying without a sequence number could duplicate a command, and not retrying
@@ -27,7 +27,7 @@ const BYTE_TIME: Duration = Duration::from_micros(2);
 /// Numbers this node's commands, and keeps them for resending until they are applied.
 #[derive(Debug, Default)]
 pub(crate) struct Window {
-    cursor: u64,
+    applied: u64,
     sent: u64,
     last: u64,
     /// When a command was last applied, or was added to an empty window. Stalls are measured from this time.
@@ -46,15 +46,16 @@ pub(crate) struct Window {
     withheld: u64,
 }
 
-fn last_of(EstimatedCommands { numbered, .. }: &EstimatedCommands) -> u64 {
-    numbered.first.0 + u64::from(numbered.count) - 1
+/// The sequence number of the last command in `segment`.
+fn last_of(segment: &EstimatedCommands) -> u64 {
+    segment.numbered.first.0 + u64::from(segment.numbered.count) - 1
 }
 
 impl Window {
     /// Adds a batch of commands to the window, and assigns them the next sequence numbers.
     pub(crate) fn push(&mut self, now: Moment, parcel: Parcel) {
         let Parcel { origin, count, commands, cost, steps, urgency, since, has_large_command: _ } = parcel;
-        if self.last <= self.cursor {
+        if self.last <= self.applied {
             self.progressed_at = now;
         }
         let first = CommandNumber(self.last + 1);
@@ -63,14 +64,8 @@ impl Window {
         }
         self.last += u64::from(count);
         self.bytes += commands.len();
-        self.segments.push_back((
-            EstimatedCommands {
-                numbered: NumberedCommands { origin, first, count, commands: commands.freeze() },
-                steps,
-                urgency,
-            },
-            cost,
-        ));
+        let numbered = NumberedCommands { origin, first, count, commands: commands.freeze() };
+        self.segments.push_back((EstimatedCommands { numbered, steps, urgency }, cost));
     }
 
     pub(crate) fn has_unsent(&self) -> bool {
@@ -90,30 +85,34 @@ impl Window {
     /// Marks all unapplied commands as unsent, so that a new stream to the leader resends them. Returns whether any had already been sent.
     pub(crate) fn rewind(&mut self, now: Moment) -> bool {
         self.rewound = now;
-        core::mem::replace(&mut self.sent, self.cursor) > self.cursor
+        let had_sent = self.sent > self.applied;
+        self.sent = self.applied;
+        had_sent
     }
 
-    /// Drops the commands up to the sequence number `cursor`, which are applied and need no resending. Frees their capacity for new
+    /// Drops the commands up to the sequence number `applied`, which need no resending. Frees their capacity for new
     /// commands.
     pub(crate) fn advance(
         &mut self,
         now: Moment,
-        CommandNumber(cursor): CommandNumber,
+        CommandNumber(applied): CommandNumber,
         is_broadcasting: bool,
         outputs: &mut Vec<Output>,
     ) {
         if !is_broadcasting && self.withheld > 0 {
             outputs.push(Output::Free(self.drop_up_to(0)));
         }
-        if cursor <= self.cursor {
+        if applied <= self.applied {
             return;
         }
-        (self.cursor, self.sent, self.progressed_at) = (cursor, self.sent.max(cursor), now);
-        if let Some((_, since)) = self.timed.take_if(|(number, _)| *number <= cursor) {
+        self.applied = applied;
+        self.sent = self.sent.max(applied);
+        self.progressed_at = now;
+        if let Some((_, since)) = self.timed.take_if(|(number, _)| *number <= applied) {
             outputs.push(Output::Notice(Notice::CommandTook(now - since)));
         }
-        let mut freed = self.drop_up_to(cursor);
-        self.withheld = freed.receivers.min(is_broadcasting.into());
+        let mut freed = self.drop_up_to(applied);
+        self.withheld = u64::from(is_broadcasting && freed.receivers > 0);
         freed.receivers -= self.withheld;
         outputs.push(Output::Free(freed));
     }
@@ -142,22 +141,29 @@ impl Window {
 
     /// The sequence number up to which this node's own commands are applied.
     pub(crate) fn cursor(&self) -> CommandNumber {
-        CommandNumber(self.cursor)
+        CommandNumber(self.applied)
     }
 
     /// The start of the timeout after which sent commands are presumed lost and sent again. Progress or a resend restarts it. `None` if no
     /// sent command is waiting to be applied.
     pub(crate) fn stalled_since(&self) -> Option<Moment> {
-        (self.sent > self.cursor)
-            .then(|| (self.progressed_at.max(self.rewound) + self.travel_time()).max(self.bytes_moved_at))
+        if self.sent <= self.applied {
+            return None;
+        }
+        let expected_at = self.progressed_at.max(self.rewound) + self.travel_time();
+        Some(expected_at.max(self.bytes_moved_at))
     }
 
     /// How long commands have been waiting without any being applied. Resending does not reset this time.
     pub(crate) fn waited(&self, now: Moment) -> Duration {
-        if self.last > self.cursor { now - (self.progressed_at + self.travel_time()) } else { Duration::ZERO }
+        if self.last > self.applied {
+            now - (self.progressed_at + self.travel_time())
+        } else {
+            Duration::ZERO
+        }
     }
 
-    /// The part of that wait in which no bytes have moved either.
+    /// How long commands have been waiting while none was applied and no bytes of a large message moved.
     pub(crate) fn stall(&self, now: Moment) -> Duration {
         self.waited(now).min(now - self.bytes_moved_at)
     }
@@ -173,6 +179,6 @@ impl Window {
 
     /// The number of commands in the window, and their bytes.
     pub(crate) fn size(&self) -> (u64, u64) {
-        (self.last.saturating_sub(self.cursor), self.bytes as u64)
+        (self.last.saturating_sub(self.applied), self.bytes as u64)
     }
 }

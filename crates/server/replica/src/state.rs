@@ -139,7 +139,12 @@ impl Host for Process<'_> {
         self.poisoned.contains(&Poisoned { index: self.index, position })
     }
 
-    fn run(&mut self, broker: &mut Broker, command: &mut Option<Command>, effects: &mut Effects) -> bool {
+    fn try_apply(
+        &mut self,
+        broker: &mut Broker,
+        command: &mut Option<Command>,
+        effects: &mut Effects,
+    ) -> bool {
         let is_on = |asked: &Option<Arc<str>>| match (&*command, asked) {
             (Some(Command::Connection(ConnectionCommand::Publish(publish))), Some(topic)) => {
                 publish.message.topic.as_bytes() == topic.as_bytes()

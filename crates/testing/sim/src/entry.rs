@@ -46,7 +46,12 @@ impl Host for EntryHost {
         self.poisoned == Some(position)
     }
 
-    fn run(&mut self, broker: &mut Broker, command: &mut Option<Command>, effects: &mut Effects) -> bool {
+    fn try_apply(
+        &mut self,
+        broker: &mut Broker,
+        command: &mut Option<Command>,
+        effects: &mut Effects,
+    ) -> bool {
         match command.take() {
             Some(command) => broker.apply(command, effects),
             None => broker.end_entry(effects),

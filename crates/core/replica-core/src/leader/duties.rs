@@ -71,17 +71,24 @@ impl Duties {
     }
 
     pub(super) fn due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
-        facts.has_work.then_some(self.work_due).into_iter().chain(self.system_due(facts, config)).min()
+        match self.system_due(facts, config) {
+            Some(system_due) if facts.has_work => Some(system_due.min(self.work_due)),
+            None if facts.has_work => Some(self.work_due),
+            system_due => system_due,
+        }
     }
 
     /// When the next `$SYS` update is due. The first update of a term is due at once. If `$SYS` is turned off, updates are due only until
     /// they have cleared its remaining values.
     fn system_due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
-        let interval =
-            if config.system.is_zero() { facts.has_system.then_some(RETRY_INTERVAL)? } else { config.system };
+        if config.system.is_zero() && !facts.has_system {
+            return None;
+        }
+        let interval = if config.system.is_zero() { RETRY_INTERVAL } else { config.system };
         Some(self.published.map_or(Moment::START, |at| at + interval))
     }
 
+    /// Proposes an update of `$SYS`, and an entry for background work, if they are due.
     pub(crate) fn turn(&mut self, now: Moment, facts: &StateFacts, config: &Config, queues: &mut Queues) {
         if self.system_due(facts, config).is_some_and(|due| due <= now) {
             let interval = u32::try_from(config.system.as_millis()).unwrap_or(u32::MAX);

@@ -128,7 +128,10 @@ impl Voters {
         let is_due = self.outranked.update(better.is_some(), now) >= Some(wait)
             && self.has_heard_all
             && self.next_attempt <= now;
-        let (.., to) = better.filter(|_| is_due)?;
+        if !is_due {
+            return None;
+        }
+        let (.., to) = better?;
         self.next_attempt = now + beat * RETRY_BEATS;
         Some(Output::HandOver(to, HandOverReason::Outranked))
     }
@@ -137,7 +140,7 @@ impl Voters {
     /// while this leader is too new to know.
     pub(crate) fn can_spare(&self, node: NodeId) -> Option<bool> {
         let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_healthy).count());
-        (is_spared || self.has_heard_all).then_some(is_spared)
+        if is_spared || self.has_heard_all { Some(is_spared) } else { None }
     }
 
     pub(crate) fn has_heard_all(&self) -> bool {
@@ -150,41 +153,12 @@ impl Voters {
         now: Moment,
         beat: Duration,
         leader: NodeId,
-        LeaderHealth { vitals: local, unapplied, sickness, is_full }: LeaderHealth,
+        health: LeaderHealth,
     ) -> Option<Output> {
+        let local = health.vitals;
         let serves = self.serves_majority(local, beat * MAX_DELAY_BEATS);
         self.has_served |= self.served.update(serves, now) >= Some(beat * (MAX_DELAY_BEATS + 1));
-        let is_unreached = |vitals: &Vitals| {
-            vitals.stall
-                >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
-        };
-        let best = self.without(leader).min_by_key(|(node, vitals)| {
-            (!vitals.is_healthy, vitals.declines_lead, vitals.lag >= beat, self.rank(*node), vitals.lag)
-        });
-        let mut transfer = best.and_then(|(to, best)| {
-            // This node's delays may have been the fault of the leader before it, which must then not get the leadership back.
-            let is_sick = sickness
-                .is_some_and(|why| !(best.declines_lead && matches!(why, Sickness::Slow | Sickness::CutOff)));
-            Some((
-                to,
-                match () {
-                    () if self.is_majority(
-                        self.without(leader).filter(|(_, vitals)| is_unreached(vitals)).count(),
-                    ) =>
-                    {
-                        HandOverReason::Unreachable
-                    }
-                    () if best.is_healthy && is_sick => HandOverReason::Sick,
-                    () if best.is_healthy && is_full && self.misses_one() => HandOverReason::Full,
-                    () if best.is_healthy
-                        && unapplied >= (beat * MAX_DELAY_BEATS).max(best.lag * SLOW_FACTOR) =>
-                    {
-                        HandOverReason::Slow
-                    }
-                    () => return None,
-                },
-            ))
-        });
+        let mut transfer = self.successor_if_unfit(beat, leader, health);
         if self.is_sending(beat, leader, local) {
             self.is_sending_until = now + beat * SENDING_BEATS;
         }
@@ -192,10 +166,49 @@ impl Voters {
             transfer = self.successor_if_stuck(beat, leader, local).map(|to| (to, HandOverReason::Stuck));
         }
         let is_due = self.transfer.update(transfer.is_some(), now) >= Some(beat) && self.next_attempt <= now;
-        let (to, reason) = transfer.filter(|_| is_due)?;
+        if !is_due {
+            return None;
+        }
+        let (to, reason) = transfer?;
         let pause = if reason == HandOverReason::Stuck { STUCK_RETRY_BEATS } else { RETRY_BEATS };
-        (self.next_attempt, self.asked) = (now + beat * pause, Some(to));
+        self.next_attempt = now + beat * pause;
+        self.asked = Some(to);
         Some(Output::HandOver(to, reason))
+    }
+
+    /// The best other voter, with the reason why it should take over from this leader. `None` if there is no such reason.
+    fn successor_if_unfit(
+        &self,
+        beat: Duration,
+        leader: NodeId,
+        health: LeaderHealth,
+    ) -> Option<(NodeId, HandOverReason)> {
+        let LeaderHealth { vitals: local, unapplied, sickness, is_full } = health;
+        let (to, best) = self.without(leader).min_by_key(|(node, vitals)| {
+            (!vitals.is_healthy, vitals.declines_lead, vitals.lag >= beat, self.rank(*node), vitals.lag)
+        })?;
+        let cannot_reach_leader = |vitals: &Vitals| {
+            vitals.stall
+                >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
+        };
+        if self.is_majority(self.without(leader).filter(|(_, vitals)| cannot_reach_leader(vitals)).count()) {
+            return Some((to, HandOverReason::Unreachable));
+        }
+        if !best.is_healthy {
+            return None;
+        }
+        // This node's delays may have been the fault of the leader before it, which must then not get the leadership back.
+        let is_sick = sickness
+            .is_some_and(|why| !(best.declines_lead && matches!(why, Sickness::Slow | Sickness::CutOff)));
+        if is_sick {
+            Some((to, HandOverReason::Sick))
+        } else if is_full && self.misses_one() {
+            Some((to, HandOverReason::Full))
+        } else if unapplied >= (beat * MAX_DELAY_BEATS).max(best.lag * SLOW_FACTOR) {
+            Some((to, HandOverReason::Slow))
+        } else {
+            None
+        }
     }
 
     /// Whether this leader waits for entries whose bytes are arriving at a majority.
