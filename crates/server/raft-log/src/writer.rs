@@ -55,15 +55,20 @@ const LARGE_UNDER_LOAD: usize = 8 << 10;
 /// Bytes that a write batch needs beside the entries of a request. A batch that has to grow copies its entries again.
 const KEYS_AND_MARKS: usize = 512;
 
+/// The thread that writes the log.
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     requests: Requests,
     mark: DurableMark,
     chain: WriteChain,
     payloads: PayloadWriter,
+    /// The sequence number of the last write.
     number: u64,
+    /// The index of the last entry that was written.
     last: Option<u64>,
+    /// The commit position that was last written.
     committed: Option<LogId>,
+    /// The entries below this index are deleted.
     purged: u64,
     batch_bytes: usize,
     sync_delay: Option<fn() -> Duration>,
@@ -92,11 +97,10 @@ impl Writer {
         number: u64,
         config: &Config,
     ) -> Self {
-        let (last, purged) = {
-            let tail = shared.tail.read();
-            let purged = tail.purged().map_or(0, |p| p.index.saturating_add(1));
-            (tail.last().map(|last| last.index), purged)
-        };
+        let tail = shared.tail.read();
+        let last = tail.last().map(|last| last.index);
+        let purged = tail.purged().map_or(0, |purged| purged.index.saturating_add(1));
+        drop(tail);
         let committed = *shared.committed.lock();
         Self {
             shared,
@@ -147,13 +151,15 @@ impl Writer {
             group.push(next);
         }
         self.load.add(Instant::now(), size);
-        let purged = self.purged;
+        let purged_before = self.purged;
         let outcome = match self.shared.failure() {
             Some(error) => Err(error),
             None => self.write(&group),
         };
         for Request { work, done, .. } in group {
-            if let (LogWrite::Vote(vote), Ok(())) = (work, &outcome) {
+            if outcome.is_ok()
+                && let LogWrite::Vote(vote) = work
+            {
                 *self.shared.vote.write() = Some(vote);
             }
             match done {
@@ -167,7 +173,7 @@ impl Writer {
                 }
             }
         }
-        if self.purged > purged {
+        if self.purged > purged_before {
             self.shared.database.flush_behind_purge();
         }
         if self.quiet.wrote(Instant::now(), size) {
@@ -185,15 +191,21 @@ impl Writer {
     fn try_write(&mut self, group: &[Request]) -> Result<(), Error> {
         let bytes: usize = group.iter().map(|request| request.size().min(LARGE) + KEYS_AND_MARKS).sum();
         let mut batch = WriteBatch::with_capacity_bytes(bytes);
-        let (mut tally, purged) = (Tally::default(), self.purged);
+        let mut tally = Tally::default();
+        let purged_before = self.purged;
         for request in group {
             self.add(&mut batch, &request.work, &mut tally).map_err(|error| self.payload_failed(&error))?;
         }
         self.add_committed(&mut batch);
-        let unneeded = (self.purged > purged)
-            .then(|| self.payloads.forget_below(&self.shared.database, &mut batch, self.purged));
+        let mut unneeded_files = None;
+        if self.purged > purged_before {
+            unneeded_files = Some(self.payloads.forget_below(&self.shared.database, &mut batch, self.purged));
+        }
         self.sync(batch, u64::try_from(group.len()).unwrap_or(u64::MAX), &tally)?;
-        unneeded.iter().for_each(|numbers| self.payloads.release(&self.shared.database, numbers));
+        // A file may go only when the purge of its entries is on disk.
+        if let Some(numbers) = &unneeded_files {
+            self.payloads.release(&self.shared.database, numbers);
+        }
         Ok(())
     }
 
@@ -207,7 +219,8 @@ impl Writer {
     }
 
     fn add_entry(&mut self, batch: &mut WriteBatch, entry: &Entry) -> io::Result<()> {
-        let (database, index) = (&self.shared.database, entry.log_id.index);
+        let database = &self.shared.database;
+        let index = entry.log_id.index;
         self.scratch.clear();
         match &entry.payload {
             EntryPayload::Normal(large) if self.belongs_in_a_file(large.len()) => {
@@ -224,7 +237,8 @@ impl Writer {
     fn add(&mut self, batch: &mut WriteBatch, work: &LogWrite, tally: &mut Tally) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
         let database = &shared.database;
-        let (log, meta) = (database.family(LOG), database.family(META));
+        let log = database.family(LOG);
+        let meta = database.family(META);
         match work {
             LogWrite::Append { entries, request } => {
                 for entry in entries {
@@ -235,17 +249,14 @@ impl Writer {
                 tally.request = Some(*request);
             }
             LogWrite::Truncate(range) => {
-                let [from, to] = [range.start, range.end].map(|i| Key::Entry(i).bytes());
-                batch.delete_range_cf(log, from, to);
+                batch.delete_range_cf(log, Key::Entry(range.start).bytes(), Key::Entry(range.end).bytes());
                 self.last = range.start.checked_sub(1);
             }
             LogWrite::Purge(upto) => {
                 let end = upto.index.saturating_add(1);
-                let [from, to] = [self.purged, end].map(|i| Key::Entry(i).bytes());
-                batch.delete_range_cf(log, from, to);
+                batch.delete_range_cf(log, Key::Entry(self.purged).bytes(), Key::Entry(end).bytes());
                 let poisoned = |index| Key::Poisoned(Poisoned { index, position: 0 });
-                let [from, to] = [0, end].map(|i| poisoned(i).bytes());
-                batch.delete_range_cf(meta, from, to);
+                batch.delete_range_cf(meta, poisoned(0).bytes(), poisoned(end).bytes());
                 self.scratch.clear();
                 encode_log_id(upto, &mut self.scratch);
                 batch.put_cf(meta, Key::Purged.bytes(), &self.scratch);
@@ -321,7 +332,7 @@ impl Writer {
         self.payloads.delete_spares();
         let pending = *self.shared.committed.lock() != self.committed;
         if pending && self.shared.failure().is_none() {
-            // An error can be ignored here, because `write` has already recorded and logged it.
+            // An error can be ignored here, because `write_or_fail` has already recorded and logged it.
             self.write(&[]).ok();
         }
         if self.shared.failure().is_none() {

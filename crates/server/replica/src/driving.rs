@@ -1,5 +1,8 @@
-//! The loop that drives the `Member` state machine: it feeds in the time, commands and Raft's events, and performs the I/O that the member
-//! requests.
+//! The main loop of a node's replica. `Member` is a pure state machine that decides what the node does: it numbers commands, makes log
+//! entries as the leader, and asks for checkpoints. This loop feeds it the time, commands and Raft's events, and performs the I/O that it
+//! asks for.
+//!
+//! I/O that takes a while waits in `Work`, and its result comes back to the member as an input.
 
 pub(crate) mod backlog;
 mod calls;
@@ -14,10 +17,11 @@ use std::sync::atomic::Ordering;
 use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use openraft::errors::Fatal;
 use openraft::raft::responder::ProgressResponder;
 use parking_lot::Mutex;
-use quartet_broker::Boot;
-use quartet_raft_log::Batch;
+use quartet_broker::{Boot, NodeId};
+use quartet_raft_log::{Batch, TypeConfig};
 use quartet_replica_core::own_disk::Evidence;
 use quartet_replica_core::processes::Trust;
 use quartet_replica_core::{
@@ -74,7 +78,9 @@ impl Driver {
             },
         }
         // Report the log's error rather than Raft's, which does not tell the operator what to do.
-        if let Some(error) = log.failed().borrow().clone().filter(|_| !shutdown.stopping.is_cancelled()) {
+        if !shutdown.stopping.is_cancelled()
+            && let Some(error) = log.failed().borrow().clone()
+        {
             shutdown.fail(Error::Log(error));
         }
         view.set_serving(Serving::Stopping);
@@ -83,9 +89,11 @@ impl Driver {
 
     async fn drive(&self) -> Result<(), Error> {
         let Formed { member, raft, contact, .. } = &*self.formed;
-        let (mut work, mut outputs, mut role) =
-            (Work::default(), Vec::new(), RoleWatch::new(raft.server_metrics()));
-        let (mut leader_log, mut return_log) = (LeaderLog::default(), ReturnLog::default());
+        let mut work = Work::default();
+        let mut outputs = Vec::new();
+        let mut role = RoleWatch::new(raft.server_metrics());
+        let mut leader_log = LeaderLog::default();
+        let mut return_log = ReturnLog::default();
         let mut alarm = pin!(tokio::time::sleep_until(tick::instant(tick::now())));
         self.follow_leadership();
         loop {
@@ -111,9 +119,14 @@ impl Driver {
             if alarm.deadline() != tick::instant(rest.until) {
                 alarm.as_mut().reset(tick::instant(rest.until));
             }
-            let (requests, call) = work.stream.as_mut().map(|(requests, call)| (&*requests, call)).unzip();
-            let has_room =
-                OptionFuture::from(requests.filter(|_| rest.has_unsent).map(mpsc::Sender::reserve));
+            let mut call = None;
+            let mut has_room = None;
+            if let Some((requests, running_call)) = &mut work.stream {
+                call = Some(running_call);
+                if rest.has_unsent {
+                    has_room = Some(requests.reserve());
+                }
+            }
             let is_due = rest.until <= tick::now();
             tokio::select! {
                 Some(answer) = work.answers.next() => member.feed(answer?),
@@ -123,7 +136,7 @@ impl Driver {
                     member.feed(Input::StreamBroke);
                 }
                 Some(()) = role.changed() => self.follow_leadership(),
-                Some(Ok(_)) = has_room => {}
+                Some(Ok(_)) = OptionFuture::from(has_room) => {}
                 () = member.inlet.wake.notified() => {}
                 // If work is already due, just yield: the timer would wait for the next millisecond.
                 () = tokio::task::yield_now(), if is_due => {}
@@ -132,26 +145,30 @@ impl Driver {
         }
     }
 
+    /// Tells the member if the leader or the term has changed.
     fn follow_leadership(&self) {
         let Formed { member, raft, leadership, .. } = &*self.formed;
         let now = Leadership::of(raft);
         if *leadership.borrow() != now {
-            let leader = now.leader.as_ref().map(|(node, _)| *node);
-            let leader = leader.filter(|leader| now.own == (*leader == self.formed.node()));
+            let leader = match now.leader {
+                // This node counts as the leader only while it has that role.
+                Some((node, _)) if now.own == (node == self.formed.node()) => Some(node),
+                _ => None,
+            };
             member.feed(Input::Leader { term: now.term, leader, wall: tick::wall_clock() });
             leadership.send_replace(now);
         }
     }
 
+    /// Performs one output of the member, or begins it and adds it to `work`.
     #[deny(clippy::wildcard_enum_match_arm)]
     async fn perform<'a>(&'a self, output: Output, work: &mut Work<'a>) -> Result<(), Error> {
         let formed = &*self.formed;
-        let stopped = |fatal: openraft::errors::Fatal<_>| Error::Raft { why: fatal.to_string() };
         match output {
             Output::Append { term, batch, commands } => {
                 formed.member.drained.notify_waiters();
                 let (responder, complete) = ProgressResponder::complete_only();
-                formed.raft.client_write_ff(Batch(batch), Some(responder)).await.map_err(stopped)?;
+                formed.raft.client_write_ff(Batch(batch), Some(responder)).await.map_err(raft_error)?;
                 formed.counters.entries_proposed.one();
                 formed.counters.commands_batched.add(u64::from(commands));
                 let done = complete.map(move |outcome| {
@@ -172,50 +189,24 @@ impl Driver {
                 }
             }
             Output::NextBoot => work.answers.push(self.next_boot().boxed()),
-            Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(stopped)?,
-            Output::HandOver(to, reason) => {
-                let why = match reason {
-                    HandOverReason::Stuck => {
-                        "most nodes answer, but their requests or its entries do not arrive in time; check its disk, the network and its MTU"
-                    }
-                    HandOverReason::Unreachable => {
-                        "most nodes cannot call this one; check the firewall and the network"
-                    }
-                    HandOverReason::Slow => "this node is far slower; check its disk and processor",
-                    HandOverReason::Outranked => "this node is a witness, or not in the preferred site",
-                    HandOverReason::Sick => "this node has left service",
-                    HandOverReason::Full => "this node is short of disk, and does not reach a voter",
-                };
-                tracing::warn!("handing the leadership to {}: {why}", formed.view.name_of(to));
-                if reason != HandOverReason::Stuck {
-                    formed.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
-                }
-                if reason != HandOverReason::Outranked {
-                    let successor = (reason == HandOverReason::Stuck).then_some(to);
-                    let task = tokio::spawn(calls::give_way(Arc::clone(&self.formed), successor));
-                    work.giving_way = Some(AbortOnDropHandle::new(task));
-                }
-            }
+            Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(raft_error)?,
+            Output::HandOver(to, reason) => self.hand_over_leadership(to, reason, work).await?,
             Output::CompareLines { bytes, within } => {
                 let compared = reach::reaches_majority_within(formed, bytes, within);
                 work.answers.push(compared.map(|are_faster| Ok(Input::LinesCompared { are_faster })).boxed());
             }
-            Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(stopped)?,
+            Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(raft_error)?,
             Output::ReadBacklog(read) => {
-                work.answers
-                    .push(backlog::read(formed, read).map(|read| read.map(Input::BacklogRead)).boxed());
+                let items = backlog::read(formed, read);
+                work.answers.push(async move { Ok(Input::BacklogRead(items.await?)) }.boxed());
             }
             Output::Upgrade => {
-                work.answers.push(
-                    upgrade::when_due(formed).map(|is_done| Ok(Input::UpgradeTried { is_done })).boxed(),
-                );
+                let attempt = upgrade::when_due(formed);
+                work.answers.push(attempt.map(|is_done| Ok(Input::UpgradeTried { is_done })).boxed());
             }
             Output::AskPeer(ticket, owner) => {
-                work.answers.push(
-                    calls::finish(formed, owner)
-                        .map(move |answer| Ok(Input::PeerAnswered(ticket, answer)))
-                        .boxed(),
-                );
+                let call = calls::finish(formed, owner);
+                work.answers.push(call.map(move |answer| Ok(Input::PeerAnswered(ticket, answer))).boxed());
             }
             Output::ReadToEnd(ticket, serial) => {
                 let read = tokio::time::timeout(
@@ -256,6 +247,37 @@ impl Driver {
         Ok(())
     }
 
+    async fn hand_over_leadership(
+        &self,
+        to: NodeId,
+        reason: HandOverReason,
+        work: &mut Work<'_>,
+    ) -> Result<(), Error> {
+        let why = match reason {
+            HandOverReason::Stuck => {
+                "most nodes answer, but their requests or its entries do not arrive in time; check its disk, the network and its MTU"
+            }
+            HandOverReason::Unreachable => {
+                "most nodes cannot call this one; check the firewall and the network"
+            }
+            HandOverReason::Slow => "this node is far slower; check its disk and processor",
+            HandOverReason::Outranked => "this node is a witness, or not in the preferred site",
+            HandOverReason::Sick => "this node has left service",
+            HandOverReason::Full => "this node is short of disk, and does not reach a voter",
+        };
+        tracing::warn!("handing the leadership to {}: {why}", self.formed.view.name_of(to));
+        if reason != HandOverReason::Stuck {
+            self.formed.raft.trigger().transfer_leader(to.0).await.map_err(raft_error)?;
+        }
+        if reason != HandOverReason::Outranked {
+            let successor = if reason == HandOverReason::Stuck { Some(to) } else { None };
+            let task = tokio::spawn(calls::give_way(Arc::clone(&self.formed), successor));
+            work.giving_way = Some(AbortOnDropHandle::new(task));
+        }
+        Ok(())
+    }
+
+    /// Stores a new boot number, under which this node joins again after the cluster has declared it down.
     async fn next_boot(&self) -> Result<Input<'static>, Error> {
         let next = Boot(self.formed.log.next_boot().await?);
         tracing::warn!(
@@ -266,6 +288,10 @@ impl Driver {
         self.formed.peers.peer_check.set_boot(next);
         Ok(Input::BootStored(next))
     }
+}
+
+fn raft_error(fatal: Fatal<TypeConfig>) -> Error {
+    Error::Raft { why: fatal.to_string() }
 }
 
 /// Tells the check of peers that this node is registered, and how far it can trust its log.

@@ -87,13 +87,16 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<SitesTally, String> {
 }
 
 fn require(holds: bool, fault: &str) -> Checked {
-    holds.then_some(()).ok_or_else(|| fault.to_owned())
+    if holds { Ok(()) } else { Err(fault.to_owned()) }
 }
 
 impl World {
     fn new(seed: u64, planted: Option<Mutant>) -> Self {
-        let (mut random, mutants) =
-            (Random::new(seed), planted.into_iter().fold(Mutants::default(), Mutants::with));
+        let mut random = Random::new(seed);
+        let mutants = match planted {
+            Some(mutant) => Mutants::default().with(mutant),
+            None => Mutants::default(),
+        };
         let layout = LAYOUTS[random.below(LAYOUTS.len())];
         let place = |site: &str| Placement {
             site: site.to_owned(),
@@ -103,19 +106,17 @@ impl World {
         };
         let machines =
             Vec::from_iter(layout.iter().enumerate().map(|(at, site)| Machine::new(at, place(site))));
-        let (clusters, trace) = (vec![Cluster::first(&machines, mutants)], vec![format!("{layout:?}")]);
-        let (acknowledged, saved, gaps, weakened) = Default::default();
         Self {
             random,
             mutants,
             now: 1_000_000,
+            clusters: vec![Cluster::first(&machines, mutants)],
             machines,
-            clusters,
-            acknowledged,
-            saved,
-            gaps,
-            weakened,
-            trace,
+            acknowledged: Vec::new(),
+            saved: BTreeMap::new(),
+            gaps: Vec::new(),
+            weakened: BTreeSet::new(),
+            trace: vec![format!("{layout:?}")],
         }
     }
 
@@ -136,14 +137,20 @@ impl World {
         );
         match self.random.below(100) {
             0..2 => self.crash(at),
-            2 => site.into_iter().for_each(|at| self.crash(at)),
+            2 => {
+                for at in site {
+                    self.crash(at);
+                }
+            }
             3..9 => self.start(at),
             9..11 => {
                 let side = self.random.below(3);
-                site.into_iter().for_each(|at| self.move_to(at, side));
+                for at in site {
+                    self.move_to(at, side);
+                }
             }
             11 => self.move_to(at, 1),
-            12 => self.all().for_each(|at| self.move_to(at, 0)),
+            12 => self.end_partitions(),
             13..17 => self.make_mistake(at)?,
             17 => _ = self.follow_advice(at)?,
             18..26 => self.publish(at)?,
@@ -155,8 +162,15 @@ impl World {
     }
 
     fn move_to(&mut self, at: usize, side: usize) {
-        if std::mem::replace(&mut self.machines[at].side, side) != side {
+        if self.machines[at].side != side {
+            self.machines[at].side = side;
             self.say(at, format!("is on side {side} of the network"));
+        }
+    }
+
+    fn end_partitions(&mut self) {
+        for at in self.all() {
+            self.move_to(at, 0);
         }
     }
 
@@ -166,11 +180,17 @@ impl World {
         for _ in 0..ROUNDS {
             let before = self.trace.len();
             self.now += 2500;
-            self.all().for_each(|at| self.start(at));
-            self.all().for_each(|at| self.replicate(at));
+            for at in self.all() {
+                self.start(at);
+            }
+            for at in self.all() {
+                self.replicate(at);
+            }
             for at in self.all() {
                 self.ask_others(at);
-                (0..2 * self.machines.len()).try_for_each(|_| self.work(at))?;
+                for _ in 0..2 * self.machines.len() {
+                    self.work(at)?;
+                }
             }
             quiet = if self.trace.len() == before { quiet + 1 } else { 0 };
             if quiet > 3 {
@@ -182,7 +202,7 @@ impl World {
 
     /// Ends all faults, and checks that following the status advice leads to one healthy cluster without silent message loss.
     fn heal(&mut self) -> Checked {
-        self.all().for_each(|at| self.move_to(at, 0));
+        self.end_partitions();
         self.trace.push("all is healed".to_owned());
         self.settle()?;
         let serving = BTreeSet::from_iter(

@@ -62,17 +62,18 @@ impl StateMachine {
     /// wait meanwhile, because their nodes' proposal windows fill. Raft and the `Member` are not notified, so the regular checkpoints,
     /// which purge the log, stay due.
     async fn write_backlogs(&mut self) -> Result<(), Error> {
-        let most = 2 * self.checkpoints.memory.unwritten_backlog;
+        let max_bytes = 2 * self.checkpoints.memory.unwritten_backlog;
         let is_full = move |applier: &StateLock| {
             let applier = applier.lock();
-            applier.messages.backlog.bytes(&applier.broker) > most
-                || applier.messages.bytes() > applier.message_memory.saturating_add(most)
+            applier.messages.backlog.bytes(&applier.broker) > max_bytes
+                || applier.messages.bytes() > applier.message_memory.saturating_add(max_bytes)
         };
         if !is_full(&self.applier) {
             return Ok(());
         }
-        let (checkpoints, applier, shutdown) =
-            (Arc::clone(&self.checkpoints), Arc::clone(&self.applier), self.shutdown.clone());
+        let checkpoints = Arc::clone(&self.checkpoints);
+        let applier = Arc::clone(&self.applier);
+        let shutdown = self.shutdown.clone();
         self.performer.counters.backlog_waits.one();
         let write = move || {
             checkpoints.wait_for_write();
@@ -85,6 +86,7 @@ impl StateMachine {
         blocking(write).await?
     }
 
+    /// Applies one entry. If a command panics, the state is rebuilt, and the entry is applied again without that command.
     async fn apply_one(&mut self, entry: &Entry) -> Result<(), Error> {
         self.write_backlogs().await?;
         let subscriptions = self.performer.view.subscriptions();
@@ -109,7 +111,8 @@ impl StateMachine {
     /// Applies one entry and performs its effects. The inner result is the failure that the `Member` detected afterwards, if any, or `Err`
     /// with the command that panicked.
     fn try_apply(&mut self, entry: &Entry) -> Result<Result<Option<Failure>, Poisoned>, Error> {
-        let (own, begun) = (self.member.read(Member::origin), Instant::now());
+        let own = self.member.read(Member::origin);
+        let begun = Instant::now();
         let mut applier = self.applier.lock();
         let outcome = match applier.apply(entry, Some(own))? {
             Ok(outcome) => outcome,
@@ -120,13 +123,16 @@ impl StateMachine {
             self.log.use_payload_files();
         }
         drop(applier);
-        let (took, counters) = (begun.elapsed(), &self.performer.counters);
+        let took = begun.elapsed();
+        let counters = &self.performer.counters;
         counters.apply_times.add(took);
         counters.apply_longest_microseconds.raise(took.as_micros().try_into().unwrap_or(u64::MAX));
-        let (has_own_gap, publishers) = (outcome.has_local_gap, outcome.publishers);
+        let has_local_gap = outcome.has_local_gap;
+        let publishers = outcome.publishers;
         self.performer.perform(entry.log_id.index, outcome);
         let applier = &mut *self.applier.lock();
-        let lasting = applier.messages.long_lived_bytes(applier.broker.time(), applier.broker.next_message());
+        let long_lived_bytes =
+            applier.messages.long_lived_bytes(applier.broker.time(), applier.broker.next_message());
         Ok(Ok(self.member.tell(Input::Applied(AppliedEntry {
             broker: &applier.broker,
             voters: &|| applier.voters(),
@@ -134,8 +140,8 @@ impl StateMachine {
             publishers,
             took,
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
-            has_local_gap: has_own_gap,
-            backlog_bytes: applier.messages.backlog.bytes(&applier.broker) + lasting,
+            has_local_gap,
+            backlog_bytes: applier.messages.backlog.bytes(&applier.broker) + long_lived_bytes,
             grown_backlogs: applier.messages.backlog.grown(),
             released_messages: applier.messages.to_delete(),
         }))))
@@ -150,13 +156,13 @@ impl StateMachine {
         };
         spawn_blocking(move || drop(before));
     }
+}
 
-    /// Makes the replica fail, and returns the error that stops Raft.
-    fn give_up(&self, error: Error) -> io::Error {
-        let told = io::Error::other(error.to_string());
-        self.shutdown.fail(error);
-        told
-    }
+/// Makes the replica fail, and returns the error that stops Raft.
+fn fail_replica(shutdown: &Shutdown, error: Error) -> io::Error {
+    let for_raft = io::Error::other(error.to_string());
+    shutdown.fail(error);
+    for_raft
 }
 
 /// The approximate size of an entry in the log.
@@ -188,7 +194,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let entry = self.entry_reader.entry(entry).await?;
             let begun = Instant::now();
             if let Err(error) = self.apply_one(&entry).await {
-                return Err(self.give_up(error));
+                return Err(fail_replica(&self.shutdown, error));
             }
             if let Some(responder) = responder {
                 responder.send(());
@@ -200,10 +206,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> CheckpointBuilder {
-        let (checkpoints, applier) = (Arc::clone(&self.checkpoints), Arc::clone(&self.applier));
         CheckpointBuilder {
-            checkpoints,
-            applier,
+            checkpoints: Arc::clone(&self.checkpoints),
+            applier: Arc::clone(&self.applier),
             member: Arc::clone(&self.member),
             shutdown: self.shutdown.clone(),
         }
@@ -211,7 +216,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &Meta, snapshot: CheckpointData) -> Result<(), io::Error> {
         let CheckpointData::Received(snapshot) = snapshot else {
-            return Err(self.give_up(Error::Raft { why: "raft installs its own snapshot".to_owned() }));
+            return Err(fail_replica(
+                &self.shutdown,
+                Error::Raft { why: "raft installs its own snapshot".to_owned() },
+            ));
         };
         let checkpoints = Arc::clone(&self.checkpoints);
         let wanted = meta.clone();
@@ -221,7 +229,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let adopted = spawn_blocking(move || checkpoints.adopt(&wanted, &snapshot)).await;
         let applier = match adopted.map_err(io::Error::other)? {
             Ok(applier) => applier,
-            Err(error) => return Err(self.give_up(error)),
+            Err(error) => return Err(fail_replica(&self.shutdown, error)),
         };
         let index = applier.last_applied.map_or(0, |last| last.index);
         long_work::run(true, || self.performer.view.replace(&applier));
@@ -264,12 +272,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
         };
         match spawn_blocking(write).await.map_err(io::Error::other)? {
             Ok((meta, snapshot)) => Ok(Snapshot { meta, snapshot }),
-            Err(error) => {
-                let error: Error = error;
-                let told = io::Error::other(error.to_string());
-                self.shutdown.fail(error);
-                Err(told)
-            }
+            Err(error) => Err(fail_replica(&self.shutdown, error)),
         }
     }
 }

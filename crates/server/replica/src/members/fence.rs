@@ -5,6 +5,7 @@
 //!   the node starts, or meets another cluster ─► Hello to each member and seed ─► a verdict for each answer
 //!        ─► if it is replaced, the other members are told ─► it follows (follow.rs), or fails and notes that (disk/fenced.rs)
 //! ```
+//!
 //! Only answers from the address of a member or a seed are considered. So a disk copy that is recovered elsewhere cannot stop any node.
 
 use std::sync::Arc;
@@ -47,16 +48,18 @@ pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
         while !formed.shutdown.has_failed() {
             let members = Vec::from_iter(formed.other_members().await.into_iter().map(|(_, member)| member));
             let seeds = other_seeds(&formed, &members);
-            let (has_waited, has_seeds) =
-                (first_met.is_some_and(|at: Instant| at.elapsed() >= ELECTION_WAIT), !seeds.is_empty());
+            let has_waited = first_met.is_some_and(|at: Instant| at.elapsed() >= ELECTION_WAIT);
+            let has_seeds = !seeds.is_empty();
             let has_met = ask_all(&formed, &gates, [members, seeds].concat(), has_waited).await;
-            first_met = has_met.then(|| first_met.unwrap_or_else(Instant::now));
+            first_met = if has_met { Some(first_met.unwrap_or_else(Instant::now)) } else { None };
             sleep(PAUSE).await;
             if !has_met && !formed.is_replaced() {
+                let may_be_replaced = lineage(&formed).standing.decision != ForkDecision::Stays;
+                let replaced = formed.view.wait_for(|| if formed.is_replaced() { Some(()) } else { None });
                 tokio::select! {
-                () = formed.peers.strangers.met.notified() => {}
-                () = sleep(SEEDS_AGAIN), if has_seeds => {}
-                () = formed.view.wait_for(|| formed.is_replaced().then_some(())), if lineage(&formed).standing.decision != ForkDecision::Stays => {}
+                    () = formed.peers.strangers.met.notified() => {}
+                    () = sleep(SEEDS_AGAIN), if has_seeds => {}
+                    () = replaced, if may_be_replaced => {}
                 }
             }
         }
@@ -78,8 +81,8 @@ pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
 
 /// Handles another member's notice that this cluster has been replaced.
 pub(crate) fn heard(formed: &Formed, fence: Fence) {
-    let [own, other] =
-        [lineage(formed), fence.by.clone()].map(|lineage| Greeting { lineage, ..Greeting::default() });
+    let own = Greeting { lineage: lineage(formed), ..Greeting::default() };
+    let other = Greeting { lineage: fence.by.clone(), ..Greeting::default() };
     match meet(&own, &other, meeting(formed, false)) {
         Verdict::Fence => formed.shutdown.fail(Error::Fenced(fence.into())),
         Verdict::Follow => {
@@ -100,7 +103,8 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
             .filter(|hello| hello.name == node.name)?;
         Some((node, wire::greeting(&hello)?, hello))
     }));
-    let (mut has_met, mut opens) = (false, true);
+    let mut has_met = false;
+    let mut may_serve = true;
     let mut unrelated = Vec::new();
     while let Some(answer) = answers.next().await {
         let Some((node, other, hello)) = answer else { continue };
@@ -110,7 +114,8 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
             continue;
         }
         let verdict = meet(&own, &other, meeting(formed, has_waited));
-        (has_met, opens) = (true, opens && verdict == Verdict::Continue);
+        has_met = true;
+        may_serve &= verdict == Verdict::Continue;
         gates.has_met_relative.store(true, Ordering::Release);
         let cut = rejoin::lost_parts(&own.lineage, &other.lineage, Mutants::default())
             .pop()
@@ -146,7 +151,7 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
     if !restored::settle(formed, gates, &unrelated).await {
         return true;
     }
-    gates.has_asked_members.fetch_or(opens, Ordering::AcqRel);
+    gates.has_asked_members.fetch_or(may_serve, Ordering::AcqRel);
     has_met
 }
 

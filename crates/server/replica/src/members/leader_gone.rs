@@ -79,7 +79,9 @@ pub(crate) async fn run(formed: Arc<Formed>) {
             }
             let ends = suspect.look(&formed).await;
             // The last messages of the leader may still be in transit. The most complete log is known once the logs do not grow any more.
-            if let Some(ends) = ends.as_ref().filter(|ends| before.as_ref() == Some(*ends)) {
+            if let Some(ends) = &ends
+                && before.as_ref() == Some(ends)
+            {
                 if stands(formed.node().0, ends) {
                     suspect.replace(&formed).await;
                 }
@@ -111,8 +113,10 @@ fn suspect(formed: &Formed) -> Option<SuspectedLeader> {
     let metrics = metrics.borrow_watched();
     let leader = metrics.current_leader.filter(|leader| *leader != formed.node().0)?;
     let membership = &metrics.membership_config;
-    let own = membership.voter_ids().any(|voter| voter == formed.node().0);
-    let member = membership.membership().get_node(&leader).filter(|_| own)?;
+    if !membership.voter_ids().any(|voter| voter == formed.node().0) {
+        return None;
+    }
+    let member = membership.membership().get_node(&leader)?;
     let address = formed.peers.address_of(NodeId(leader), member);
     let membership = Arc::clone(membership);
     Some(SuspectedLeader { vote: metrics.vote, leader: NodeId(leader), address, membership })
@@ -145,7 +149,7 @@ impl SuspectedLeader {
         let answers = join_all(others.map(|voter| self.ask(formed, voter))).await;
         let mut ends: BTreeMap<_, _> = answers.into_iter().flatten().collect();
         ends.insert(node, last_log_id(formed));
-        is_quorum(&self.membership, &ends).then_some(ends)
+        if is_quorum(&self.membership, &ends) { Some(ends) } else { None }
     }
 
     /// Asks `voter`. Returns its id and log position if the leader is gone for it too.
@@ -153,8 +157,9 @@ impl SuspectedLeader {
         let member = self.membership.membership().get_node(&voter)?;
         let ask = async {
             let mut client = formed.peers.channels(NodeId(voter), member)?.control.clone();
-            let (term, leader) = (self.vote.leader_id.term, self.leader.0);
-            let request = formed.peers.request(proto::LeaderGoneRequest { term, leader });
+            let request = formed
+                .peers
+                .request(proto::LeaderGoneRequest { term: self.vote.leader_id.term, leader: self.leader.0 });
             let answer = formed.peers.answer(NodeId(voter), client.leader_gone(request).await)?;
             Ok::<_, Status>((answer.gone, wire::log_id(&answer.last)?))
         };

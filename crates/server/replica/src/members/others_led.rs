@@ -4,7 +4,6 @@
 //! Both sides of such a call also say which entry they know to be committed. So an election is held only among nodes that know what the
 //! others know, even if a disk has forgotten it (`replica-core/own_disk.rs`).
 
-use std::mem::replace;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -49,7 +48,10 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 }
 
 async fn keep_asking(formed: &Formed) -> Result<(), Error> {
-    let (judge, mut noted, mut said) = (&formed.peers.disk_judge, EntryId::default(), EntryId::default());
+    let judge = &formed.peers.disk_judge;
+    // The highest missing entry that is noted on the disk, and the highest that was logged.
+    let mut noted = EntryId::default();
+    let mut logged = EntryId::default();
     let mut are_others_led = ask_all(formed, FIRST_ANSWER).await;
     // A member that has refused this node has made it fail. Such a node must not get in at the others.
     if formed.shutdown.has_failed() {
@@ -61,9 +63,11 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
     judge.learn(Evidence::MembersAsked);
     let mut rounds = 0_u32;
     loop {
-        let (committed, log) = (judge.committed(), formed.log.clone().get_log_state().await);
+        let committed = judge.committed();
+        let log = formed.log.clone().get_log_state().await;
         let is_lacking = log.is_ok_and(|log| entry_id(log.last_log_id) < committed);
-        if is_lacking && replace(&mut noted, committed) < committed {
+        if is_lacking && noted < committed {
+            noted = committed;
             stale::note_committed(&formed.log, committed).await?;
         }
         let is_standby = formed.view.roster.read().stands_by(formed.node()) == Some(true);
@@ -74,7 +78,8 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
         };
         let waits = rounds > ELECTION_ROUNDS;
         formed.contact.waits_for_entries.store(waits, Ordering::Relaxed);
-        if waits && replace(&mut said, committed) < committed {
+        if waits && logged < committed {
+            logged = committed;
             tracing::warn!(entry = committed.index, "{}: {}", formed.config.name, ENTRIES_MISSING.join("; "));
         }
         tick(LIVENESS).await;
@@ -99,6 +104,7 @@ pub(crate) async fn is_any_led(formed: &Formed) -> bool {
     ask_all(formed, LIVENESS / 2).await
 }
 
+/// Asks all other members whether they hear a leader, and learns what they know to be committed. Returns true if one hears a leader.
 async fn ask_all(formed: &Formed, patience: Duration) -> bool {
     let request = &proto::IsLedRequest { commits: committed::known(formed), ..Default::default() };
     let members = formed.other_members().await;

@@ -1,4 +1,5 @@
-//! Lets a caller in. A process that this node has not met is called back first (`replica-core/processes.rs`).
+//! Decides whether a peer's call is served. A process that this node has not met is called back first, to tell a restarted member from a
+//! copy of its disk (`replica-core/processes.rs`).
 
 use std::sync::Arc;
 

@@ -6,6 +6,7 @@
 //! ```text
 //!   entry with a SUBACK ─► wanted ─► one call to each peer ─► answers ─► known ─► the connection writes the SUBACK
 //! ```
+//!
 //! One question covers all subscriptions of an entry, and the next one does not wait for its answer. `peer_progress.rs` decides how long a
 //! peer is waited for.
 
@@ -62,7 +63,8 @@ pub(crate) async fn run(sync: RouteSync, stopping: CancellationToken) {
 
 async fn keep_asking(sync: &Arc<RouteSync>) {
     let KnownRoutes { wanted, known } = &sync.view.known_routes;
-    let (mut wanted, mut asked) = (wanted.subscribe(), LogIndex(0));
+    let mut wanted = wanted.subscribe();
+    let mut asked = LogIndex(0);
     let (answer, mut answers) = mpsc::channel::<Answer>(ANSWERS);
     let mut peers = BTreeMap::<Origin, Peer>::new();
     if *wanted.borrow() > asked {
@@ -71,12 +73,13 @@ async fn keep_asking(sync: &Arc<RouteSync>) {
     loop {
         let now = Instant::now();
         let awaited = peers.values().filter_map(|peer| peer.progress.awaited(now));
-        let (first_unknown, deadline) = (
-            awaited.clone().map(|question| question.entry).min(),
-            awaited.map(|question| question.until).min(),
-        );
+        let first_unknown = awaited.clone().map(|question| question.entry).min();
+        let deadline = awaited.map(|question| question.until).min();
         let reached = first_unknown.map_or(asked, |entry| LogIndex(entry.0.saturating_sub(1)));
-        known.send_if_modified(|known| std::mem::replace(known, reached.max(*known)) < reached);
+        // This task is the only writer.
+        if *known.borrow() < reached {
+            known.send_replace(reached);
+        }
         tokio::select! {
             Ok(()) = wanted.changed() => {
                 asked = *wanted.borrow_and_update();

@@ -113,9 +113,10 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
         name: config.name.clone(),
         peer_address: config.peer_address.clone(),
         client_address: config.client_address.clone(),
-        placement: match Capability::Sites.is_in(applier.broker.cluster_version()) {
-            true => Placement { is_standby: false, ..config.placement.clone() },
-            false => Placement::default(),
+        placement: if Capability::Sites.is_in(applier.broker.cluster_version()) {
+            Placement { is_standby: false, ..config.placement.clone() }
+        } else {
+            Placement::default()
         },
         ..MemberRecord::default()
     };

@@ -84,7 +84,8 @@ impl<T> Inbox<T> {
     /// what a broken call has left behind. Its sender has counted that as dropped.
     pub(super) fn is_in_order(&mut self, node: NodeId, incarnation: u64, last: u64) -> bool {
         let newest = self.newest.entry(node).or_default();
-        let is_in_order = newest.0 != incarnation || newest.1 <= last;
+        let (newest_incarnation, newest_message) = *newest;
+        let is_in_order = newest_incarnation != incarnation || newest_message <= last;
         if is_in_order {
             *newest = (incarnation, last);
         }

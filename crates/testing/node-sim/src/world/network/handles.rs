@@ -51,7 +51,7 @@ pub(in crate::world) async fn connect(address: SocketAddr) -> io::Result<Box<dyn
         }
     });
     poll_fn(|context| handle.poll_writable(context)).await;
-    if handle.with(TcpSocket::is_connected) {
+    if handle.with(|socket| socket.is_connected()) {
         Ok(Box::new(handle))
     } else {
         Err(ErrorKind::ConnectionRefused.into())

@@ -115,6 +115,10 @@ impl TcpSocket {
         new
     }
 
+    fn tcp_state(&self) -> &Socket<'static> {
+        self.set.get(self.handle)
+    }
+
     fn tcp(&mut self) -> &mut Socket<'static> {
         self.set.get_mut(self.handle)
     }
@@ -145,8 +149,8 @@ impl TcpSocket {
         is_new
     }
 
-    pub(super) fn is_over(&mut self) -> bool {
-        self.owner != Owner::Process && self.tcp().remote_endpoint().is_none()
+    pub(super) fn is_over(&self) -> bool {
+        self.owner != Owner::Process && self.tcp_state().remote_endpoint().is_none()
     }
 
     pub(super) fn wake_tasks(&mut self) {
@@ -164,8 +168,8 @@ impl TcpSocket {
     }
 
     /// As in Linux, a third of the buffer must be free.
-    fn is_writable(&mut self) -> bool {
-        let tcp = self.tcp();
+    fn is_writable(&self) -> bool {
+        let tcp = self.tcp_state();
         tcp.state() != State::SynSent && (!tcp.may_send() || tcp.send_queue() < BUFFER * 2 / 3)
     }
 
@@ -185,8 +189,8 @@ impl TcpSocket {
         Poll::Pending
     }
 
-    pub(super) fn is_connected(&mut self) -> bool {
-        self.tcp().may_send()
+    pub(super) fn is_connected(&self) -> bool {
+        self.tcp_state().may_send()
     }
 
     /// The number of bytes that can be read: 0 after the peer's orderly close.
