@@ -243,7 +243,7 @@ pub struct PurgeJobs {
     pub body: JobChoice,
 }
 
-/// What was repeated or deleted
+/// How many jobs a request has retried or deleted
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedJobs {
     pub jobs: u64,

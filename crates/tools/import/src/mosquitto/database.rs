@@ -67,9 +67,9 @@ pub(super) enum Step {
     Queued,
     /// The message may have been sent.
     Sent,
-    /// A QoS 2 message from the client that awaits PUBREL. Mosquitto only routes it when the PUBREL arrives.
+    /// A QoS 2 message to the client, which has sent PUBREC for it.
     Received,
-    /// From the client. Mosquitto routes it at PUBREL.
+    /// A QoS 2 message from the client that awaits PUBREL. Mosquitto routes it only when that arrives.
     Unreleased,
 }
 
