@@ -5,8 +5,12 @@
 //!            ▲                                                                                       │ any failure
 //!            └────────────────────────────── wait, longer each time ◄────────────────────────────────┘
 //! ```
+//!
 //! An attempt begins from the replicated state and the target's position. So a failure, a time-out and the death of the node are all
 //! handled in the same way.
+//!
+//! `runner.rs` has this loop. Each kind of target has a module: `postgres`, `kafka`, `http`, `mqtt`, and `local` for this cluster's own
+//! topics.
 
 mod batches;
 pub mod error;

@@ -1,4 +1,4 @@
-//! Finds out whether messages or their target are at fault.
+//! Finds out who is at fault when a link's target rejects messages: single messages, which then become dead letters, or the target itself.
 //!
 //! A message that is rejected alone is only a *suspect*. It is at fault if a later message succeeds, and it then fails again. While all
 //! messages fail, they wait, and the link searches for one that succeeds. It does so in *rounds*, with a pause between them:
@@ -6,6 +6,7 @@
 //! ```text
 //!   the first suspect ──► a few other suspects, in turn ──► messages that were never tried
 //! ```
+//!
 //! Each round goes on where the last one has ended. So a good message is reached after a fixed number of tries for each bad one, and a
 //! broken target is not flooded. The state is a few positions, however many messages fail.
 //!
@@ -52,7 +53,7 @@ pub(crate) struct Search {
     rounds: u32,
     /// Whether the search has come to the end of the link's window since a message last succeeded.
     pub(crate) has_run_out: bool,
-    /// Whether `guess` has blamed a message since one last succeeded.
+    /// Whether `blame_only_suspect` has blamed a message since one last succeeded.
     has_guessed: bool,
     pub(crate) mutants: Mutants,
 }
@@ -90,7 +91,8 @@ impl Search {
 
     /// Counts a try that has left a suspect, and moves on to the next part of the round.
     pub(crate) fn step(&mut self) {
-        let (share, SearchMark { tried, again, .. }) = (self.share_of_suspects(), &mut self.mark);
+        let share = self.share_of_suspects();
+        let SearchMark { tried, again, .. } = &mut self.mark;
         let Round { cursor, steps, .. } = &mut self.round;
         if *steps == 0 && again.is_empty() {
             *again = *cursor..*tried;
@@ -190,10 +192,12 @@ impl Search {
         }
         let (position, rejection) = self.round.first.clone()?;
         let is_alone = self.round.messages == 1 && rejection.hint == Hint::Message;
-        if !is_alone || std::mem::replace(&mut self.has_guessed, true) {
+        if !is_alone || self.has_guessed {
             return None;
         }
-        (self.proven, self.round) = (position + 1, Round::default());
+        self.has_guessed = true;
+        self.proven = position + 1;
+        self.round = Round::default();
         Some((position, rejection))
     }
 
@@ -213,7 +217,10 @@ impl Search {
 
     /// Blames the target for now. The next round begins with the first suspect.
     pub(crate) fn end_round(&mut self) {
-        self.rounds += u32::from(std::mem::take(&mut self.round).first.is_some());
+        if self.round.first.is_some() {
+            self.rounds += 1;
+        }
+        self.round = Round::default();
         self.proven = 0;
     }
 

@@ -3,6 +3,7 @@
 //! ```text
 //!   a dry run of each page ─► WholePlan ─► PlanFlags::accept ─► each page is made, and Progress counts it
 //! ```
+//!
 //! The command adds the plans up, so no node keeps anything between requests, and those of 0.7.0 can take part.
 
 use quartet_admin::plan::{Plan, PlannedLoss};
@@ -25,7 +26,7 @@ pub(super) struct WholePlan {
 /// The losses of one cause.
 struct Sum {
     loss: PlannedLoss,
-    /// That of the largest page. `None` if the text has no count, and so stands alone.
+    /// The sentence of the page with the largest count. `None` if the text has no count, and so stands alone.
     sentence: Option<Sentence>,
     count: u64,
     has_other_losers: bool,
@@ -43,7 +44,9 @@ struct Sentence {
 impl WholePlan {
     pub(super) fn add(&mut self, Plan { differences, losses, warnings }: Plan) {
         self.differences.extend(differences);
-        losses.into_iter().for_each(|loss| self.add_loss(loss));
+        for loss in losses {
+            self.add_loss(loss);
+        }
         for warning in warnings {
             if !self.warnings.contains(&warning) {
                 self.warnings.push(warning);

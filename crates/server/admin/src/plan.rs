@@ -1,4 +1,5 @@
-//! The one way of a change: prepare it, make its plan, and commit it if the operator has consented to that plan.
+//! The steps of each operator's change: it is checked, a plan says what it would cost, and it is committed only if the operator has
+//! consented to that plan.
 //!
 //! ```text
 //!   request ─► Prepare ─► Draft ─► Planner ─► Plan ─┬─► a dry run ends here
@@ -168,7 +169,7 @@ impl<'a, I, A: Send + 'a> Draft<'a, I, A> {
 #[must_use]
 pub fn objection(losses: &[PlannedLoss]) -> Option<String> {
     let texts = Vec::from_iter(losses.iter().filter(|loss| loss.needs_force).map(|loss| loss.text.as_str()));
-    (!texts.is_empty()).then(|| texts.join(". And "))
+    if texts.is_empty() { None } else { Some(texts.join(". And ")) }
 }
 
 /// How the refusal of a plan begins.
@@ -240,7 +241,7 @@ impl<O: Operation> Operation for Planned<O> {
             wire: Wire::planned(),
             http: None,
             cases: Vec::new(),
-            audit: |it| (O::row().audit)(&it.request).filter(|_| !it.consent.dry_run),
+            audit: |it| if it.consent.dry_run { None } else { (O::row().audit)(&it.request) },
             consent: |it| it.consent,
         }
     }

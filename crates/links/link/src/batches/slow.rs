@@ -4,6 +4,7 @@
 //!   its requests have taken seconds ──► another waits, who may be much quicker ──► it moves, before or during its next request
 //!   batches of several tenants have ──► for a while each batch has one tenant ───┘
 //! ```
+//!
 //! A tenant that holds up nobody stays, since a side queue takes another connection. It returns when its side queue is empty.
 
 use std::collections::BTreeMap;

@@ -133,7 +133,7 @@ impl Batches {
         }
         let moving = self.pending.iter().filter(|pending| pending.state == State::Moving);
         let records = Vec::from_iter(moving.map(|pending| pending.record.clone()));
-        (!records.is_empty()).then_some(BatchStep::MoveAside(records))
+        if records.is_empty() { None } else { Some(BatchStep::MoveAside(records)) }
     }
 
     pub(super) fn note_trouble(&mut self, answer: &Answer, took: Duration) {
@@ -158,11 +158,14 @@ impl Batches {
                 return;
             }
         };
-        let (now, trouble) = (self.history.patience.now, &mut self.history.trouble);
+        let now = self.history.patience.now;
+        let trouble = &mut self.history.trouble;
         trouble.since.get_or_insert(now.saturating_sub(took));
-        (trouble.suspect, trouble.is_harmless) = (suspect, false);
+        trouble.suspect = suspect;
+        trouble.is_harmless = false;
         if let Answer::Whole(_, rejection) = answer {
-            (trouble.asked, trouble.has_own_place) = (rejection.hint.wait(), rejection.place.is_some());
+            trouble.asked = rejection.hint.wait();
+            trouble.has_own_place = rejection.place.is_some();
             trouble.may_have_arrived |= self.history.has_only_batch_keys && rejection.leaves_outcome_open();
         }
     }
@@ -209,8 +212,11 @@ impl Batches {
     }
 
     pub(super) fn move_records_of(&mut self, name: String) {
-        let own = self.pending.iter_mut().filter(|pending| pending.record.tenant() == Some(&name));
-        own.filter(|pending| pending.state == State::Fresh).for_each(|pending| pending.state = State::Moving);
+        for pending in &mut self.pending {
+            if pending.state == State::Fresh && pending.record.tenant() == Some(&name) {
+                pending.state = State::Moving;
+            }
+        }
         self.ahead.clear();
         // Its side queue is still empty, which must not count as having caught up.
         self.tenants.flows.moved.remove(&name);

@@ -48,7 +48,9 @@ impl Planner for Service {
     }
 
     fn log(&self, losses: &[PlannedLoss]) {
-        losses.iter().for_each(|loss| tracing::warn!("an operator makes a change: {}", loss.text));
+        for loss in losses {
+            tracing::warn!("an operator makes a change: {}", loss.text);
+        }
         // The link may be paused, so an alarm warns while the change can still be undone.
         let filtered = losses.iter().filter(|loss| loss.cause == summary::FILTERED);
         self.handle.metrics.stored_messages_to_be_filtered.inc_by(filtered.map(|loss| loss.messages).sum());
@@ -68,7 +70,9 @@ pub async fn check_access_file(replica: Replica, list: AccessList) -> Result<(),
     if let Some(why) = objection(&losses) {
         return Err(format!("{why}. To accept that, load the file with quartet acl load --force"));
     }
-    losses.iter().for_each(|loss| tracing::warn!("the ACL file has changed: {}", loss.text));
+    for loss in &losses {
+        tracing::warn!("the ACL file has changed: {}", loss.text);
+    }
     Ok(())
 }
 
@@ -78,25 +82,34 @@ async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<
     let turn = if effect == Effect::Urgent { None } else { TURNS.acquire().await.ok() };
     let losses_need_force = replica.read(|broker| broker.settings().losses_need_force);
     let count = move || {
-        let (_turn, mut summary) = (turn, Summary::default());
+        let _turn = turn;
+        let mut summary = Summary::default();
         let source = NodeSource { replica, until };
-        source
-            .certificates(&intent)
-            .into_iter()
-            .chain(intent.links.iter().filter_map(|(name, change)| source.redirected(name, change)))
-            .for_each(|loss| summary.add(loss));
+        if let Some(loss) = source.certificates(&intent) {
+            summary.add(loss);
+        }
+        for (name, change) in &intent.links {
+            if let Some(loss) = source.redirected(name, change) {
+                summary.add(loss);
+            }
+        }
         let denied = intent.forecast(&source, |loss| summary.add(loss));
         let mut losses = summary.losses(|cause| needs_force(cause, effect, losses_need_force));
-        if !losses.iter().any(|loss| loss.cause == summary::OVER_BUDGET) {
-            losses
-                .extend(source.overfull_tenant(&intent).map(|(name, stored)| summary::no_room(name, stored)));
+        if !losses.iter().any(|loss| loss.cause == summary::OVER_BUDGET)
+            && let Some((name, stored)) = source.overfull_tenant(&intent)
+        {
+            losses.push(summary::no_room(name, stored));
         }
         let may_hold_up = effect != Effect::Urgent;
-        losses.extend(denied.map(|denied| summary::denied_subscriptions(&denied, may_hold_up)));
+        if let Some(denied) = denied {
+            losses.push(summary::denied_subscriptions(&denied, may_hold_up));
+        }
         if may_hold_up && source.opens_guarded_cluster(&intent) {
             losses.push(summary::opened_cluster());
         }
-        losses.extend(source.begins_to_await_acl(&intent).then(summary::awaited_acl));
+        if source.begins_to_await_acl(&intent) {
+            losses.push(summary::awaited_acl());
+        }
         losses.extend(outdated);
         losses
     };

@@ -97,7 +97,8 @@ impl Service {
         publisher: &HttpPublisher,
         messages: Vec<(Option<&[u8]>, Message)>,
     ) -> (Vec<PublishResult>, Vec<(usize, PublishOnce)>) {
-        let (mut results, mut pending) = (vec![Ok(None); messages.len()], Vec::new());
+        let mut results = vec![Ok(None); messages.len()];
+        let mut pending = Vec::new();
         if !self.handle.context.serves() {
             return (results, pending);
         }
@@ -109,7 +110,8 @@ impl Service {
                 {
                     pending.push((place, command))
                 }
-                refused => results[place] = refused.map(|_| Some(PublishOutcome::Denied)),
+                Ok(_) => results[place] = Ok(Some(PublishOutcome::Denied)),
+                Err(invalid) => results[place] = Err(invalid),
             }
         }
         (results, pending)
@@ -178,10 +180,9 @@ impl Service {
         let replica = self.replica();
         Ok(match publisher {
             HttpPublisher::Operator(name) => {
-                message.published_by = by("", name).filter(|_| {
-                    Capability::Relay.is_in(replica.cluster_version())
-                        && (message.retain || *replica.has_links().borrow())
-                });
+                let is_recorded = Capability::Relay.is_in(replica.cluster_version())
+                    && (message.retain || *replica.has_links().borrow());
+                message.published_by = if is_recorded { by("", name) } else { None };
                 None
             }
             HttpPublisher::Saved(None) => None,

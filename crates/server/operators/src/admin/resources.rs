@@ -75,7 +75,7 @@ trait ResourceKind: Send + Sync {
         usize::MAX
     }
 
-    /// Adds a change to those that are planned or made together. `after` is the value that `wanted` has returned.
+    /// Adds a change to those that are planned or made together. `after` is the value that `value_after_change` has returned.
     fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status>;
 
     /// Applies `changes` to the cluster one by one, and returns warnings for the operator.
@@ -116,20 +116,24 @@ impl Perform<ListResources> for Service {
     async fn perform(&self, ListResources { kind, from }: ListResources) -> Result<Resources, Status> {
         let rules = rules_of(kind);
         let Page { items, next } = self.replica().read(|broker| rules.names(broker, &from));
-        let listed = |name: String| {
-            let value = Some(self.replica().read(|broker| rules.present(broker, &name)))
-                .filter(|value| !value.is_null())?;
-            let owners = owners::listed(self.replica(), rules.origin(&name, &value));
-            Some((Resource { name, value }, owners))
-        };
-        Ok(Resources { resources: items.into_iter().filter_map(listed).collect(), next })
+        let mut resources = Vec::new();
+        for name in items {
+            let value = self.replica().read(|broker| rules.present(broker, &name));
+            if !value.is_null() {
+                let owners = owners::listed(self.replica(), rules.origin(&name, &value));
+                resources.push((Resource { name, value }, owners));
+            }
+        }
+        Ok(Resources { resources, next })
     }
 }
 
 impl Perform<ApplyResources> for Service {
     async fn perform(&self, request: ApplyResources) -> Result<Applied, Status> {
-        let (kind, owner, force, rules) =
-            (request.kind, request.owner.clone(), request.force, rules_of(request.kind));
+        let kind = request.kind;
+        let owner = request.owner.clone();
+        let force = request.force;
+        let rules = rules_of(kind);
         self.catch_up(&owner).await?;
         let compare::Changes { mut changes, before, after } = self.changes_of(request).await?;
         if !force
@@ -153,7 +157,8 @@ impl Perform<ApplyResources> for Service {
         }
         changes.retain(|(_, change)| change.before != change.after);
         let warnings = self.make(&*rules, &changes, &owner, force).await?;
-        self.annotate_each(after).await.map(|()| Applied { warnings })
+        self.annotate_each(after).await?;
+        Ok(Applied { warnings })
     }
 }
 
@@ -166,7 +171,8 @@ impl Service {
         owner: &str,
         force: bool,
     ) -> Result<Vec<String>, Status> {
-        let origin = |name: &str, value: &Value| rules.origin(name, value).filter(|_| !value.is_null());
+        let origin =
+            |name: &str, value: &Value| if value.is_null() { None } else { rules.origin(name, value) };
         let origins = Vec::from_iter(
             changes
                 .iter()
@@ -244,5 +250,8 @@ fn one_page(names: impl Iterator<Item = impl Into<String>>) -> Page<String> {
 }
 
 fn deletes(messages: u64, what: &str) -> Option<String> {
-    (messages > 0).then(|| format!("it deletes {}", quartet_units::words::count(messages, what)))
+    if messages == 0 {
+        return None;
+    }
+    Some(format!("it deletes {}", quartet_units::words::count(messages, what)))
 }

@@ -99,7 +99,8 @@ impl Connection {
             if !matches!(first, [TLS_HANDSHAKE | POST]) {
                 return self.serve(socket, false).await;
             }
-            let (socket, moved) = (socket.into_std()?, Arc::clone(&self));
+            let socket = socket.into_std()?;
+            let moved = Arc::clone(&self);
             self.port.workers.spawn(async move {
                 moved
                     .bounded(async {
@@ -154,7 +155,9 @@ impl Connection {
         peer: HttpPeer,
         mut request: Request<Incoming>,
     ) -> Result<Response<Body>, Infallible> {
-        if let Some((route, api)) = PublishRoute::of(&request).zip(self.port.sources.api.get()) {
+        if let Some(route) = PublishRoute::of(&request)
+            && let Some(api) = self.port.sources.api.get()
+        {
             return Ok(self.publish(api, route, peer, request.map(Body::new)).await);
         }
         // Stay evictable during large responses that need no token. A client that never reads one could otherwise occupy a slot.
@@ -174,7 +177,8 @@ impl Connection {
         peer: HttpPeer,
         request: Request<Body>,
     ) -> Response<Body> {
-        let (Port { room, sources, .. }, place) = (&*self.port, &self.place);
+        let Port { room, sources, .. } = &*self.port;
+        let place = &self.place;
         let permit = room.admit_publisher(place);
         self.set_evictable(permit.is_none() && !place.is_lent());
         self.deadline.set(KEEP_ALIVE);
@@ -209,7 +213,11 @@ impl Connection {
     fn set_evictable(&self, is_evictable: bool) {
         let mut silent = self.silent.lock();
         if silent.is_some() != is_evictable {
-            *silent = is_evictable.then(|| Arc::new(self.port.room.silent.enter(self.address.ip())));
+            *silent = if is_evictable {
+                Some(Arc::new(self.port.room.silent.enter(self.address.ip())))
+            } else {
+                None
+            };
             self.silent_changed.notify_one();
         }
     }
@@ -255,8 +263,11 @@ impl Deadline {
     }
 
     async fn passed(&self) {
-        let ahead = || Some(*self.0.lock()).filter(|at| *at > Instant::now());
-        while let Some(at) = ahead() {
+        loop {
+            let at = *self.0.lock();
+            if at <= Instant::now() {
+                return;
+            }
             sleep_until(at).await;
         }
     }

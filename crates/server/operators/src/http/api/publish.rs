@@ -56,12 +56,10 @@ pub(in crate::http) enum PublishRoute {
 
 impl PublishRoute {
     pub(in crate::http) fn of<B>(request: &Request<B>) -> Option<Self> {
-        match request
-            .uri()
-            .path()
-            .strip_prefix("/api/v1/publish")
-            .filter(|_| request.method() == Method::POST)?
-        {
+        if request.method() != Method::POST {
+            return None;
+        }
+        match request.uri().path().strip_prefix("/api/v1/publish")? {
             "" | "/" => Some(Self::One),
             "/batch" | "/batch/" => Some(Self::Batch),
             _ => None,
@@ -96,8 +94,10 @@ impl Api {
         request: Request<Body>,
         has_room: bool,
     ) -> Answer {
-        let (context, (head, mut body)) = (&self.admin.handle.context, request.into_parts());
-        let (mut sender, metrics) = (HttpSender::new(context, peer.address), &context.metrics.http);
+        let context = &self.admin.handle.context;
+        let (head, mut body) = request.into_parts();
+        let mut sender = HttpSender::new(context, peer.address);
+        let metrics = &context.metrics.http;
         metrics.open.inc();
         let _open = Open(&metrics.open);
         let verdicts = async {
@@ -241,9 +241,11 @@ impl Api {
     async fn results(&self, publisher: &HttpPublisher, messages: Vec<&Keyed>) -> Vec<PublishResult> {
         let all = messages.iter().map(|one| (one.key.as_deref(), one.message.clone())).collect();
         let mut results = self.admin.publish_all(publisher, all).await;
-        let (mut places, mut again) = (Vec::new(), Vec::new());
+        let mut places = Vec::new();
+        let mut again = Vec::new();
         for (result, one) in results.iter_mut().zip(messages) {
-            if let (Ok(Some(PublishOutcome::KeyInUse)), Some(payload)) = (&*result, one.other_payload.clone())
+            if let Ok(Some(PublishOutcome::KeyInUse)) = result
+                && let Some(payload) = one.other_payload.clone()
             {
                 again.push((one.key.as_deref(), Message { payload, ..one.message.clone() }));
                 places.push(result);
@@ -252,7 +254,9 @@ impl Api {
         if !again.is_empty() {
             // Box this rare step, so that the task of each request stays small.
             let second = Box::pin(self.admin.publish_all(publisher, again)).await;
-            places.into_iter().zip(second).for_each(|(place, result)| *place = result);
+            for (place, result) in places.into_iter().zip(second) {
+                *place = result;
+            }
         }
         results
     }
@@ -265,22 +269,23 @@ impl Api {
         sender: &HttpSender<'_>,
     ) -> Vec<Verdict> {
         let results = self.results(publisher, messages.iter().flatten().collect()).await;
-        let (mut results, mut verdicts) = (results.into_iter(), Vec::new());
+        let mut results = results.into_iter();
+        let mut verdicts = Vec::new();
         let is_disabled =
             publisher.tenancy().is_some_and(|tenancy| tenancy.tenant.state == TenantState::Disabled);
         for read in messages {
-            let (verdict, message) = match read {
+            let (mut verdict, message) = match read {
                 Ok(Keyed { message, .. }) => {
                     (results::verdict(results.next().unwrap_or(Ok(None))), Some(message))
                 }
                 Err(why) => (Err(Status::invalid_argument(why).into()), None),
             };
-            let verdict =
-                verdict.map_err(|refused| match is_disabled && refused.why == HttpRefusal::Denied {
-                    true => HttpRefusal::TenantDisabled.into(),
-                    false => refused,
-                });
-            message.iter().for_each(|message| sender.has_sent(message, results::is_new(&verdict)));
+            if is_disabled && verdict.as_ref().is_err_and(|refused| refused.why == HttpRefusal::Denied) {
+                verdict = Err(HttpRefusal::TenantDisabled.into());
+            }
+            if let Some(message) = &message {
+                sender.has_sent(message, results::is_new(&verdict));
+            }
             if let Err(refused) = &verdict {
                 sender.is_refused(refused.why, message.as_ref().map(|message| message.topic.as_str()));
             }
@@ -323,7 +328,9 @@ fn keyed(
         let plain = request::read(&plain_line_ends(json)).ok().map(|(_, plain)| plain.payload);
         other_payload = plain.filter(|plain| *plain != message.payload);
     }
-    if let Some(plain) = other_payload.as_mut().filter(|_| !Capability::LineEnds.is_in(cluster_version)) {
+    if !Capability::LineEnds.is_in(cluster_version)
+        && let Some(plain) = &mut other_payload
+    {
         std::mem::swap(plain, &mut message.payload);
     }
     Ok(Keyed { key, message, other_payload })
