@@ -62,13 +62,13 @@ impl Connection {
     }
 
     pub(crate) fn flush_acknowledgements(&mut self, session: SessionSlot, outputs: &mut Vec<Output>) {
-        let reader_window = self.reader_window.as_mut().and_then(|window| window.take_change());
+        let reader_window = self.reader_window.as_mut().and_then(|window| window.take_new_limit());
         if let Some(batch) =
-            self.habits.and(self.reader_window.as_mut()).and_then(|window| window.take_batch())
+            self.habits.and(self.reader_window.as_mut()).and_then(|window| window.take_new_batch_size())
         {
             self.acknowledgements.push_report(AckKind::Batch, batch);
         }
-        if let Some(limit) = self.answer_window.as_mut().and_then(|window| window.take_report()) {
+        if let Some(limit) = self.answer_window.as_mut().and_then(|window| window.take_new_limit()) {
             self.acknowledgements.push_report(AckKind::AnswerWindow, limit);
         }
         self.acknowledgements.flush(self.id, session, reader_window, outputs);
@@ -84,7 +84,7 @@ impl Connection {
     ) {
         let is_heard = drained && self.reading() == Reading::Open && !self.backed_up.is_backed_up();
         if let (Phase::Connected { session }, Some(window)) = (&self.phase, &mut self.reader_window) {
-            window.wake(now, is_heard);
+            window.handle_timer(now, is_heard);
             self.flush_acknowledgements(*session, outputs);
         }
     }

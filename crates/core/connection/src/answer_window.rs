@@ -78,7 +78,7 @@ struct Limit {
 }
 
 impl Limit {
-    fn is_proved(self) -> bool {
+    fn has_proved_right(self) -> bool {
         self.results >= PROOF * self.own_window.max(SMALLEST)
     }
 }
@@ -122,24 +122,24 @@ impl AnswerWindow {
     }
 
     /// Records a PUBLISH of the client at QoS 1 or 2.
-    pub(crate) fn read_publish(&mut self) {
+    pub(crate) fn note_publish_read(&mut self) {
         self.streak.behind -= 1;
         let Some(limit) = self.limit.as_mut().filter(|limit| self.streak.open >= limit.own_window) else {
             return;
         };
         limit.results = limit.results.saturating_add(1);
-        if limit.is_proved() {
+        if limit.has_proved_right() {
             self.refills_needed = REFILLS;
         }
     }
 
     /// Records the packet that ends the handshake of one of the client's messages.
-    pub(crate) fn wrote_answer(&mut self) {
+    pub(crate) fn note_answer_written(&mut self) {
         self.written += 1;
     }
 
     /// Records a PUBLISH or PUBREL that the client has to acknowledge. `was_idle` means that it owed no acknowledgement before.
-    pub(crate) fn wrote_request(&mut self, now: MonotonicTime, packet_id: PacketId, was_idle: bool) {
+    pub(crate) fn note_request_written(&mut self, now: MonotonicTime, packet_id: PacketId, was_idle: bool) {
         if was_idle {
             self.silent_since = now;
         }
@@ -151,7 +151,7 @@ impl AnswerWindow {
 
     /// Records a PUBACK, PUBREC or PUBCOMP of the client. `is_end` says whether it finishes the delivery. `unanswered` counts the client's
     /// messages whose answer is not written yet.
-    pub(crate) fn read_ack(
+    pub(crate) fn note_acknowledgement(
         &mut self,
         now: MonotonicTime,
         packet_id: PacketId,
@@ -174,11 +174,11 @@ impl AnswerWindow {
         }
         self.silent_since = now;
         if is_end {
-            self.finish_delivery(now);
+            self.note_delivery_finished(now);
         }
     }
 
-    fn finish_delivery(&mut self, now: MonotonicTime) {
+    fn note_delivery_finished(&mut self, now: MonotonicTime) {
         self.streak.behind += 1;
         self.finished_after_pause += u32::from(now.0.saturating_sub(self.pause_ended_at.0) <= AT_ONCE);
         let Streak { open, lead, refills, behind } = self.streak;
@@ -193,15 +193,15 @@ impl AnswerWindow {
         }
         let Some(limit) = &mut self.limit else { return };
         limit.deliveries += u32::from(open < limit.own_window);
-        if limit.deliveries > LARGEST && limit.is_proved() {
+        if limit.deliveries > LARGEST && limit.has_proved_right() {
             self.limit = None;
         } else if limit.deliveries > LARGEST || self.finished_after_pause == limit.deliveries {
-            self.doubt();
+            self.remove_unhelpful_limit();
         }
     }
 
     /// Removes a limit that seems to hold the reader up, or was not needed.
-    fn doubt(&mut self) {
+    fn remove_unhelpful_limit(&mut self) {
         self.limit = None;
         self.streak = Streak::default();
         self.refills_needed = self.refills_needed.saturating_mul(DOUBT);
@@ -213,20 +213,20 @@ impl AnswerWindow {
     }
 
     /// Handles the timer. `is_idle` means that the client owes no acknowledgement, so that its silence says nothing against the limit.
-    pub(crate) fn wake(&mut self, now: MonotonicTime, is_idle: bool) {
+    pub(crate) fn handle_timer(&mut self, now: MonotonicTime, is_idle: bool) {
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return;
         }
         if is_idle {
             self.limit = None;
         } else {
-            self.doubt();
+            self.remove_unhelpful_limit();
         }
     }
 
     /// The limit that the broker should enforce from now on, or 65,535 for none. A growing limit is reported in steps of a quarter, since
     /// each report changes the session's row.
-    pub(crate) fn take_report(&mut self) -> Option<NonZeroU16> {
+    pub(crate) fn take_new_limit(&mut self) -> Option<NonZeroU16> {
         let limit = self.limit.map_or(NONE, |limit| limit.deliveries);
         if (self.reported..=self.reported + self.reported / 4).contains(&limit) {
             return None;

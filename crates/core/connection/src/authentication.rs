@@ -227,7 +227,7 @@ impl Connection {
             }
             self.auth(now, auth, outputs)
         } else if let Packet::Disconnect(disconnect) = packet {
-            self.disconnect(&disconnect, outputs)
+            self.handle_disconnect(&disconnect, outputs)
         } else {
             Err(Error::BeforeConnAck(packet_type))
         };

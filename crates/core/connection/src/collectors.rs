@@ -63,8 +63,9 @@ impl Connection {
         let respelled = respelled(filter.as_str()).filter(|_| self.facts.has(Capability::Collectors));
         let text: Utf8String =
             respelled.and_then(|text| text.try_into().ok()).unwrap_or_else(|| filter.clone());
-        let stored =
-            TopicFilter::from_utf8(text.clone()).ok().and_then(|filter| self.stored_filter(filter).ok());
+        let stored = TopicFilter::from_utf8(text.clone())
+            .ok()
+            .and_then(|filter| self.filter_with_tenant_prefix(filter).ok());
         stored.map_or(text, |stored| stored.as_utf8().clone())
     }
 

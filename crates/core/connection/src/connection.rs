@@ -182,9 +182,9 @@ impl Connection {
         match input {
             Input::Bytes { buffer, applied } => {
                 self.note_arrival(now, buffer.len().saturating_sub(self.left_in_buffer));
-                self.receive(now, buffer, self.read_at(applied), outputs);
+                self.receive(now, buffer, self.index_for_staleness_check(applied), outputs);
                 if buffer.is_empty() {
-                    self.drop_lone_connect(outputs);
+                    self.drop_connect_if_client_left(outputs);
                 }
                 self.left_in_buffer = buffer.len();
             }
@@ -248,7 +248,7 @@ impl Connection {
             Phase::Connected { .. } | Phase::Superseded(_)
                 if self.in_flight.is_full()
                     || self.pause.until.is_some()
-                    || self.deferred.pauses_reading() =>
+                    || self.deferred.is_reading_paused() =>
             {
                 Reading::Paused
             }
@@ -430,9 +430,9 @@ impl Connection {
                         return self.end(DisconnectReason::Broken(error), outputs);
                     }
                     if let Phase::Connected { session } = self.phase {
-                        self.packet(now, session, packet, outputs);
+                        self.handle_packet(now, session, packet, outputs);
                     } else {
-                        self.superseded_packet(packet, outputs);
+                        self.handle_packet_without_session(packet, outputs);
                     }
                 }
                 (Phase::AwaitConnect { .. }, Packet::Connect(connect)) => {
@@ -500,9 +500,9 @@ impl Connection {
                 self.deferred.add(now, *publish, is_first)
             }
             (Phase::Connected { .. }, packet) => {
-                self.deferred.follow(&packet, outputs);
+                self.deferred.release_if_first_answered(&packet, outputs);
                 let packet = self.hide_full_queue(now, packet);
-                let resends = self.deferred.take_resends(&packet);
+                let resends = self.deferred.take_resend_count(&packet);
                 for packet in core::iter::repeat_n(packet, 1 + resends) {
                     if self.is_connected() {
                         self.send(now, packet, message.as_ref(), outputs);
@@ -533,10 +533,10 @@ impl Connection {
         self.alarm = None;
         self.may_hold_packets |= self.pause.goes_on(now);
         if self.is_connected() {
-            self.deferred.wake(now, outputs);
+            self.deferred.retry_if_due(now, outputs);
             self.wake_freed_ids(now);
             let is_idle = !self.backed_up.awaits_acknowledgement();
-            self.answer_window.iter_mut().for_each(|window| window.wake(now, is_idle));
+            self.answer_window.iter_mut().for_each(|window| window.handle_timer(now, is_idle));
             self.wake_reader_window(now, drained, outputs);
             self.wake_wind_down(now, outputs);
         }

@@ -23,10 +23,10 @@ use crate::{MonotonicTime, Output};
 
 /// The interval between retries of a deferred message. Each retry is a log command, so a thousand waiting publishers cause five thousand
 /// commands per second.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// No further PUBLISH is read from a client while its deferred messages total this many bytes.
-const BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 1 << 20;
 
 /// A connection's messages that wait for space in a full queue. They count as in flight, which bounds their number.
 #[derive(Debug, Default)]
@@ -46,18 +46,18 @@ pub(crate) struct DeferredMessages {
 impl DeferredMessages {
     /// Called when the next buffered packet is a PUBLISH at QoS 1 or 2. Pauses reading and returns true if that must stay unread, because a
     /// retry is under way or too many bytes are deferred.
-    pub(crate) fn stops_publish(&mut self) -> bool {
-        self.has_met_publish = self.tried.is_some() || self.bytes >= BYTES;
+    pub(crate) fn pause_if_blocked(&mut self) -> bool {
+        self.has_met_publish = self.tried.is_some() || self.bytes >= MAX_BYTES;
         self.has_met_publish
     }
 
     /// Whether reading is still paused at a PUBLISH that `pause_if_blocked` left unread.
-    pub(crate) fn pauses_reading(&self) -> bool {
-        self.has_met_publish && (self.tried.is_some() || self.bytes >= BYTES)
+    pub(crate) fn is_reading_paused(&self) -> bool {
+        self.has_met_publish && (self.tried.is_some() || self.bytes >= MAX_BYTES)
     }
 
     /// Counts `publish` and returns true if it is a resend of a waiting QoS 2 message.
-    pub(crate) fn absorbs(&mut self, publish: &Publish) -> bool {
+    pub(crate) fn try_absorb_resend(&mut self, publish: &Publish) -> bool {
         let Publish { packet_id: Some(packet_id), dup: true, message, key, .. } = publish else {
             return false;
         };
@@ -72,7 +72,7 @@ impl DeferredMessages {
     }
 
     /// Returns how many resends wait for `packet` as their answer, and forgets them.
-    pub(crate) fn take_resends(&mut self, packet: &ServerPacket) -> usize {
+    pub(crate) fn take_resend_count(&mut self, packet: &ServerPacket) -> usize {
         let ServerPacket::PubRec(packet_id, _) = packet else { return 0 };
         self.resends.remove(packet_id).unwrap_or(0)
     }
@@ -84,9 +84,9 @@ impl DeferredMessages {
             self.tried = None;
         }
         if self.tried.is_none() {
-            self.due.get_or_insert(now.plus(AGAIN));
+            self.due.get_or_insert(now.plus(RETRY_INTERVAL));
         }
-        if self.absorbs(&publish) {
+        if self.try_absorb_resend(&publish) {
             return;
         }
         self.bytes += u64::from(publish.message.size());
@@ -98,31 +98,31 @@ impl DeferredMessages {
     }
 
     /// Proposes the oldest deferred message again, if its retry is due.
-    pub(crate) fn wake(&mut self, now: MonotonicTime, outputs: &mut Vec<Output>) {
+    pub(crate) fn retry_if_due(&mut self, now: MonotonicTime, outputs: &mut Vec<Output>) {
         if self.due.take_if(|due| *due <= now).is_some()
             && let Some(first) = self.waiting.pop_front()
         {
             self.tried = first.packet_id;
             self.has_met_publish = false;
             self.bytes -= u64::from(first.message.size());
-            outputs.push(propose(first));
+            outputs.push(into_proposal(first));
         }
     }
 
     /// If `packet` acknowledges the first of the deferred messages, proposes all that still wait. That includes the first one itself if a
     /// resend has found room before it, so that it reaches the core before the client's PUBREL.
-    pub(crate) fn follow(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
+    pub(crate) fn release_if_first_answered(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
         if let ServerPacket::PubAck(packet_id, _) | ServerPacket::PubRec(packet_id, _) = packet
             && self.tried.or_else(|| self.waiting.front()?.packet_id) == Some(*packet_id)
         {
             self.tried = None;
             self.due = None;
             self.bytes = 0;
-            outputs.extend(core::mem::take(&mut self.waiting).into_iter().map(propose));
+            outputs.extend(core::mem::take(&mut self.waiting).into_iter().map(into_proposal));
         }
     }
 }
 
-fn propose(publish: Publish) -> Output {
+fn into_proposal(publish: Publish) -> Output {
     Output::Propose(ConnectionCommand::Publish(publish))
 }

@@ -60,7 +60,11 @@ impl Connection {
         // If the broker does not know this client's grants, it would assign a returned message to the same client again and again. So
         // discard the message in that case.
         let may_return = by == DeniedBy::Acl || self.grants.is_proposed;
-        self.withhold(packet, if may_return { AckKind::Withheld } else { AckKind::Discard }, outputs);
+        self.drop_denied_publish(
+            packet,
+            if may_return { AckKind::Withheld } else { AckKind::Discard },
+            outputs,
+        );
     }
 
     fn propose_grants(&mut self, outputs: &mut Vec<Output>) {

@@ -15,7 +15,7 @@ use crate::{Connection, DisconnectReason, Output};
 
 /// The maximum number of retries of a CONNECT that another CONNECT has superseded. Two clients with the same id could otherwise supersede
 /// each other for ever, and each attempt costs a log entry.
-const TRIES: u8 = 3;
+const MAX_RETRIES: u8 = 3;
 
 /// Tracks when a client connected and whether it is still there, to decide whether its CONNECT is stale.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ impl Connection {
     }
 
     /// Records that the client has closed its socket before CONNACK. The bytes that it sent earlier are still processed after CONNACK.
-    pub fn set_left(&mut self) {
+    pub fn note_client_left(&mut self) {
         self.presence.has_left = true;
     }
 
@@ -47,14 +47,14 @@ impl Connection {
 
     /// Returns the log index for a CONNECT's staleness check: `applied` while the socket is open, or the index from before the client
     /// connected if it has left.
-    pub(crate) fn read_at(&self, applied: LogIndex) -> LogIndex {
+    pub(crate) fn index_for_staleness_check(&self, applied: LogIndex) -> LogIndex {
         let has_left = self.presence.has_left && !mutant!(self.config.mutants, PeerCloseIgnored);
         if has_left { self.presence.arrived_after } else { applied }
     }
 
     /// Withdraws the CONNECT proposal from `outputs` if the client has already closed and sent nothing else, because nobody needs the
     /// CONNACK.
-    pub(crate) fn drop_lone_connect(&mut self, outputs: &mut Vec<Output>) {
+    pub(crate) fn drop_connect_if_client_left(&mut self, outputs: &mut Vec<Output>) {
         let is_connect =
             |output: &mut Output| matches!(output, Output::Propose(ConnectionCommand::Connect(_)));
         if self.presence.has_left && outputs.pop_if(is_connect).is_some() {
@@ -69,11 +69,11 @@ impl Connection {
     ///
     /// A retry must be harmless even if the client is gone. So the client must have sent nothing after CONNECT, and the CONNECT must not
     /// discard a persistent session (`renew_connect` checks that).
-    pub fn tries_connect_again(&mut self, has_sent_more: bool) -> bool {
+    pub fn try_begin_retry(&mut self, has_sent_more: bool) -> bool {
         let is_harmless =
             !self.presence.has_left && !has_sent_more || mutant!(self.config.mutants, AlwaysTriedAgain);
         let tries_again =
-            matches!(self.phase, Phase::AwaitConnAck) && self.presence.tries < TRIES && is_harmless;
+            matches!(self.phase, Phase::AwaitConnAck) && self.presence.tries < MAX_RETRIES && is_harmless;
         if tries_again {
             self.presence.tries += 1;
             self.phase = Phase::Deferred;
@@ -96,7 +96,7 @@ impl Connection {
         {
             return false;
         }
-        connect.read_at = connect.read_at.max(self.read_at(applied));
+        connect.read_at = connect.read_at.max(self.index_for_staleness_check(applied));
         true
     }
 }

@@ -44,7 +44,7 @@ enum Objection {
 }
 
 impl Objection {
-    fn code(self) -> ReasonCode {
+    fn reason_code(self) -> ReasonCode {
         match self {
             Self::ReservedTopic | Self::TopicTooLong | Self::TopicCharacter => ReasonCode::TopicNameInvalid,
             Self::PropertyCharacter => ReasonCode::ImplementationSpecificError,
@@ -59,12 +59,12 @@ impl Objection {
         if self == Self::StaleAlias {
             PublishVerdict::StaleAlias
         } else {
-            PublishVerdict::Refuse(self.code())
+            PublishVerdict::Refuse(self.reason_code())
         }
     }
 
     /// Returns a specific explanation for those rejections whose reason code has several possible causes.
-    fn cause(self, topic: &Topic) -> Option<&'static str> {
+    fn explanation(self, topic: &Topic) -> Option<&'static str> {
         match self {
             Self::ReservedTopic => why_reserved(topic),
             Self::TopicTooLong => Some("the topic is too long, or has too many levels"),
@@ -106,7 +106,7 @@ struct Checked {
 
 impl Connection {
     /// Handles a PUBLISH of a connected client.
-    pub(crate) fn publish(
+    pub(crate) fn handle_publish(
         &mut self,
         session: SessionSlot,
         publish: packet::Publish,
@@ -115,13 +115,13 @@ impl Connection {
         let dup = publish.dup;
         match (publish.qos, publish.packet_id) {
             (QoS::AtMostOnce, _) => {
-                if let Some(message) = self.admit_at_most_once(publish, outputs)? {
-                    self.publish_at_most_once(session, message, dup, outputs);
+                if let Some(message) = self.check_qos0(publish, outputs)? {
+                    self.route_or_propose_qos0(session, message, dup, outputs);
                 }
                 Ok(())
             }
             (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {
-                let checked = self.check(publish, outputs)?;
+                let checked = self.check_publish(publish, outputs)?;
                 self.note_objection(&checked, Some(packet_id));
                 self.begin_handshake(session, checked, packet_id, dup, outputs)
             }
@@ -139,15 +139,19 @@ impl Connection {
             let topic = &checked.message.topic;
             self.refusals.add(
                 RefusalOf::Message(packet_id),
-                objection.code(),
+                objection.reason_code(),
                 topic.as_str(),
-                objection.cause(topic),
+                objection.explanation(topic),
             );
         }
     }
 
     /// Resolves the topic alias, takes out the idempotency key, and makes the checks that need no replicated state.
-    fn check(&mut self, publish: packet::Publish, outputs: &mut Vec<Output>) -> Result<Checked, Error> {
+    fn check_publish(
+        &mut self,
+        publish: packet::Publish,
+        outputs: &mut Vec<Output>,
+    ) -> Result<Checked, Error> {
         let is_badly_formed = self.config.payload_format_check && !publish.payload_format_valid();
         let packet::Publish {
             topic, topic_alias, qos, retain, message_expiry, properties, payload, dup, ..
@@ -161,7 +165,7 @@ impl Connection {
             // never publish again.
             Some(alias) if is_resend => match (self.inbound_aliases.resolve(topic.clone(), alias), topic) {
                 (Ok(topic), _) | (Err(_), Some(topic)) => topic,
-                (Err(_), None) => return self.without_topic(alias, qos),
+                (Err(_), None) => return self.placeholder_for_stale_alias(alias, qos),
             },
             Some(alias) => self.inbound_aliases.resolve(topic, alias)?,
             // The decoder refuses a PUBLISH with neither a topic nor an alias.
@@ -195,7 +199,7 @@ impl Connection {
             None
         };
         let retain = retain && !is_bridge_state(&topic);
-        if !self.make_stored(&mut topic) {
+        if !self.try_add_tenant_prefix(&mut topic) {
             objection.get_or_insert(Objection::TopicTooLong);
             fatal.get_or_insert(Error::TopicTooLong);
         }
@@ -218,7 +222,7 @@ impl Connection {
     }
 
     /// The placeholder for a resend whose alias is unknown. Its topic is only for logs and traces.
-    fn without_topic(&mut self, alias: NonZeroU16, qos: QoS) -> Result<Checked, Error> {
+    fn placeholder_for_stale_alias(&mut self, alias: NonZeroU16, qos: QoS) -> Result<Checked, Error> {
         let topic = Topic::try_from(format!("(topic alias {alias})").as_str()).map_err(|_| self.fault())?;
         let message = Message { topic, qos, ..Message::lost() };
         Ok(Checked {
@@ -232,12 +236,12 @@ impl Connection {
 
     /// Checks a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. `None` if it is dropped. Its idempotency key is
     /// ignored: the message may be lost, and a retry must not then be rejected as a duplicate.
-    pub(crate) fn admit_at_most_once(
+    pub(crate) fn check_qos0(
         &mut self,
         publish: packet::Publish,
         outputs: &mut Vec<Output>,
     ) -> Result<Option<Message>, Error> {
-        let checked = self.check(publish, outputs)?;
+        let checked = self.check_publish(publish, outputs)?;
         self.note_objection(&checked, None);
         if let Some(error) = checked.fatal {
             return Err(error);
@@ -249,7 +253,7 @@ impl Connection {
         Ok(None)
     }
 
-    fn publish_at_most_once(
+    fn route_or_propose_qos0(
         &mut self,
         session: SessionSlot,
         mut message: Message,
@@ -274,7 +278,7 @@ impl Connection {
             };
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
         } else {
-            detach(&mut message);
+            copy_out_of_read_buffer(&mut message);
             outputs.push(Output::Route { session, message });
         }
     }
@@ -325,7 +329,7 @@ impl Connection {
             key,
             marks,
         };
-        if !self.deferred.absorbs(&publish) {
+        if !self.deferred.try_absorb_resend(&publish) {
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
         }
         Ok(())
@@ -333,7 +337,7 @@ impl Connection {
 }
 
 /// Copies a small message out of the read buffer.
-fn detach(message: &mut Message) {
+fn copy_out_of_read_buffer(message: &mut Message) {
     if message.payload.len() >= COPIED_BELOW {
         return;
     }

@@ -181,7 +181,7 @@ impl Connection {
         if self.is_v5() || !begins_handshake(buffer) {
             return false;
         }
-        let Some(until) = short.or(self.pause.crowded_until) else { return self.deferred.stops_publish() };
+        let Some(until) = short.or(self.pause.crowded_until) else { return self.deferred.pause_if_blocked() };
         self.pause.until = Some(until);
         true
     }

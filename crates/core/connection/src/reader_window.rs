@@ -106,27 +106,27 @@ impl ReaderWindow {
             doubled: 0,
             batch: Batch::new(batch),
             opens_slowly: true,
-            proposed: smallest(),
+            proposed: smallest_window(),
             now,
         }
     }
 
     /// Records that a PUBLISH at QoS 1 or 2 was written to the client.
-    pub(crate) fn published(&mut self, now: MonotonicTime, packet_id: PacketId, is_qos2: bool) {
+    pub(crate) fn note_publish_written(&mut self, now: MonotonicTime, packet_id: PacketId, is_qos2: bool) {
         self.now = now;
-        if self.in_window() == 0 {
+        if self.count_in_window() == 0 {
             self.silent_since = now;
         }
         if is_qos2 || !self.releases.is_empty() {
             self.packets += 1;
             let awaits = if is_qos2 { Awaits::PubRec } else { Awaits::PubAck };
-            self.set(packet_id, Some(Handshake { awaits, began: Some(now), packet: self.packets }));
-            self.batch.published(self.count(Awaits::PubRec));
+            self.set_handshake(packet_id, Some(Handshake { awaits, began: Some(now), packet: self.packets }));
+            self.batch.published(self.count_awaiting(Awaits::PubRec));
         }
     }
 
     /// Records that a PUBREL was written, for a handshake that counts towards the broker's QoS 2 limit.
-    pub(crate) fn released(&mut self, now: MonotonicTime, packet_id: PacketId) {
+    pub(crate) fn note_pubrel_written(&mut self, now: MonotonicTime, packet_id: PacketId) {
         let before = self.handshakes.get(&packet_id).copied();
         if let Some(Handshake { awaits: Awaits::PubRel(since), .. }) = before {
             self.commit = now.0.saturating_sub(since.0).min(LONGEST_COMMIT);
@@ -134,14 +134,17 @@ impl ReaderWindow {
         if before.is_none_or(|before| !matches!(before.awaits, Awaits::PubComp | Awaits::Nothing)) {
             self.packets += 1;
             let began = before.and_then(|before| before.began);
-            self.set(packet_id, Some(Handshake { awaits: Awaits::PubComp, began, packet: self.packets }));
+            self.set_handshake(
+                packet_id,
+                Some(Handshake { awaits: Awaits::PubComp, began, packet: self.packets }),
+            );
             self.releases.push_back((self.packets, packet_id));
         }
     }
 
     /// Records a PUBACK, PUBREC or PUBCOMP from the client. `is_end` is `false` only for a successful PUBREC, which keeps the handshake
     /// open.
-    pub(crate) fn answered(&mut self, now: MonotonicTime, packet_id: PacketId, is_end: bool) {
+    pub(crate) fn note_acknowledgement(&mut self, now: MonotonicTime, packet_id: PacketId, is_end: bool) {
         self.now = now;
         let Some(handshake) = self.handshakes.get(&packet_id).copied() else { return };
         if handshake.awaits != Awaits::PubAck {
@@ -152,28 +155,28 @@ impl ReaderWindow {
             self.batch.received(handshake.packet, self.packets);
         }
         if is_end {
-            self.set(packet_id, None);
+            self.set_handshake(packet_id, None);
             if handshake.awaits == Awaits::PubComp {
                 self.note_duration(handshake);
             }
             if !matches!(handshake.awaits, Awaits::PubAck | Awaits::Nothing) {
-                self.count_left();
+                self.note_left_window();
             }
         } else if handshake.awaits == Awaits::PubRec {
-            self.set(packet_id, Some(Handshake { awaits: Awaits::PubRel(now), ..handshake }));
+            self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::PubRel(now), ..handshake }));
         }
-        self.pass_releases(handshake.packet);
+        self.mark_pubrels_as_read(handshake.packet);
     }
 
     /// Takes out of the window all handshakes whose PUBREL has a sequence number up to `answered`, because the client has read that far.
-    fn pass_releases(&mut self, answered: u64) {
+    fn mark_pubrels_as_read(&mut self, answered: u64) {
         while let Some((packet, packet_id)) = self.releases.pop_front_if(|(packet, _)| *packet <= answered) {
             if let Some(handshake) =
                 self.handshakes.get(&packet_id).copied().filter(|open| open.packet == packet)
             {
                 self.note_duration(handshake);
-                self.set(packet_id, Some(Handshake { awaits: Awaits::Nothing, ..handshake }));
-                self.count_left();
+                self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::Nothing, ..handshake }));
+                self.note_left_window();
             }
         }
     }
@@ -188,36 +191,36 @@ impl ReaderWindow {
 
     /// Handles the timer: widens the window if the client has been silent long enough. `is_heard` is `false` if the silence proves
     /// nothing, because the node was not reading or the messages may not have arrived yet.
-    pub(crate) fn wake(&mut self, now: MonotonicTime, is_heard: bool) {
+    pub(crate) fn handle_timer(&mut self, now: MonotonicTime, is_heard: bool) {
         self.now = now;
-        if self.doubling_at().is_some_and(|at| at <= now) {
+        if self.next_doubling_time().is_some_and(|at| at <= now) {
             self.silent_since = now;
             if is_heard {
-                self.doubled = self.batch.widen(self.in_window());
+                self.doubled = self.batch.widen(self.count_in_window());
             }
         }
     }
 
     /// Returns the next time at which the window may grow or shrink without any packet arriving.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
-        let grows_at = self.doubling_at();
-        if self.proposed > smallest()
+        let grows_at = self.next_doubling_time();
+        if self.proposed > smallest_window()
             && let Some((since, _)) = self.left.back()
         {
-            let shrinks_at = self.after_period(*since);
+            let shrinks_at = self.end_of_period(*since);
             return Some(grows_at.map_or(shrinks_at, |grows_at| grows_at.min(shrinks_at)));
         }
         grows_at
     }
 
     /// Returns the new window limit to propose to the broker, or `None` if it has not changed enough.
-    pub(crate) fn take_change(&mut self) -> Option<NonZeroU16> {
-        while self.left.front().is_some_and(|(since, _)| self.after_period(*since) <= self.now) {
+    pub(crate) fn take_new_limit(&mut self) -> Option<NonZeroU16> {
+        while self.left.front().is_some_and(|(since, _)| self.end_of_period(*since) <= self.now) {
             self.left.pop_front();
         }
         let limit = self.limit();
-        let open = self.in_window() + self.count(Awaits::Nothing);
-        let tolerance = (self.size().min(self.proposed) - smallest()) / TOLERANCE;
+        let open = self.count_in_window() + self.count_awaiting(Awaits::Nothing);
+        let tolerance = (self.window_size().min(self.proposed) - smallest_window()) / TOLERANCE;
         let is_awaited = limit > self.proposed && open >= self.proposed;
         if !is_awaited && limit.abs_diff(self.proposed) <= tolerance {
             return None;
@@ -227,61 +230,64 @@ impl ReaderWindow {
     }
 
     /// Returns the reader's batch if its session should remember another one.
-    pub(crate) fn take_batch(&mut self) -> Option<NonZeroU16> {
+    pub(crate) fn take_new_batch_size(&mut self) -> Option<NonZeroU16> {
         self.batch.take_report()
     }
 
     /// Returns the maximum number of open QoS 2 handshakes, including those that have left the window but still lack their PUBCOMP.
     fn limit(&self) -> u32 {
-        let in_window = self.in_window();
-        let with_one_more = if in_window == self.count(Awaits::PubComp) { in_window + 1 } else { 0 };
-        (self.size().max(with_one_more) + self.count(Awaits::Nothing)).min(u16::MAX.into())
+        let in_window = self.count_in_window();
+        let with_one_more = if in_window == self.count_awaiting(Awaits::PubComp) { in_window + 1 } else { 0 };
+        (self.window_size().max(with_one_more) + self.count_awaiting(Awaits::Nothing)).min(u16::MAX.into())
     }
 
-    fn size(&self) -> u32 {
+    fn window_size(&self) -> u32 {
         let recently_left = self.left.iter().map(|(_, count)| *count).fold(0, u32::saturating_add);
-        recently_left.max(self.doubled).max(smallest())
+        recently_left.max(self.doubled).max(smallest_window())
     }
 
-    fn doubling_at(&self) -> Option<MonotonicTime> {
-        let in_window = self.in_window();
-        let would_grow = in_window == self.count(Awaits::PubRec) && in_window >= self.doubled.max(smallest());
+    fn next_doubling_time(&self) -> Option<MonotonicTime> {
+        let in_window = self.count_in_window();
+        let would_grow = in_window == self.count_awaiting(Awaits::PubRec)
+            && in_window >= self.doubled.max(smallest_window());
         if !would_grow {
             return None;
         }
         let silence = if self.opens_slowly && in_window >= self.batch.opening() {
             SLOW_DOUBLING
         } else {
-            self.period().min(LONGEST_FIRST_SILENCE)
+            self.measuring_period().min(LONGEST_FIRST_SILENCE)
         };
         Some(MonotonicTime(self.silent_since.0.saturating_add(silence)))
     }
 
-    fn period(&self) -> u64 {
+    fn measuring_period(&self) -> u64 {
         self.quickest.map_or(0, |quickest| 2 * quickest).max(SHORTEST_PERIOD) + 2 * self.commit
     }
 
-    fn after_period(&self, since: MonotonicTime) -> MonotonicTime {
-        MonotonicTime(since.0.saturating_add(self.period()))
+    fn end_of_period(&self, since: MonotonicTime) -> MonotonicTime {
+        MonotonicTime(since.0.saturating_add(self.measuring_period()))
     }
 
-    fn count_left(&mut self) {
-        let span = self.period() / PARTS;
+    fn note_left_window(&mut self) {
+        let span = self.measuring_period() / PARTS;
         match self.left.back_mut() {
             Some((since, count)) if self.now.0 <= since.0 + span => *count += 1,
             Some(_) | None => self.left.push_back((self.now, 1)),
         }
     }
 
-    fn in_window(&self) -> u32 {
-        self.count(Awaits::PubRec) + self.count(Awaits::PubRel(self.now)) + self.count(Awaits::PubComp)
+    fn count_in_window(&self) -> u32 {
+        self.count_awaiting(Awaits::PubRec)
+            + self.count_awaiting(Awaits::PubRel(self.now))
+            + self.count_awaiting(Awaits::PubComp)
     }
 
-    fn count(&self, awaits: Awaits) -> u32 {
+    fn count_awaiting(&self, awaits: Awaits) -> u32 {
         self.counts[awaits.index()]
     }
 
-    fn set(&mut self, packet_id: PacketId, handshake: Option<Handshake>) {
+    fn set_handshake(&mut self, packet_id: PacketId, handshake: Option<Handshake>) {
         let before = match handshake {
             Some(handshake) => self.handshakes.insert(packet_id, handshake),
             None => self.handshakes.remove(&packet_id),
@@ -307,7 +313,7 @@ impl Awaits {
     }
 }
 
-fn smallest() -> u32 {
+fn smallest_window() -> u32 {
     SMALLEST_READER_WINDOW.get().into()
 }
 

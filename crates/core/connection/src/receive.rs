@@ -23,7 +23,7 @@ use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output, RefusalO
 
 impl Connection {
     /// Handles one packet after CONNACK.
-    pub(crate) fn packet(
+    pub(crate) fn handle_packet(
         &mut self,
         now: MonotonicTime,
         session: SessionSlot,
@@ -35,9 +35,9 @@ impl Connection {
         let result = match packet {
             Packet::Publish(publish) => {
                 if publish.packet_id.is_some() {
-                    self.count_result(now);
+                    self.note_publish_for_answer_window(now);
                 }
-                self.publish(session, publish, outputs)
+                self.handle_publish(session, publish, outputs)
             }
             Packet::PubAck(ack) => {
                 self.note_acknowledgement(now, ack.packet_id, true);
@@ -73,13 +73,13 @@ impl Connection {
                 Ok(())
             }
             Packet::Subscribe(subscribe) => {
-                self.subscribe(session, subscribe, outputs);
+                self.handle_subscribe(session, subscribe, outputs);
                 Ok(())
             }
-            Packet::Unsubscribe(unsubscribe) => self.unsubscribe(session, unsubscribe, outputs),
+            Packet::Unsubscribe(unsubscribe) => self.handle_unsubscribe(session, unsubscribe, outputs),
             // PINGRESP promises nothing, so it does not wait for the log [MQTT-3.12.4-1].
             Packet::PingReq(_) => self.write_direct_answer(&Packet::PingResp(PingResp)),
-            Packet::Disconnect(disconnect) => self.disconnect(&disconnect, outputs),
+            Packet::Disconnect(disconnect) => self.handle_disconnect(&disconnect, outputs),
             Packet::Auth(auth) => self.auth(now, auth, outputs),
             // The decoder refuses what only servers send, and a second CONNECT.
             Packet::Connect(_)
@@ -100,15 +100,15 @@ impl Connection {
             self.freed_ids.completed(now, packet_id);
         }
         if let Some(window) = &mut self.reader_window {
-            window.answered(now, packet_id, ends_handshake);
+            window.note_acknowledgement(now, packet_id, ends_handshake);
         }
         if let Some(window) = &mut self.answer_window {
-            window.read_ack(now, packet_id, ends_handshake, self.in_flight.unanswered());
+            window.note_acknowledgement(now, packet_id, ends_handshake, self.in_flight.unanswered());
         }
     }
 
     /// Shows a PUBLISH at QoS 1 or 2 to the answer window, which begins with the first one that may be the result of a delivery.
-    fn count_result(&mut self, now: MonotonicTime) {
+    fn note_publish_for_answer_window(&mut self, now: MonotonicTime) {
         if self.answer_window.is_none()
             && self.backed_up.awaits_acknowledgement()
             && self.follows_reader
@@ -117,11 +117,16 @@ impl Connection {
             self.answer_window = Some(Box::new(AnswerWindow::new(now)));
         }
         if let Some(window) = &mut self.answer_window {
-            window.read_publish();
+            window.note_publish_read();
         }
     }
 
-    fn subscribe(&mut self, session: SessionSlot, subscribe: packet::Subscribe, outputs: &mut Vec<Output>) {
+    fn handle_subscribe(
+        &mut self,
+        session: SessionSlot,
+        subscribe: packet::Subscribe,
+        outputs: &mut Vec<Output>,
+    ) {
         self.in_flight.owe_beyond(subscribe.packet_id, subscribe.beyond.count());
         if subscribe.beyond.count() > 0 {
             outputs.push(Output::FiltersUnread);
@@ -132,7 +137,7 @@ impl Connection {
                 Ok(filter) => filter.as_utf8().clone(),
                 Err(invalid) => invalid.as_utf8().clone(),
             };
-            let request = self.filter_request(request, &subscribe.user_properties, outputs);
+            let request = self.check_filter(request, &subscribe.user_properties, outputs);
             if let FilterRequest::Refuse(code) = request {
                 self.refusals.add(RefusalOf::Filter(subscribe.packet_id, index), code, text.as_str(), None);
             }
@@ -150,7 +155,7 @@ impl Connection {
 
     /// Checks one filter of a SUBSCRIBE. An invalid filter is rejected with 0x8F ([MQTT-4.8.2-1], [MQTT-4.8.2-2] for shared ones), and an
     /// unauthorized one with 0x87. In MQTT 3.x both become 0x80.
-    fn filter_request(
+    fn check_filter(
         &mut self,
         request: SubscriptionRequest,
         properties: &UserProperties,
@@ -187,13 +192,13 @@ impl Connection {
             options.no_local = !wish.filter.is_shared();
             options.retain_as_published = true;
         }
-        match self.stored_filter(wish.filter) {
+        match self.filter_with_tenant_prefix(wish.filter) {
             Ok(filter) => FilterRequest::Admit(filter, options),
             Err(reason) => FilterRequest::Refuse(reason),
         }
     }
 
-    fn unsubscribe(
+    fn handle_unsubscribe(
         &mut self,
         session: SessionSlot,
         unsubscribe: packet::Unsubscribe,
@@ -221,12 +226,12 @@ impl Connection {
         Ok(())
     }
 
-    pub(crate) fn disconnect(
+    pub(crate) fn handle_disconnect(
         &mut self,
         disconnect: &Disconnect,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
-        if !is_of_a_client(disconnect.reason) {
+        if !may_client_send(disconnect.reason) {
             return Err(Error::DisconnectReason(disconnect.reason));
         }
         let sets_expiry = disconnect.session_expiry.is_some_and(|seconds| seconds != 0);
@@ -252,7 +257,7 @@ impl Connection {
 
 /// Whether a client may use this reason in DISCONNECT (MQTT 5.0 table 3-10) [MQTT-3.14.2-1]. The decoder has refused codes that no
 /// DISCONNECT may carry.
-fn is_of_a_client(reason: ReasonCode) -> bool {
+fn may_client_send(reason: ReasonCode) -> bool {
     matches!(
         reason,
         ReasonCode::Success

@@ -32,7 +32,7 @@ impl Connection {
         if ends_handshake(&packet)
             && let Some(window) = &mut self.answer_window
         {
-            window.wrote_answer();
+            window.note_answer_written();
         }
         let result = match packet {
             // `deliver` handles both of these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
@@ -65,16 +65,16 @@ impl Connection {
                 let is_resumed = self.in_flight.released(&mut self.faults);
                 if !is_resumed
                     && !reason.is_error()
-                    && let Some(window) = self.reader_window(now)
+                    && let Some(window) = self.get_or_create_reader_window(now)
                 {
-                    window.released(now, packet_id);
+                    window.note_pubrel_written(now, packet_id);
                 }
-                self.wrote_request(now, packet_id);
+                self.note_request_written(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
             ServerPacket::FreeId(packet_id) => {
                 self.freed_ids.wrote(now, packet_id);
-                self.wrote_request(now, packet_id);
+                self.note_request_written(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::new(packet_id)))
             }
             ServerPacket::PubComp(packet_id, reason) => {
@@ -129,9 +129,9 @@ impl Connection {
     }
 
     /// Records a PUBLISH or PUBREL that the client has to acknowledge.
-    fn wrote_request(&mut self, now: MonotonicTime, packet_id: PacketId) {
+    fn note_request_written(&mut self, now: MonotonicTime, packet_id: PacketId) {
         if let Some(window) = &mut self.answer_window {
-            window.wrote_request(now, packet_id, !self.backed_up.awaits_acknowledgement());
+            window.note_request_written(now, packet_id, !self.backed_up.awaits_acknowledgement());
         }
         self.backed_up.wrote_request();
     }
@@ -150,7 +150,7 @@ impl Connection {
     }
 
     /// Returns the adaptive QoS 2 window, creating it on first use. `None` if the broker does not use one for this connection.
-    fn reader_window(&mut self, now: MonotonicTime) -> Option<&mut ReaderWindow> {
+    fn get_or_create_reader_window(&mut self, now: MonotonicTime) -> Option<&mut ReaderWindow> {
         if !self.follows_reader {
             return None;
         }
@@ -200,11 +200,11 @@ impl Connection {
             return Ok(());
         }
         if message.is_lost() {
-            self.leave_out(packet, DropReason::Damaged, AckKind::Discard, outputs);
+            self.drop_possible_resend(packet, DropReason::Damaged, AckKind::Discard, outputs);
             return Ok(());
         }
         let Some(topic) = cleared.topic_in(self.namespace()) else {
-            self.leave_out(packet, DropReason::NotAuthorized, AckKind::Discard, outputs);
+            self.drop_possible_resend(packet, DropReason::NotAuthorized, AckKind::Discard, outputs);
             return Ok(());
         };
         // Drop a message with disallowed characters. Otherwise the client would disconnect, reconnect, and get the same message again.
@@ -212,7 +212,7 @@ impl Connection {
         if message.topic.disallowed().is_some()
             || (reads_properties && message.properties.disallowed().is_some())
         {
-            self.leave_out(packet, DropReason::DisallowedCharacter, AckKind::Discard, outputs);
+            self.drop_possible_resend(packet, DropReason::DisallowedCharacter, AckKind::Discard, outputs);
             return Ok(());
         }
         let id = self.message_id_for_client(message, *handle);
@@ -240,11 +240,11 @@ impl Connection {
         }
         let version = self.version();
         let limit = self.maximum_packet_size();
-        let mut size = measure(&header, version, message).map_err(|_| self.fault())?;
+        let mut size = publish_packet_size(&header, version, message).map_err(|_| self.fault())?;
         // The packet may fit without the definition of an alias.
         if size > limit && matches!(naming, TopicForm::Definition(_)) {
             header.topic_alias = None;
-            size = measure(&header, version, message).map_err(|_| self.fault())?;
+            size = publish_packet_size(&header, version, message).map_err(|_| self.fault())?;
         }
         let is_qos2 = *qos == QoS::ExactlyOnce;
         if size > limit {
@@ -265,10 +265,14 @@ impl Connection {
         }
         self.traffic.sent_publish(message.payload.len());
         if let Some(packet_id) = packet_id {
-            self.wrote_request(now, *packet_id);
-            let window = if is_qos2 { self.reader_window(now) } else { self.reader_window.as_deref_mut() };
+            self.note_request_written(now, *packet_id);
+            let window = if is_qos2 {
+                self.get_or_create_reader_window(now)
+            } else {
+                self.reader_window.as_deref_mut()
+            };
             if let Some(window) = window {
-                window.published(now, *packet_id, is_qos2);
+                window.note_publish_written(now, *packet_id, is_qos2);
             }
         }
         self.outbox.publish(&header, &message.payload, version, outputs).map_err(|_| self.fault())
@@ -284,8 +288,13 @@ impl Connection {
     }
 
     /// Drops a message that the client may no longer receive.
-    pub(crate) fn withhold(&mut self, packet: &ServerPacket, complete: AckKind, outputs: &mut Vec<Output>) {
-        self.leave_out(packet, DropReason::NotAuthorized, complete, outputs);
+    pub(crate) fn drop_denied_publish(
+        &mut self,
+        packet: &ServerPacket,
+        complete: AckKind,
+        outputs: &mut Vec<Output>,
+    ) {
+        self.drop_possible_resend(packet, DropReason::NotAuthorized, complete, outputs);
     }
 
     /// Drops a message that was not sent on this connection, but perhaps on an earlier one.
@@ -293,7 +302,7 @@ impl Connection {
     /// If a QoS 2 message may have been sent before, the client may hold its packet identifier until PUBREL, and would mistake the next
     /// message with that identifier for a duplicate. So the handshake continues as if the client had sent PUBREC: a PUBREL follows through
     /// the log, which the client answers in any case. All other messages are finished at once with the acknowledgement kind `complete`.
-    fn leave_out(
+    fn drop_possible_resend(
         &mut self,
         packet: &ServerPacket,
         why: DropReason,
@@ -363,6 +372,10 @@ fn ends_handshake(packet: &ServerPacket) -> bool {
 }
 
 /// Size of the whole packet in bytes, as the client's Maximum Packet Size limits it [MQTT-3.1.2-24].
-fn measure(header: &PublishHeader<'_>, version: Version, message: &Message) -> Result<usize, EncodeError> {
+fn publish_packet_size(
+    header: &PublishHeader<'_>,
+    version: Version,
+    message: &Message,
+) -> Result<usize, EncodeError> {
     header.packet_len(version, message.payload.len())
 }

@@ -35,13 +35,15 @@ pub(crate) struct Superseded {
 impl Connection {
     /// Call this instead of [`Input::Closed`](crate::Input::Closed) if `connect` is superseded for good, and the client has sent more.
     /// Returns whether the connection goes on, to publish the QoS 0 messages.
-    pub fn outlives_connect(
+    pub fn try_continue_without_session(
         &mut self,
         now: MonotonicTime,
         connect: &Connect,
         outputs: &mut Vec<Output>,
     ) -> bool {
-        if !matches!(self.phase, Phase::AwaitConnAck | Phase::Deferred) || !self.may_outlive(connect) {
+        if !matches!(self.phase, Phase::AwaitConnAck | Phase::Deferred)
+            || !self.may_continue_without_session(connect)
+        {
             return false;
         }
         let publisher = Arc::new(PublishedBy {
@@ -60,7 +62,7 @@ impl Connection {
         true
     }
 
-    fn may_outlive(&self, connect: &Connect) -> bool {
+    fn may_continue_without_session(&self, connect: &Connect) -> bool {
         (connect.clean_start || connect.session_expiry == 0)
             && self.facts.has(Capability::SupersededPublishes)
     }
@@ -68,7 +70,7 @@ impl Connection {
     /// Whether the client has left, and would lose nothing without a session: all that it has sent is in `buffer`, and is QoS 0.
     #[must_use]
     pub fn needs_no_session(&self, connect: &Connect, buffer: &BytesMut) -> bool {
-        if !self.has_left() || connect.session_expiry > 0 || !self.may_outlive(connect) {
+        if !self.has_left() || connect.session_expiry > 0 || !self.may_continue_without_session(connect) {
             return false;
         }
         let mut decoder = self.decoder.clone();
@@ -87,7 +89,7 @@ impl Connection {
         matches!(self.phase, Phase::Superseded(_))
     }
 
-    pub(crate) fn superseded_packet(&mut self, packet: Packet, outputs: &mut Vec<Output>) {
+    pub(crate) fn handle_packet_without_session(&mut self, packet: Packet, outputs: &mut Vec<Output>) {
         if matches!(packet, Packet::Disconnect(_)) {
             return self.end(SUPERSEDED, outputs);
         }
@@ -99,7 +101,7 @@ impl Connection {
             }
             return;
         }
-        let Ok(checked) = self.admit_at_most_once(publish, outputs) else {
+        let Ok(checked) = self.check_qos0(publish, outputs) else {
             return self.end(SUPERSEDED, outputs);
         };
         if let Some(message) = checked
@@ -131,7 +133,7 @@ impl Connection {
 
     /// Whether the client has done what it came for: it has sent DISCONNECT, or has closed behind its packets and those were taken.
     #[must_use]
-    pub fn has_ended_in_order(&self) -> bool {
+    pub fn has_ended_normally(&self) -> bool {
         matches!(self.disconnect_reason, Some(DisconnectReason::Disconnected(_)))
             || self.has_left() && (self.had_connack() || self.disconnect_reason == Some(SUPERSEDED))
     }

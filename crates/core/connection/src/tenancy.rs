@@ -42,7 +42,7 @@ impl Connection {
     /// # Errors
     /// The client id or the will's topic would be too long with the prefix. Pass the error on as
     /// [`Input::ConnectInvalid`](crate::Input::ConnectInvalid).
-    pub fn enter_tenant(&mut self, connect: &mut Connect, tenancy: Tenancy) -> Result<(), Error> {
+    pub fn assign_tenant(&mut self, connect: &mut Connect, tenancy: Tenancy) -> Result<(), Error> {
         let namespace = tenancy.tenant.namespace();
         connect.login.tenant = Some(tenancy.tenant.id);
         connect.client_id = namespace.stored_client_id(&connect.client_id).ok_or(Error::ClientIdTooLong)?;
@@ -75,7 +75,7 @@ impl Connection {
 
     /// Adds the tenant's prefix to `topic`, if the client has a tenant. Returns `false` if the result would be too long.
     #[inline]
-    pub(crate) fn make_stored(&self, topic: &mut Topic) -> bool {
+    pub(crate) fn try_add_tenant_prefix(&self, topic: &mut Topic) -> bool {
         let Some(namespace) = self.namespace() else { return true };
         let Some(stored) = namespace.stored_topic(topic) else { return false };
         *topic = stored;
@@ -83,7 +83,7 @@ impl Connection {
     }
 
     /// Returns the filter as the broker stores it: with the tenant's prefix, if the client has a tenant.
-    pub(crate) fn stored_filter(&self, filter: TopicFilter) -> Result<TopicFilter, ReasonCode> {
+    pub(crate) fn filter_with_tenant_prefix(&self, filter: TopicFilter) -> Result<TopicFilter, ReasonCode> {
         let Some(namespace) = self.namespace() else { return Ok(filter) };
         namespace.stored_filter(&filter).ok_or(ReasonCode::TopicFilterInvalid)
     }

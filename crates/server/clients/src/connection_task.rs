@@ -238,7 +238,7 @@ impl Task {
             CountedAs::Client => self.context.metrics.client_gone(),
             CountedAs::Closed => return,
         }
-        if let Some(client_id) = self.connection.client_id().filter(|_| self.connection.has_ended_in_order())
+        if let Some(client_id) = self.connection.client_id().filter(|_| self.connection.has_ended_normally())
         {
             self.context.connect_limiter.ended_in_order(client_id.as_bytes(), std::time::Instant::now());
         }

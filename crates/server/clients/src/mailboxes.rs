@@ -24,7 +24,7 @@ use quartet_metrics::{MessageDropped, Metrics};
 
 /// Maximum number of orphaned sessions waiting to be disconnected. They arise only when installing a snapshot closes connections, at most
 /// one per connection. Further ones are counted, and stay attached until their client reconnects or this run of the node ends.
-const ORPHANED: usize = 4096;
+const MAX_ORPHANED: usize = 4096;
 
 /// A session that was given to a connection which no longer exists.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +52,7 @@ pub struct Mailboxes {
 impl Mailboxes {
     /// Creates an empty table, and the receiver of orphaned sessions.
     pub fn new(metrics: Arc<Metrics>) -> (Self, mpsc::Receiver<OrphanedSession>) {
-        let (orphaned, receiver) = mpsc::channel(ORPHANED);
+        let (orphaned, receiver) = mpsc::channel(MAX_ORPHANED);
         let mailboxes = Self {
             by_serial: RwLock::default(),
             backlog: OnceLock::new(),
@@ -66,17 +66,17 @@ impl Mailboxes {
     }
 
     /// Sets the total memory budget for messages in mailboxes, from the node's memory limit.
-    pub(crate) fn bound(&self, memory: &MemoryMark) {
+    pub(crate) fn set_memory_budget(&self, memory: &MemoryMark) {
         self.backlog.get_or_init(|| Qos0Backlog::within(Arc::clone(&memory.payloads), memory.backlog()));
     }
 
-    fn backlog(&self) -> &Arc<Qos0Backlog> {
+    fn qos0_budget(&self) -> &Arc<Qos0Backlog> {
         self.backlog.get_or_init(|| Qos0Backlog::new(qos0_backlog::MOST))
     }
 
     /// Returns the index of the last log entry with an item for this mailbox, after blocking until that entry's items are in all mailboxes.
     /// A publisher may get its acknowledgement before thousands of subscribers have the message, and its next message must not overtake it.
-    pub(crate) fn entry(&self, mailbox: &Mailbox) -> LogIndex {
+    pub(crate) fn wait_for_last_entry(&self, mailbox: &Mailbox) -> LogIndex {
         let entry = mailbox.entry();
         if self.performed.load(Ordering::Acquire) < entry.0 {
             drop(self.performing.lock());
@@ -143,7 +143,7 @@ impl Mailboxes {
     }
 
     /// Returns the handle for draining a connection's input before a takeover, or `None` if the connection no longer exists.
-    pub(crate) fn finish(&self, serial: u64) -> Option<Arc<FinishHandle>> {
+    pub(crate) fn finish_handle(&self, serial: u64) -> Option<Arc<FinishHandle>> {
         self.by_serial.read().get(&serial).map(|mailbox| Arc::clone(&mailbox.finish))
     }
 
@@ -160,7 +160,7 @@ impl Mailboxes {
 
     /// Puts the items of an applied log entry into their mailboxes. A CONNACK for an unknown connection is reported as an
     /// `OrphanedSession`.
-    pub(crate) fn perform(&self, entry: LogIndex, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
+    pub(crate) fn deliver_entry(&self, entry: LogIndex, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
         let performing = self.performing.lock();
         let by_serial = self.by_serial.read();
         let mut reservation = MessageReservation::default();
@@ -168,14 +168,14 @@ impl Mailboxes {
         let mut filled = Vec::new();
         for (serial, item) in items {
             let Some(mailbox) = by_serial.get(&serial) else {
-                self.orphan(serial, item);
+                self.report_orphaned_session(serial, item);
                 continue;
             };
             mailbox.follows(entry);
             let mut push = |item| {
                 let outcome = mailbox
-                    .push_without_waking(item, self.backlog(), &mut reservation, || filled.push(mailbox));
-                self.count(outcome);
+                    .push_without_waking(item, self.qos0_budget(), &mut reservation, || filled.push(mailbox));
+                self.count_outcome(outcome);
             };
             if let MailboxItem::Packet { packet, .. } = &item {
                 if matches!(packet, ServerPacket::ConnAck { .. }) {
@@ -195,10 +195,10 @@ impl Mailboxes {
     }
 
     fn push(&self, mailbox: &Mailbox, item: MailboxItem, reservation: &mut MessageReservation) {
-        self.count(mailbox.push(item, self.backlog(), reservation));
+        self.count_outcome(mailbox.push(item, self.qos0_budget(), reservation));
     }
 
-    fn count(&self, outcome: PushOutcome) {
+    fn count_outcome(&self, outcome: PushOutcome) {
         match outcome {
             PushOutcome::Kept => {}
             PushOutcome::BeyondQuota => self.metrics.dropped(MessageDropped::TenantQuota),
@@ -211,7 +211,7 @@ impl Mailboxes {
         }
     }
 
-    fn orphan(&self, serial: u64, item: MailboxItem) {
+    fn report_orphaned_session(&self, serial: u64, item: MailboxItem) {
         if let MailboxItem::Packet { packet: ServerPacket::ConnAck { session, .. }, .. } = item
             && self.orphaned.try_send(OrphanedSession { serial, session }).is_err()
         {

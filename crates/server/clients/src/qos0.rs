@@ -78,7 +78,7 @@ impl Receivers {
 impl Qos0Router {
     /// A router that delivers nothing until [`start`](Self::start).
     pub fn new(mailboxes: Arc<Mailboxes>, memory: Arc<MemoryMark>, metrics: Arc<Metrics>) -> Self {
-        mailboxes.bound(&memory);
+        mailboxes.set_memory_budget(&memory);
         Self { mailboxes, memory, metrics, running: OnceLock::new() }
     }
 
@@ -94,7 +94,7 @@ impl Qos0Router {
 
     /// Routes a QoS 0 message from the local connection that has `serial` and `mailbox`. Gives the message back if it must go through the
     /// Raft log instead.
-    pub(crate) fn publish(
+    pub(crate) fn route_or_hand_back(
         &self,
         session: SessionSlot,
         serial: u64,
@@ -122,7 +122,7 @@ impl Qos0Router {
             if !is_owner || routes.needs_log(&message.topic, Some(session)) {
                 return Some(message);
             }
-            let mut receivers = receivers(&routes, own, session, &message);
+            let mut receivers = find_subscribers(&routes, own, session, &message);
             let unknown = RefCell::new(Vec::new());
             let may_receive = |member| {
                 members.may_receive(member, &message.topic).unwrap_or_else(|| {
@@ -130,7 +130,7 @@ impl Qos0Router {
                     false
                 })
             };
-            share(&routes, own, &message, may_receive, &mut receivers);
+            add_shared_consumers(&routes, own, &message, may_receive, &mut receivers);
             if unknown.borrow().is_empty() || has_learned {
                 break receivers;
             }
@@ -141,16 +141,17 @@ impl Qos0Router {
         };
         // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
         // message back until they have applied that entry.
-        let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox), has_will, routed_at };
+        let publisher =
+            QoS0Publisher { serial, after: self.mailboxes.wait_for_last_entry(mailbox), has_will, routed_at };
         for (node, chosen) in receivers.nodes {
             replica.send_qos0(node, &message, &chosen, publisher, sent);
         }
-        self.deliver(receivers.here, message);
+        self.deliver_locally(receivers.here, message);
         None
     }
 
     /// Delivers a message from another node to the connections of this one.
-    pub(crate) fn deliver_here(&self, received: QoS0Message) {
+    pub(crate) fn deliver_from_peer(&self, received: QoS0Message) {
         let QoS0Message { message, chosen, routed_at } = received;
         if self.memory.is_far_above() {
             self.metrics.dropped(MessageDropped::Memory);
@@ -173,10 +174,10 @@ impl Qos0Router {
                 here.push((consumer.serial, consumer.identifier.iter().map(|id| id.get()).collect()));
             }
         }
-        self.deliver(here, message);
+        self.deliver_locally(here, message);
     }
 
-    fn deliver(&self, here: Vec<(u64, Vec<u32>)>, message: Message) {
+    fn deliver_locally(&self, here: Vec<(u64, Vec<u32>)>, message: Message) {
         if here.is_empty() {
             return;
         }
@@ -201,7 +202,7 @@ impl Qos0Router {
 }
 
 /// Finds the subscribers of a message, apart from shared subscriptions: the local connections, and the other nodes that have any.
-fn receivers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Message) -> Receivers {
+fn find_subscribers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Message) -> Receivers {
     let mut receivers = Receivers::default();
     routes.route(&message.topic, Some(publisher), |_, merged, connection: ConnectionId| {
         if connection.node != own.node {
@@ -214,7 +215,7 @@ fn receivers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Mes
 }
 
 /// Adds the chosen consumer of each shared subscription.
-fn share(
+fn add_shared_consumers(
     routes: &Routes,
     own: Origin,
     message: &Message,

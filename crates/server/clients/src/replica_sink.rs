@@ -47,18 +47,18 @@ impl Sink for ReplicaSink {
             }
             ConnectionEffect::Close { connection, reason } => (connection, MailboxItem::Close(reason)),
         });
-        self.mailboxes.perform(entry, items);
+        self.mailboxes.deliver_entry(entry, items);
     }
 
     fn finish_connection(&self, connection: u64) -> BoxFuture<'static, ()> {
-        match self.mailboxes.finish(connection) {
+        match self.mailboxes.finish_handle(connection) {
             Some(finish) => Box::pin(finish.request()),
             None => Box::pin(std::future::ready(())),
         }
     }
 
     fn keeps_sending(&self, connection: u64) -> bool {
-        self.mailboxes.finish(connection).is_some_and(|finish| finish.keeps_sending())
+        self.mailboxes.finish_handle(connection).is_some_and(|finish| finish.keeps_sending())
     }
 
     fn close_all(&self, why: CloseAllReason) {
@@ -72,7 +72,7 @@ impl Sink for ReplicaSink {
 
     fn qos0(&self, messages: Vec<QoS0Message>) {
         for message in messages {
-            self.qos0.deliver_here(message);
+            self.qos0.deliver_from_peer(message);
         }
     }
 }

@@ -218,7 +218,7 @@ impl NodeProcess {
             && let Some(socket) = sockets.get(connection.socket).filter(|socket| socket.node_open)
             && !connection.has_gone(socket)
             && let Some(pending) = &mut connection.pending
-            && connection.driven.connection.tries_connect_again(!connection.driven.buffer.is_empty())
+            && connection.driven.connection.try_begin_retry(!connection.driven.buffer.is_empty())
         {
             (pending.is_held, pending.finished, socket.is_proposed) = (true, None, false);
             return Ok(());
@@ -380,7 +380,7 @@ impl NodeConnection {
     fn has_gone(&mut self, socket: &mut Socket) -> bool {
         self.take_packets(socket, usize::MAX);
         if socket.end_arrived {
-            self.driven.connection.set_left();
+            self.driven.connection.note_client_left();
         }
         socket.end_arrived && self.driven.buffer.is_empty()
     }

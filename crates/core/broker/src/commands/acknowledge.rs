@@ -234,13 +234,13 @@ impl Handshakes<'_> {
 
     fn release(&mut self, handle: MessageHandle, counted: Option<Ack>) {
         self.messages.release(handle, self.effects);
-        self.outcomes.count(counted);
+        self.outcomes.count_outcome(counted);
     }
 
     /// Returns a message to its shared subscription. It ends here if that has no consumer left.
     fn give_back(&mut self, group: GroupId, delivery: Delivery, counted: Option<Ack>) {
         if !self.groups.give_back(group, delivery, self.messages, self.effects) {
-            self.outcomes.count(counted);
+            self.outcomes.count_outcome(counted);
         }
     }
 }
@@ -281,7 +281,7 @@ impl MessageOutcomes {
     }
 
     /// Counts a message as delivered or undelivered. `ack` is `None` for a message that is counted elsewhere, such as a work queue's job.
-    fn count(&mut self, ack: Option<Ack>) {
+    fn count_outcome(&mut self, ack: Option<Ack>) {
         let Some(ack) = ack else { return };
         match ack.undelivered() {
             Some(reason) => self.undelivered.push(reason),

@@ -53,27 +53,27 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
     let (mut open, mut held, mut busy_until) = (0, Vec::new(), 0);
     for time in 0..milliseconds {
         let (now, mut sent) = (MonotonicTime(time), Vec::new());
-        window.wake(now, in_flight == 0);
+        window.handle_timer(now, in_flight == 0);
         for packet in wire.remove(&time).unwrap_or_default() {
             match packet {
                 Packet::Job(_) | Packet::Answer => unread.push_back(packet),
                 Packet::Result => {
-                    window.read_publish();
-                    window.wrote_answer();
+                    window.note_publish_read();
+                    window.note_answer_written();
                     sent.push(Packet::Answer);
                 }
                 Packet::Ack(id) => {
-                    window.read_ack(now, id, true, 0);
+                    window.note_acknowledgement(now, id, true, 0);
                     in_flight -= 1;
                 }
             }
         }
-        if let Some(report) = window.take_report().filter(|_| is_enforced) {
+        if let Some(report) = window.take_new_limit().filter(|_| is_enforced) {
             limit = MAXIMUM_INFLIGHT.min(report.get().into());
         }
         while in_flight < limit {
             let id = ids.next().and_then(PacketId::new).expect("not 0");
-            window.wrote_request(now, id, in_flight == 0);
+            window.note_request_written(now, id, in_flight == 0);
             in_flight += 1;
             sent.push(Packet::Job(id));
         }
@@ -163,8 +163,8 @@ fn distant_reader_that_publishes_now_and_then_keeps_its_speed() {
 fn limit_ends_when_the_client_is_idle() {
     let limit = Some(Limit { deliveries: SMALLEST, own_window: 20, results: 0 });
     let mut window = AnswerWindow { limit, ..AnswerWindow::new(MonotonicTime(0)) };
-    assert_eq!(window.take_report(), NonZeroU16::new(10));
-    window.wake(MonotonicTime(SILENCE), true);
-    assert_eq!((window.take_report(), window.deadline()), (NonZeroU16::new(u16::MAX), None));
+    assert_eq!(window.take_new_limit(), NonZeroU16::new(10));
+    window.handle_timer(MonotonicTime(SILENCE), true);
+    assert_eq!((window.take_new_limit(), window.deadline()), (NonZeroU16::new(u16::MAX), None));
     assert_eq!(window.refills_needed, REFILLS);
 }

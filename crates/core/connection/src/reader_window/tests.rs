@@ -71,18 +71,18 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
         let due = events.remove(&time).unwrap_or_default();
         let mut later = |delay: u64, event| events.entry(time + delay.max(1)).or_default().push(event);
         if window.deadline().is_some_and(|at| at <= now) {
-            window.wake(now, true);
+            window.handle_timer(now, true);
         }
         for event in due {
             match event {
                 Event::Arrives(id, is_last) => unread.push_back((id, is_last)),
                 Event::Answer(id, is_last) => {
-                    window.answered(now, id, is_last);
+                    window.note_acknowledgement(now, id, is_last);
                     later(commit, Event::Committed(id, is_last));
                 }
                 Event::Committed(_, true) => open -= 1,
                 Event::Committed(id, false) => {
-                    window.released(now, id);
+                    window.note_pubrel_written(now, id);
                     later(reader.distance, Event::Arrives(id, true));
                 }
                 Event::Limit(most) => limit = most,
@@ -94,7 +94,7 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
         {
             let id = PacketId::new(u16::try_from(sent % 65_535 + 1).expect("it fits")).expect("not 0");
             (sent, open) = (sent + 1, open + 1);
-            window.published(now, id, true);
+            window.note_publish_written(now, id, true);
             later(reader.distance, Event::Arrives(id, false));
         }
         if time % reader.flush == 0 {
@@ -113,8 +113,8 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
                 held[step].drain(..).for_each(|id| later(work + reader.distance, Event::Answer(id, is_last)));
             }
         }
-        outcome.reported_batch = window.take_batch().map_or(outcome.reported_batch, NonZeroU16::get);
-        if let Some(most) = window.take_change() {
+        outcome.reported_batch = window.take_new_batch_size().map_or(outcome.reported_batch, NonZeroU16::get);
+        if let Some(most) = window.take_new_limit() {
             outcome.commands += 1;
             later(commit, Event::Limit(most.get().into()));
         }
@@ -202,9 +202,9 @@ fn window_shrinks_to_its_minimum_when_the_subscriber_is_idle() {
 #[test]
 fn window_doubles_on_silence_only_if_the_node_could_have_read_an_answer() {
     let mut window = ReaderWindow::new(MonotonicTime(0), 0);
-    (1..=20).filter_map(PacketId::new).for_each(|id| window.published(MonotonicTime(0), id, true));
-    window.wake(MonotonicTime(100), false);
-    assert_eq!((window.take_change(), window.deadline()), (None, Some(MonotonicTime(200))));
-    window.wake(MonotonicTime(200), true);
-    assert_eq!((window.take_change(), window.deadline()), (NonZeroU16::new(40), None));
+    (1..=20).filter_map(PacketId::new).for_each(|id| window.note_publish_written(MonotonicTime(0), id, true));
+    window.handle_timer(MonotonicTime(100), false);
+    assert_eq!((window.take_new_limit(), window.deadline()), (None, Some(MonotonicTime(200))));
+    window.handle_timer(MonotonicTime(200), true);
+    assert_eq!((window.take_new_limit(), window.deadline()), (NonZeroU16::new(40), None));
 }

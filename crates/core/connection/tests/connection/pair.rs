@@ -225,7 +225,7 @@ impl Pair {
 
     fn propose(&mut self, mut command: ConnectionCommand) {
         if let (ConnectionCommand::Connect(connect), Some(tenancy)) = (&mut command, &self.tenancy)
-            && let Err(error) = self.connection.enter_tenant(connect, tenancy.clone())
+            && let Err(error) = self.connection.assign_tenant(connect, tenancy.clone())
         {
             return self.input(Input::ConnectInvalid(error));
         }

@@ -21,11 +21,11 @@ fn superseded(connect: Connect, has_left: bool, cluster_version: u16) -> Pair {
     }
     if has_left {
         pair.send(Packet::Disconnect(Disconnect::new(ReasonCode::Success)));
-        pair.connection.set_left();
+        pair.connection.note_client_left();
     }
     let Some(ConnectionCommand::Connect(connect)) = pair.proposed.pop() else { panic!("no CONNECT") };
     let mut outputs = Vec::new();
-    let goes_on = pair.connection.outlives_connect(pair.now, &connect, &mut outputs);
+    let goes_on = pair.connection.try_continue_without_session(pair.now, &connect, &mut outputs);
     pair.take(outputs);
     pair.input(if goes_on { Input::Arriving { bytes: 0 } } else { Input::Closed(CloseReason::Superseded) });
     pair
@@ -46,7 +46,7 @@ fn qos_0_of_a_clean_session_is_published_and_the_rest_is_reported() {
         assert_eq!(published(&pair), ["first", "fourth"]);
         assert_eq!(pair.dropped, [DropReason::NotConnected, DropReason::DollarTopic]);
         assert_eq!((pair.disconnect_reason, pair.received.len()), (SUPERSEDED, 0));
-        assert!(pair.connection.has_ended_in_order());
+        assert!(pair.connection.has_ended_normally());
     }
 }
 

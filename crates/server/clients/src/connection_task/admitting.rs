@@ -9,7 +9,10 @@ use super::arrival::Arrival;
 
 impl Task {
     /// Assigns the client to its tenant, and checks that it may connect. The error is the connection input that rejects the client.
-    pub(super) fn ask_registry(&mut self, connect: &mut Connect) -> Result<(), Input<'static>> {
+    pub(super) fn assign_tenant_and_check_login(
+        &mut self,
+        connect: &mut Connect,
+    ) -> Result<(), Input<'static>> {
         let Self {
             context,
             connection,
@@ -33,7 +36,7 @@ impl Task {
             let named = listener_tenant.as_deref().into_iter().chain(connection.claimed_tenant());
             if let Some(tenant) = broker.registry().tenant_for(&connect.principal.0, named).map_err(refuse)? {
                 connection
-                    .enter_tenant(connect, context.tenant_rates.tenancy(broker, tenant))
+                    .assign_tenant(connect, context.tenant_rates.tenancy(broker, tenant))
                     .map_err(Input::ConnectInvalid)?;
                 mailbox.set_tenant(context.tenant_rates.qos0(tenant.id));
             } else if *requires_tenant {

@@ -108,8 +108,8 @@ impl Task {
         F: Future<Output = (Option<Box<dyn Exchange>>, AuthenticationResult)> + Send,
     {
         let mut held = None;
-        if let Some(refusal) = self.context.early_refusal(&client_id) {
-            held = self.context.hold();
+        if let Some(refusal) = self.context.refusal_before_login(&client_id) {
+            held = self.context.reserve_waiting_slot();
             if held.is_none() {
                 return Some(Input::ConnectRefused(refusal));
             }

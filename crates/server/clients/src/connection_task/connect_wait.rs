@@ -21,7 +21,7 @@ use crate::context::ClientContext;
 use crate::finish::RecentConnection;
 
 /// Interval between attempts to admit a CONNECT that the node cannot accept yet.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a CONNECT waits until the remaining packets of the client's previous connection are proposed. This is far longer than a healthy
 /// node needs, and shorter than clients' timeouts.
@@ -63,7 +63,7 @@ pub(super) struct ConnectPermit {
 
 impl ConnectWait {
     /// The wait of a CONNECT that has just been read. If the node or a limit refuses it, it tries until [`CONNECT_PATIENCE`] after now.
-    pub(super) async fn first(
+    pub(super) async fn wait_for_first_attempt(
         self,
         login_line: Option<PlaceInLine>,
         in_line: Arc<PlaceInLine>,
@@ -78,36 +78,36 @@ impl ConnectWait {
             in_line.wait_for_turn().await;
         };
         timeout(LONGEST_LINE, turn).await.map_err(|_| ConnectRefusal::ConnectionRateExceeded)?;
-        let place = self.admission(until).await?;
-        Ok(ConnectPermit { place, ..self.again().await? })
+        let place = self.wait_for_admission(until).await?;
+        Ok(ConnectPermit { place, ..self.wait_for_next_attempt().await? })
     }
 
     /// The wait of a CONNECT that is admitted.
-    pub(super) async fn again(self) -> Result<ConnectPermit, ConnectRefusal> {
+    pub(super) async fn wait_for_next_attempt(self) -> Result<ConnectPermit, ConnectRefusal> {
         let before =
             self.context.recent.last(self.client_id.as_bytes()).filter(|seen| seen.serial != self.serial);
-        let finished = self.finish_others(before.as_ref()).await;
+        let finished = self.drain_other_connections(before.as_ref()).await;
         let permit = self.context.replica.permit(Connection::permit_size(self.will_bytes)).await;
         Ok(ConnectPermit { permit, place: None, before, finished })
     }
 
-    async fn admission(&self, until: Instant) -> Result<Option<AddressSlot>, ConnectRefusal> {
-        let mut admitted = self.admit();
+    async fn wait_for_admission(&self, until: Instant) -> Result<Option<AddressSlot>, ConnectRefusal> {
+        let mut admitted = self.try_admit();
         let Err(refusal) = admitted else { return admitted };
-        let _held = self.context.hold().ok_or(refusal)?;
+        let _held = self.context.reserve_waiting_slot().ok_or(refusal)?;
         if let Some(limit) = limits_reached::limit(DisconnectReason::Refused(refusal)) {
             self.context.metrics.limit_reached(limit);
         }
         while admitted.is_err() && Instant::now() < until {
-            sleep(AGAIN).await;
-            admitted = self.admit();
+            sleep(RETRY_INTERVAL).await;
+            admitted = self.try_admit();
         }
         admitted
     }
 
-    fn admit(&self) -> Result<Option<AddressSlot>, ConnectRefusal> {
+    fn try_admit(&self) -> Result<Option<AddressSlot>, ConnectRefusal> {
         let Self { context, client_id, address, .. } = self;
-        match context.refusal(client_id, self.clean_start) {
+        match context.connect_refusal(client_id, self.clean_start) {
             Some(refusal) => Err(refusal),
             None => context.connect_limiter.admit(client_id.as_bytes(), *address, std::time::Instant::now()),
         }
@@ -115,7 +115,7 @@ impl ConnectWait {
 
     /// Waits until other connections with this client id have proposed all their input. The timeout is extended while their commands wait
     /// in the fair queue, which paces publishes with many receivers. Returns the last session owner that was waited for.
-    async fn finish_others(&self, before: Option<&RecentConnection>) -> Option<ConnectionId> {
+    async fn drain_other_connections(&self, before: Option<&RecentConnection>) -> Option<ConnectionId> {
         let context = &self.context;
         let replica = &context.replica;
         let is_finishing_here = || {
@@ -125,7 +125,7 @@ impl ConnectWait {
         };
         let mut patience = FINISH_TIMEOUT;
         loop {
-            match timeout(patience, self.ask_others(before)).await {
+            match timeout(patience, self.ask_others_to_drain(before)).await {
                 Ok(ControlFlow::Break(finished)) => return finished,
                 Err(_) if !is_finishing_here() => return replica.owner_of(&self.client_id),
                 Ok(ControlFlow::Continue(())) => patience = BUSY_PEER_TIMEOUT,
@@ -136,7 +136,10 @@ impl ConnectWait {
 
     /// Asks the client's other connections to propose their remaining input, as one round of `drain_other_connections`. Returns `Continue` if another
     /// node must be asked again.
-    async fn ask_others(&self, before: Option<&RecentConnection>) -> ControlFlow<Option<ConnectionId>> {
+    async fn ask_others_to_drain(
+        &self,
+        before: Option<&RecentConnection>,
+    ) -> ControlFlow<Option<ConnectionId>> {
         let context = &self.context;
         let replica = &context.replica;
         if let Some(seen) = before {
@@ -147,7 +150,7 @@ impl ConnectWait {
         let mut finished = None;
         while let Some(owner) = replica.owner_of(&self.client_id).filter(|owner| finished != Some(*owner)) {
             let is_here = Some(owner.origin()) == context.origin();
-            let finish = if is_here { context.mailboxes.finish(owner.serial) } else { None };
+            let finish = if is_here { context.mailboxes.finish_handle(owner.serial) } else { None };
             let is_over = is_here && finish.as_ref().is_none_or(|finish| finish.is_over());
             if Some(owner) != self.first_owner
                 && !is_over
@@ -172,7 +175,7 @@ impl ConnectWait {
 impl ClientContext {
     /// Returns why this node cannot accept a CONNECT now, if so. A client that resumes a session is admitted even when memory is short,
     /// because it will drain its queue.
-    fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
+    fn connect_refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
         if !self.serves() || self.replica.read(quartet_broker::Broker::awaits_first_acl) {
             return Some(ConnectRefusal::NotServing);
         }
@@ -184,29 +187,29 @@ impl ClientContext {
 
     /// Like `connect_refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants, because
     /// the client's session is not known yet.
-    pub(super) fn early_refusal(&self, client_id: &Utf8String) -> Option<ConnectRefusal> {
+    pub(super) fn refusal_before_login(&self, client_id: &Utf8String) -> Option<ConnectRefusal> {
         let is_certain = |refusal: &ConnectRefusal| {
             *refusal != ConnectRefusal::Memory
                 || self.replica.read(|broker| broker.registry().tenants().is_empty())
         };
-        self.refusal(client_id, false).filter(is_certain)
+        self.connect_refusal(client_id, false).filter(is_certain)
     }
 
     /// Waits until this client could be accepted again, for at most [`CONNECT_PATIENCE`].
     pub(super) async fn wait_until_accepting(&self, client_id: &Utf8String) -> Result<(), ConnectRefusal> {
         let until = Instant::now() + CONNECT_PATIENCE;
-        while let Some(refusal) = self.early_refusal(client_id) {
+        while let Some(refusal) = self.refusal_before_login(client_id) {
             if Instant::now() >= until {
                 return Err(refusal);
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Reserves a slot for a CONNECT to wait until this node can accept it. `None` if too many are waiting, or if the client should try
     /// another node because this one is unhealthy or a standby.
-    pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
+    pub(super) fn reserve_waiting_slot(&self) -> Option<OwnedSemaphorePermit> {
         if matches!(*self.replica.serving().borrow(), Serving::Sick(_))
             || self.replica.stands_by() && !self.serves()
         {

@@ -65,7 +65,7 @@ impl Task {
         self.mailbox
             .lacks_login
             .store(!Capability::Registry.is_in(self.context.replica.cluster_version()), Ordering::Relaxed);
-        if let Err(refusal) = self.ask_registry(&mut connect) {
+        if let Err(refusal) = self.assign_tenant_and_check_login(&mut connect) {
             return refusal;
         }
         self.mailbox.await_connack();
@@ -76,7 +76,9 @@ impl Task {
         self.handshakes = Handshakes::new(window, connect.login.tenant.is_some());
         let in_line = Arc::new(self.context.connect_lines.join(connect.client_id.as_bytes(), self.id.serial));
         let login_line = self.arrival.login_line.take();
-        let waiting = Some(self.connect_wait(&connect).first(login_line, Arc::clone(&in_line)).boxed());
+        let waiting = Some(
+            self.connect_wait(&connect).wait_for_first_attempt(login_line, Arc::clone(&in_line)).boxed(),
+        );
         self.connecting = Some(Box::new(PendingConnect { connect, in_line: Some(in_line), waiting }));
         Input::ConnectDeferred
     }
@@ -105,7 +107,7 @@ impl Task {
         };
         self.place = place.or(self.place.take());
         let applied = self.context.replica.applied();
-        if self.has_left(transport) {
+        if self.poll_client_gone(transport) {
             return self.input(Input::PeerClosed);
         }
         if self.waits_for_later_owner(finished) {
@@ -179,10 +181,7 @@ impl Task {
 
     /// Handles a CONNECT that another one has superseded: proposes it again, if that is allowed.
     pub(super) fn superseded(&mut self) {
-        match self
-            .connecting
-            .take_if(|_| self.connection.tries_connect_again(!self.incoming.buffer.is_empty()))
-        {
+        match self.connecting.take_if(|_| self.connection.try_begin_retry(!self.incoming.buffer.is_empty())) {
             Some(connecting) => self.wait_again(connecting),
             None => self.give_up_session(),
         }
@@ -193,9 +192,9 @@ impl Task {
         let now = self.context.instant(Instant::now());
         let connecting = self.connecting.take().filter(|_| !self.incoming.buffer.is_empty());
         self.connection.set_facts(self.context.facts());
-        if connecting
-            .is_some_and(|pending| self.connection.outlives_connect(now, &pending.connect, &mut self.outputs))
-        {
+        if connecting.is_some_and(|pending| {
+            self.connection.try_continue_without_session(now, &pending.connect, &mut self.outputs)
+        }) {
             self.carry_out(None);
         } else {
             self.input(Input::Closed(CloseReason::Superseded));
@@ -203,7 +202,7 @@ impl Task {
     }
 
     fn wait_again(&mut self, mut connecting: Box<PendingConnect>) {
-        connecting.waiting = Some(self.connect_wait(&connecting.connect).again().boxed());
+        connecting.waiting = Some(self.connect_wait(&connecting.connect).wait_for_next_attempt().boxed());
         self.connecting = Some(connecting);
     }
 }

@@ -70,13 +70,13 @@ impl Task {
                 && self.connection.reading() == Reading::Ahead
             {
                 self.connecting = None;
-                if self.has_left(transport) {
+                if self.poll_client_gone(transport) {
                     self.input(Input::PeerClosed);
                 }
             }
             if matches!(item, MailboxItem::Close(CloseReason::Superseded)) {
                 // What becomes of the connection depends on whether the client has sent more.
-                self.has_left(transport);
+                self.poll_client_gone(transport);
             }
             self.open(now, item);
         }

@@ -58,7 +58,7 @@ impl Task {
                 self.receive(&mut transport);
                 tokio::task::yield_now().await;
             } else {
-                self.spare_memory();
+                self.free_idle_buffers();
                 let event = self.next_event(&mut transport, timer.as_mut()).await;
                 self.handle_event(&mut transport, event);
             }
@@ -94,7 +94,7 @@ impl Task {
             self.mailbox.wake();
         }
         if self.connection.is_awaited() && self.incoming.permit.is_none() {
-            self.incoming.permit = self.finish_input(transport);
+            self.incoming.permit = self.read_to_end_for_takeover(transport);
         }
     }
 
@@ -136,7 +136,7 @@ impl Task {
             Event::DrainRequested => self.connection.set_awaited(true),
             Event::Permit(permit) => {
                 self.incoming.permit = None;
-                self.receive_with(transport, permit);
+                self.receive_with_permit(transport, permit);
             }
             Event::Upload { is_evicted: true } => self.input(Input::Stop(StopReason::SlowUpload)),
             Event::Readable => self.receive(transport),
@@ -144,12 +144,12 @@ impl Task {
             Event::Upload { is_evicted: false } | Event::Writable => {}
             Event::CrowdedOut => {
                 // The socket stays open if its CONNECT has already arrived, or waits for a permit.
-                if self.drain(transport) && self.half_open.is_some() {
+                if self.try_read_pending(transport) && self.half_open.is_some() {
                     self.input(Input::Stop(StopReason::HalfOpen));
                 }
             }
             Event::Timer => {
-                let drained = self.drain(transport);
+                let drained = self.try_read_pending(transport);
                 self.wake(transport, drained);
             }
         }

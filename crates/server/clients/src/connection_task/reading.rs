@@ -30,18 +30,18 @@ pub(super) const LARGEST_READ: usize = 32 << 10;
 const LARGEST_CONTROL_FRAME: usize = 131;
 
 /// Maximum socket reads in one loop. That many fill the read-ahead buffer, unless the WebSocket frames carry no MQTT data.
-const LOOKS: usize = 64;
+const MAX_READS_AT_ONCE: usize = 64;
 
 /// A client's socket is not read while more than this many bytes of its commands wait in the fair queue, which paces publishes with many
 /// receivers. Otherwise the client could use up the proposal capacity that all clients share.
-const AWAITING_TURN: usize = 256 << 10;
+const MAX_WAITING_BYTES: usize = 256 << 10;
 
 /// The higher limit that replaces `AWAITING_TURN` while a new connection of the client waits for this one to drain. That wait lasts only
 /// while this connection has commands in the fair queue, so one scheduling round must not take them all.
-const LAST_AWAITING_TURN: usize = 4 << 20;
+const MAX_WAITING_BYTES_IN_TAKEOVER: usize = 4 << 20;
 
 /// How long to wait for data that TCP flow control has held back: one round trip to a distant client.
-const REFILL: std::time::Duration = std::time::Duration::from_millis(200);
+const REFILL_WAIT: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// Whether a read relies on the async runtime's cached readiness, or asks the operating system directly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,26 +100,26 @@ impl Task {
     /// Takes in the next bytes, from the socket or from the buffer. If no permit is free for that, the task waits for one.
     pub(super) fn receive(&mut self, transport: &mut impl Transport) {
         if self.connection.reading() == Reading::Ahead {
-            return self.look_ahead(transport);
+            return self.read_ahead(transport);
         }
-        match self.permit() {
-            Ok(permit) => self.receive_with(transport, permit),
+        match self.try_take_permit() {
+            Ok(permit) => self.receive_with_permit(transport, permit),
             Err(waiting) => self.incoming.permit = Some(waiting),
         }
     }
 
     /// Like [`receive`](Self::receive), with a permit at hand.
-    pub(super) fn receive_with(&mut self, transport: &mut impl Transport, permit: ProposalPermit) {
+    pub(super) fn receive_with_permit(&mut self, transport: &mut impl Transport, permit: ProposalPermit) {
         match self.connection.reading() {
-            Reading::Buffered => self.give(transport, permit),
-            Reading::Open => _ = self.read(transport, permit, ReadSource::Runtime),
+            Reading::Buffered => self.handle_buffered(transport, permit),
+            Reading::Open => _ = self.read_and_handle(transport, permit, ReadSource::Runtime),
             Reading::Ahead | Reading::Paused | Reading::Closed => {}
         }
     }
 
     /// Takes a permit for the Raft proposals that the next input bytes may cause. If none is available now, `Err` holds a future that waits
     /// for it.
-    fn permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
+    fn try_take_permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
         let bytes = match self.connection.reading() {
             Reading::Buffered => Connection::permit_size(self.incoming.buffer.len()),
             Reading::Open | Reading::Ahead | Reading::Paused | Reading::Closed => {
@@ -129,7 +129,8 @@ impl Task {
         let replica = self.context.replica.clone();
         let serial = self.id.serial;
         let is_connected = self.connection.is_connected();
-        let max_waiting = if self.connection.is_awaited() { LAST_AWAITING_TURN } else { AWAITING_TURN };
+        let max_waiting =
+            if self.connection.is_awaited() { MAX_WAITING_BYTES_IN_TAKEOVER } else { MAX_WAITING_BYTES };
         let acquire = async move |replica: &Replica| {
             if is_connected {
                 replica.wait_for_turns(serial, max_waiting).await;
@@ -147,7 +148,7 @@ impl Task {
     }
 
     /// Reads once and handles the bytes. Returns whether anything arrived, including the close.
-    fn read(
+    fn read_and_handle(
         &mut self,
         transport: &mut impl Transport,
         mut permit: ProposalPermit,
@@ -157,7 +158,7 @@ impl Task {
         // index (invariant 8).
         let applied = self.context.replica.applied();
         let buffered_before = self.incoming.buffer.len();
-        match self.read_once(transport, self.incoming.read_size, source) {
+        match self.read_into_buffer(transport, self.incoming.read_size, source) {
             ReadOutcome::Nothing => return false,
             ReadOutcome::Closed => self.input(Input::PeerClosed),
             // No MQTT data yet. WebSocket pings may come from a proxy, so they do not show that the client is alive.
@@ -167,13 +168,13 @@ impl Task {
                 }
             }
             // The client closed the socket right after sending CONNECT, and may be connected to another node by now.
-            ReadOutcome::Bytes(_) if !self.connection.is_connected() && self.peer_has_closed(transport) => {
-                self.connection.set_left();
-                self.give_bytes(applied, &mut permit);
+            ReadOutcome::Bytes(_) if !self.connection.is_connected() && self.poll_peer_closed(transport) => {
+                self.connection.note_client_left();
+                self.handle_bytes(applied, &mut permit);
             }
             ReadOutcome::Bytes(_) => {
                 self.log_unexpected_tls();
-                self.give_bytes(applied, &mut permit);
+                self.handle_bytes(applied, &mut permit);
             }
         }
         true
@@ -181,24 +182,24 @@ impl Task {
 
     /// Reads and proposes everything in the socket, then notifies the client's new connection, which waits to take over. Returns a future
     /// to wait on if the next read must wait for a permit.
-    pub(super) fn finish_input(
+    pub(super) fn read_to_end_for_takeover(
         &mut self,
         transport: &mut impl Transport,
     ) -> Option<BoxFuture<'static, ProposalPermit>> {
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_READS_AT_ONCE {
             if self.connection.disconnect_reason().is_some() || !self.may_read() {
                 return None;
             }
-            let permit = match self.permit() {
+            let permit = match self.try_take_permit() {
                 Ok(permit) => permit,
                 Err(waiting) => return Some(waiting),
             };
-            if !self.read(transport, permit, ReadSource::System) {
+            if !self.read_and_handle(transport, permit, ReadSource::System) {
                 if self.mailbox.finish.may_have_more() && self.context.replica.is_finishing(self.id.serial) {
                     let replica = self.context.replica.clone();
                     let bytes = Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size);
                     return Some(Box::pin(
-                        tokio::time::sleep(REFILL).then(async move |()| replica.permit(bytes).await),
+                        tokio::time::sleep(REFILL_WAIT).then(async move |()| replica.permit(bytes).await),
                     ));
                 }
                 // The takeover publishes the will.
@@ -218,17 +219,17 @@ impl Task {
     }
 
     /// Passes already buffered bytes to the connection, with a permit for the resulting proposals.
-    fn give(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
+    fn handle_buffered(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
         // This call may propose the CONNECT of a client that has just authenticated, so first check that the client is still there.
-        if !self.connection.is_connected() && self.has_left(transport) {
+        if !self.connection.is_connected() && self.poll_client_gone(transport) {
             return self.input(Input::PeerClosed);
         }
         let applied = self.context.replica.applied();
-        self.give_bytes(applied, &mut permit);
+        self.handle_bytes(applied, &mut permit);
     }
 
     /// Passes the buffer to the connection, and performs the outputs that result. `applied` is the log index from before the read.
-    fn give_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
+    fn handle_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
         self.connection.set_facts(self.context.facts());
@@ -249,25 +250,30 @@ impl Task {
     }
 
     /// Reads at most `most` bytes into the buffer, and adapts the size of the next read.
-    fn read_once(&mut self, transport: &mut impl Transport, most: usize, source: ReadSource) -> ReadOutcome {
+    fn read_into_buffer(
+        &mut self,
+        transport: &mut impl Transport,
+        most: usize,
+        source: ReadSource,
+    ) -> ReadOutcome {
         let arrived = match source {
             ReadSource::Runtime => transport.read(&mut self.incoming.buffer, most),
             ReadSource::System => transport.read_now(&mut self.incoming.buffer, most),
         };
         let ReadOutcome::Bytes(count) = arrived else { return arrived };
-        self.count_read(count);
+        self.count_bytes_read(count);
         self.mailbox.finish.count_read(count, || transport.has_heard_close());
         self.incoming.adapt_read_size(count);
         arrived
     }
 
-    fn count_read(&self, count: usize) {
+    fn count_bytes_read(&self, count: usize) {
         self.context.metrics.bytes_read.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
     }
 
     /// Frees the buffers of a quiet connection. Lists that have grown are kept, because a busy connection would only have to grow them
     /// again.
-    pub(super) fn spare_memory(&mut self) {
+    pub(super) fn free_idle_buffers(&mut self) {
         if self.incoming.buffer.is_empty() {
             self.incoming.buffer = BytesMut::new();
         }
@@ -280,19 +286,19 @@ impl Task {
     }
 
     /// Buffers input that arrives before CONNACK, to notice if the client closes. The data is not processed yet (invariant 8).
-    fn look_ahead(&mut self, transport: &mut impl Transport) {
-        for _ in 0..LOOKS {
+    fn read_ahead(&mut self, transport: &mut impl Transport) {
+        for _ in 0..MAX_READS_AT_ONCE {
             let left = MAX_PIPELINED.saturating_sub(self.incoming.buffer.len());
             if left == 0 {
                 return;
             }
-            match self.read_once(transport, self.incoming.read_size.min(left), ReadSource::Runtime) {
+            match self.read_into_buffer(transport, self.incoming.read_size.min(left), ReadSource::Runtime) {
                 ReadOutcome::Nothing => return,
                 ReadOutcome::Closed if self.incoming.buffer.is_empty() => {
                     return self.input(Input::PeerClosed);
                 }
                 // Keep the data that the client sent before closing: it is processed after CONNACK.
-                ReadOutcome::Closed => return self.connection.set_left(),
+                ReadOutcome::Closed => return self.connection.note_client_left(),
                 ReadOutcome::Bytes(_) => {}
             }
         }
@@ -300,19 +306,19 @@ impl Task {
 
     /// Asks the operating system whether the client has closed, and tells the connection if so. Returns true if the client has closed and
     /// has left no data to handle.
-    pub(super) fn has_left(&mut self, transport: &mut impl Transport) -> bool {
-        if self.peer_has_closed(transport) {
-            self.connection.set_left();
+    pub(super) fn poll_client_gone(&mut self, transport: &mut impl Transport) -> bool {
+        if self.poll_peer_closed(transport) {
+            self.connection.note_client_left();
         }
         self.connection.has_left() && self.incoming.buffer.is_empty()
     }
 
-    /// Asks the operating system whether the client has closed the socket. Buffers pending data like [`look_ahead`](Self::look_ahead),
+    /// Asks the operating system whether the client has closed the socket. Buffers pending data like [`read_ahead`](Self::read_ahead),
     /// because the close shows only after that data.
-    pub(super) fn peer_has_closed(&mut self, transport: &mut impl Transport) -> bool {
+    pub(super) fn poll_peer_closed(&mut self, transport: &mut impl Transport) -> bool {
         // If more data is pending than may be buffered, only the runtime's readiness flag can reveal the close.
         let heard = transport.has_heard_close();
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_READS_AT_ONCE {
             let left = MAX_PIPELINED.saturating_sub(self.incoming.buffer.len());
             if left == 0 {
                 break;
@@ -320,21 +326,21 @@ impl Task {
             match transport.read_now(&mut self.incoming.buffer, SMALLEST_READ.min(left)) {
                 ReadOutcome::Closed => return true,
                 ReadOutcome::Nothing => break,
-                ReadOutcome::Bytes(count) => self.count_read(count),
+                ReadOutcome::Bytes(count) => self.count_bytes_read(count),
             }
         }
         heard
     }
 
     /// Reads the socket's pending data once. Returns `false` if reading is not allowed now, so that unread data may remain.
-    pub(super) fn drain(&mut self, transport: &mut impl Transport) -> bool {
+    pub(super) fn try_read_pending(&mut self, transport: &mut impl Transport) -> bool {
         if self.incoming.permit.is_some() || !self.may_read() {
             return false;
         }
-        match self.permit() {
+        match self.try_take_permit() {
             Ok(permit) => {
                 // After a pause of the process, the runtime runs its timers before it hears of the bytes that have come meanwhile.
-                self.read(transport, permit, ReadSource::System);
+                self.read_and_handle(transport, permit, ReadSource::System);
                 true
             }
             Err(_) => false,

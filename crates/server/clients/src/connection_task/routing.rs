@@ -29,7 +29,7 @@ impl Task {
         let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
         let logged = match behind || message.retain {
             true => Some(message),
-            false => self.context.qos0.publish(
+            false => self.context.qos0.route_or_hand_back(
                 session,
                 self.id.serial,
                 &self.mailbox,

@@ -182,7 +182,7 @@ impl Connection {
         let permit = room.admit_publisher(place);
         self.set_evictable(permit.is_none() && !place.is_lent());
         self.deadline.set(KEEP_ALIVE);
-        let mut response = api.publish(route, peer, request, permit.is_some()).await.into_response();
+        let mut response = api.handle_publish(route, peer, request, permit.is_some()).await.into_response();
         // Close the connection after a 503 or during a shutdown, so that the client may reconnect to a node that is serving.
         let stays = response.status() != StatusCode::SERVICE_UNAVAILABLE
             && sources

@@ -87,7 +87,7 @@ impl Drop for Open<'_> {
 }
 
 impl Api {
-    pub(in crate::http) async fn publish(
+    pub(in crate::http) async fn handle_publish(
         &self,
         route: PublishRoute,
         peer: HttpPeer,
