@@ -74,7 +74,7 @@ impl NumberedCommands {
     }
 
     /// Splits off and returns the leading commands, for as long as `fits` accepts each one. `None` if it rejects the first.
-    pub fn take_first(&mut self, mut fits: impl FnMut(&[u8]) -> bool) -> Option<Self> {
+    pub fn take_while_fits(&mut self, mut fits: impl FnMut(&[u8]) -> bool) -> Option<Self> {
         let mut commands = self.iter();
         let mut count = 0;
         let mut length = 0;
@@ -105,7 +105,7 @@ impl NumberedCommands {
     ///
     /// # Errors
     /// [`Malformed`] if the command numbers, the count or the lengths are invalid.
-    pub fn check(&self) -> Result<(), Malformed> {
+    pub fn validate(&self) -> Result<(), Malformed> {
         let malformed = |why| Malformed { what: "segment", why };
         if self.count == 0 || self.first.0 == 0 {
             return Err(malformed("numbers and counts begin at 1"));
@@ -169,7 +169,7 @@ pub enum Segment {
 }
 
 /// Appends one command with its length before it, as in [`NumberedCommands::commands`]; returns the number of bytes.
-pub fn put_numbered_command(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
+pub fn append_numbered_command(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
     let payload =
         if let ConnectionCommand::Publish(publish) = command { publish.message.size() as usize } else { 0 };
     let before = out.len();
@@ -195,7 +195,7 @@ impl BatchWriter {
     }
 
     /// Adds a segment.
-    pub fn numbered(&mut self, segment: &NumberedCommands) {
+    pub fn add_numbered(&mut self, segment: &NumberedCommands) {
         let NumberedCommands { origin, first, count, commands } = segment;
         self.commands = self.commands.saturating_add(*count);
         let mut out = Writer::new(&mut self.out);
@@ -208,14 +208,14 @@ impl BatchWriter {
     }
 
     /// Encodes a cluster-level command and appends it to the batch.
-    pub fn cluster(&mut self, command: &ClusterCommand) {
+    pub fn add_cluster_command(&mut self, command: &ClusterCommand) {
         let mut encoded = BytesMut::new();
         encode_cluster_command(command, &mut encoded);
-        self.cluster_bytes(&encoded);
+        self.add_encoded_cluster_command(&encoded);
     }
 
     /// Appends a cluster-level command that is already encoded.
-    pub fn cluster_bytes(&mut self, command: &[u8]) {
+    pub fn add_encoded_cluster_command(&mut self, command: &[u8]) {
         self.commands = self.commands.saturating_add(1);
         let mut out = Writer::new(&mut self.out);
         out.u8(CLUSTER);
@@ -224,7 +224,7 @@ impl BatchWriter {
 
     /// The number of commands in the batch.
     #[must_use]
-    pub fn commands(&self) -> u32 {
+    pub fn command_count(&self) -> u32 {
         self.commands
     }
 
@@ -264,7 +264,7 @@ impl BatchReader {
 
     /// The number of commands in the remaining segments.
     #[must_use]
-    pub fn commands(self) -> u64 {
+    pub fn count_commands(self) -> u64 {
         let count = |segment| match segment {
             Segment::Numbered(numbered) => u64::from(numbered.count),
             Segment::Cluster(_) => 1,
@@ -284,7 +284,7 @@ impl BatchReader {
         true
     }
 
-    fn segment(&mut self) -> Result<Segment, Malformed> {
+    fn read_segment(&mut self) -> Result<Segment, Malformed> {
         let rest = &mut self.rest;
         match rest.u8()? {
             NUMBERED => {
@@ -308,7 +308,7 @@ impl Iterator for BatchReader {
         if self.rest.is_empty() {
             return None;
         }
-        let segment = self.segment();
+        let segment = self.read_segment();
         if segment.is_err() {
             self.rest = Reader::new("batch", Bytes::new());
         }

@@ -98,7 +98,8 @@ pub fn apply_entry(
     // Each entry gets a new buffer, so that the memory for a large entry's effects is freed afterwards.
     let effects = if host.observes_all() { Effects::all() } else { Effects::of(local) };
 
-    Applying { broker, messages, local, host, effects, outcome: EntryOutcome::default() }.run(index, content)
+    Applying { broker, messages, local, host, effects, outcome: EntryOutcome::default() }
+        .apply_entry(index, content)
 }
 
 /// The working state while one entry is applied.
@@ -112,7 +113,11 @@ struct Applying<'a, H> {
 }
 
 impl<H: Host> Applying<'_, H> {
-    fn run(mut self, index: LogIndex, content: EntryContent<'_>) -> Result<EntryOutcome, ApplyFailure> {
+    fn apply_entry(
+        mut self,
+        index: LogIndex,
+        content: EntryContent<'_>,
+    ) -> Result<EntryOutcome, ApplyFailure> {
         let rights = |broker: &Broker| (broker.access().loaded_at, broker.registry().head().regrouped_at);
         let rights_before = rights(self.broker);
         let end = match content {
@@ -153,7 +158,7 @@ impl<H: Host> Applying<'_, H> {
         for segment in reader {
             let count = match segment? {
                 Segment::Numbered(segment) => {
-                    self.apply_numbered(&segment, position)?;
+                    self.apply_segment(&segment, position)?;
                     segment.count
                 }
                 Segment::Cluster(ClusterCommand::Upgrade(Upgrade { cluster_version }))
@@ -171,18 +176,18 @@ impl<H: Host> Applying<'_, H> {
         Ok(position)
     }
 
-    fn apply_numbered(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
+    fn apply_segment(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
         let mut ahead = if self.broker.receivers().has_many_sessions() { Some(segment.iter()) } else { None };
         for (position, command) in (first..).zip(segment.iter()) {
             if let Some(ahead) = &mut ahead
                 && (position - first).is_multiple_of(PREFETCH_COMMANDS)
             {
-                prefetch(self.broker, ahead);
+                prefetch_sessions(self.broker, ahead);
             }
             let (number, bytes) = command?;
             match self.broker.admit(segment.origin, number) {
                 Admission::Next => {
-                    self.apply_encoded(segment.origin, number, bytes, position)?;
+                    self.decode_and_apply(segment.origin, number, bytes, position)?;
                     if !self.host.observes_all() {
                         // Process the effects after each command, while they and their messages are still in the processor's cache.
                         self.collect_effects();
@@ -204,7 +209,7 @@ impl<H: Host> Applying<'_, H> {
         Ok(())
     }
 
-    fn apply_encoded(
+    fn decode_and_apply(
         &mut self,
         origin: Origin,
         number: CommandNumber,
@@ -221,7 +226,7 @@ impl<H: Host> Applying<'_, H> {
         };
         let mut watched = None;
         if let Some(Command::Connection(command)) = &mut command {
-            self.prepare(command, origin, number);
+            self.prepare_command(command, origin, number);
             watched = WatchedPublish::new(command, self.local, self.broker);
         }
         self.apply_command(&mut command, position)?;
@@ -234,12 +239,12 @@ impl<H: Host> Applying<'_, H> {
     }
 
     /// Gives a message its id, and notes what this node must know about a command besides its effects.
-    fn prepare(&mut self, command: &mut ConnectionCommand, origin: Origin, number: CommandNumber) {
+    fn prepare_command(&mut self, command: &mut ConnectionCommand, origin: Origin, number: CommandNumber) {
         if let ConnectionCommand::Publish(publish) = command {
             if publish.packet_id.is_none() && self.local.is_some_and(|local| local.node != origin.node) {
                 self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
             }
-            self.outcome.publishers.add(publish.connection);
+            self.outcome.publishers.count_message_of(publish.connection);
             publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
         } else if let ConnectionCommand::Disconnect(disconnect) = command
             && !disconnect.will_due
@@ -272,7 +277,7 @@ impl<H: Host> Applying<'_, H> {
                 Effect::Send { to, mut packet } if *local == Some(to.origin()) => {
                     broker.calendar().date_message(&mut packet);
                     outcome.has_local_qos0 |= matches!(packet, ServerPacket::Routed);
-                    let content = content_of(&packet, messages, &mut outcome.tally);
+                    let content = look_up_content(&packet, messages, &mut outcome.tally);
                     outcome.deliveries.push(ConnectionEffect::Send { to: to.serial, packet, content });
                 }
                 Effect::Close { connection, reason } if *local == Some(connection.origin()) => {
@@ -304,7 +309,7 @@ impl<H: Host> Applying<'_, H> {
 }
 
 /// Prefetches the sessions of the next commands into the processor's cache.
-fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
+fn prefetch_sessions(broker: &Broker, commands: &mut EncodedCommands) {
     let mut slots = [SessionSlot(0); PREFETCH_COMMANDS as usize];
     let mut count = 0;
     let mut previous = None;
@@ -323,7 +328,7 @@ fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
 }
 
 /// Looks up the message that `packet` carries, and counts it if it is on disk or missing.
-fn content_of(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Tally) -> DeliveryContent {
+fn look_up_content(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Tally) -> DeliveryContent {
     let Some(handle) = packet.handle() else { return DeliveryContent::None };
     match messages.share(handle) {
         MessageLocation::Memory(message) => DeliveryContent::InMemory(message),

@@ -66,7 +66,7 @@ impl BacklogRead {
     ///
     /// # Errors
     /// Returns the source's error if the disk fails or stored data is malformed.
-    pub fn run<S: BacklogSource>(self, source: &mut S) -> Result<BacklogReadResult, S::Error> {
+    pub fn read_from<S: BacklogSource>(self, source: &mut S) -> Result<BacklogReadResult, S::Error> {
         Ok(match self {
             Self::Items(requests) => {
                 let parts = requests.into_iter().map(|request| refills::read_part(request, source));
@@ -85,7 +85,7 @@ impl BacklogRead {
 
 /// Whether the replicated state is waiting for the leader to read queue items, stream history or due messages from disk.
 #[must_use]
-pub fn is_awaited(broker: &Broker) -> bool {
+pub fn awaits_disk_read(broker: &Broker) -> bool {
     broker.disk_reads().refill_requests(None).next().is_some()
         || broker.disk_reads().history_requests(None).next().is_some()
         || broker.disk_reads().due_messages().next().is_some()
@@ -101,7 +101,7 @@ pub struct BacklogReads {
 
 impl BacklogReads {
     /// Returns the disk reads to start now. Called after each applied entry.
-    pub fn next_reads(&mut self, now: Moment, broker: &Broker) -> Vec<BacklogRead> {
+    pub fn start_due_reads(&mut self, now: Moment, broker: &Broker) -> Vec<BacklogRead> {
         let mut reads = Vec::new();
         let items = self.refills.next_reads(now, broker);
         if !items.is_empty() {

@@ -44,7 +44,7 @@ pub struct Publishers {
 }
 
 impl Publishers {
-    pub(crate) fn add(&mut self, connection: ConnectionId) {
+    pub(crate) fn count_message_of(&mut self, connection: ConnectionId) {
         self.messages += 1;
         self.changes += u64::from(self.last.is_some_and(|last| last != connection));
         self.last = Some(connection);
@@ -69,22 +69,22 @@ pub(crate) struct GroupCommit {
 
 impl GroupCommit {
     /// Counts the messages of an applied entry, and turns group commit on or off.
-    pub(crate) fn count(&mut self, now: Moment, publishers: Publishers) {
+    pub(crate) fn note_applied_entry(&mut self, now: Moment, publishers: Publishers) {
         let Publishers { messages, changes, first, last } = publishers;
         self.applied_at = now;
         if messages == 0 || now < self.backs_off_until {
             return;
         }
-        self.lone_entries = if messages == 1 && self.pays(now) { self.lone_entries + 1 } else { 0 };
+        self.lone_entries = if messages == 1 && self.is_active(now) { self.lone_entries + 1 } else { 0 };
         let has_slowed =
-            now >= self.period_ends && self.pays(now) && 3 * self.messages < 2 * self.messages_before;
+            now >= self.period_ends && self.is_active(now) && 3 * self.messages < 2 * self.messages_before;
         if self.lone_entries >= LONE_ENTRIES || has_slowed {
             *self = Self { backs_off_until: now + BACKOFF, ..Self::default() };
             return;
         }
         if now >= self.period_ends {
             let is_busy = self.changes >= CHANGES && now < self.period_ends + PERIOD;
-            self.messages_before = if is_busy && !self.pays(now) { self.messages } else { 0 };
+            self.messages_before = if is_busy && !self.is_active(now) { self.messages } else { 0 };
             self.period_ends = now + PERIOD;
             self.changes = 0;
             self.messages = 0;
@@ -97,10 +97,10 @@ impl GroupCommit {
 
     /// When the gathering after the last entry ends, or has ended. `None` unless group commit is active.
     pub(crate) fn gathers_until(&self, now: Moment) -> Option<Moment> {
-        if self.pays(now) { Some(self.applied_at + GATHERING) } else { None }
+        if self.is_active(now) { Some(self.applied_at + GATHERING) } else { None }
     }
 
-    fn pays(&self, now: Moment) -> bool {
+    fn is_active(&self, now: Moment) -> bool {
         now < self.active_until
     }
 }
@@ -117,14 +117,14 @@ mod tests {
         let (mut rule, mut now, mut grouped) = (GroupCommit::default(), 0, 0);
         let mut serials = (0..connections).cycle();
         while now < 10_000 {
-            let pays = rule.pays(Moment(Duration::from_millis(now)));
+            let pays = rule.is_active(Moment(Duration::from_millis(now)));
             let (milliseconds, mut publishers) = (if pays { 5 } else { 1 }, Publishers::default());
             for serial in serials.by_ref().take(messages(milliseconds) as usize) {
-                publishers.add(ConnectionId { node: NodeId(1), boot: Boot(1), serial });
+                publishers.count_message_of(ConnectionId { node: NodeId(1), boot: Boot(1), serial });
             }
             now += milliseconds;
             grouped += u64::from(pays) * milliseconds;
-            rule.count(Moment(Duration::from_millis(now)), publishers);
+            rule.note_applied_entry(Moment(Duration::from_millis(now)), publishers);
         }
         grouped / 100
     }
@@ -148,8 +148,8 @@ mod tests {
     fn group_commit_ends_with_the_load() {
         let (mut rule, now) = (GroupCommit::default(), Moment::START);
         for at in [now, now + PERIOD] {
-            rule.count(at, Publishers { messages: 60, changes: 59, ..Publishers::default() });
+            rule.note_applied_entry(at, Publishers { messages: 60, changes: 59, ..Publishers::default() });
         }
-        assert!(rule.pays(now + 2 * PERIOD) && !rule.pays(now + 3 * PERIOD));
+        assert!(rule.is_active(now + 2 * PERIOD) && !rule.is_active(now + 3 * PERIOD));
     }
 }

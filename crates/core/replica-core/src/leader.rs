@@ -79,13 +79,13 @@ impl Leader {
     }
 
     /// When the leader has work to do even if nothing else happens: an entry that was held back for batching, or one of its duties.
-    pub(crate) fn due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
-        self.held_until.into_iter().chain(self.duties.due(facts, config)).min()
+    pub(crate) fn next_deadline(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
+        self.held_until.into_iter().chain(self.duties.next_deadline(facts, config)).min()
     }
 
     /// The leader's periodic work: it follows the voters' clocks, advances the cluster's time, declares silent nodes down, and begins an
     /// upgrade.
-    pub(crate) fn check(
+    pub(crate) fn run_periodic_checks(
         &mut self,
         now: Moment,
         report: &Report,
@@ -103,10 +103,17 @@ impl Leader {
             let clocks = Clocks::of(wall_clocks);
             self.sync_with_wall_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
         }
-        self.growth.note(now, report.last, config.beat() * MAX_DELAY_BEATS);
+        self.growth.note_last_index(now, report.last, config.beat() * MAX_DELAY_BEATS);
         let time = self.clock.as_mut().map_or(facts.time, |clock| clock.stamp(now));
-        self.duties.advance_time(now, time, facts, &mut self.queues);
-        outputs.extend(self.duties.end_silent_boots(now, report, peers, facts, config, &mut self.queues));
+        self.duties.advance_time_if_due(now, time, facts, &mut self.queues);
+        outputs.extend(self.duties.declare_silent_nodes_down(
+            now,
+            report,
+            peers,
+            facts,
+            config,
+            &mut self.queues,
+        ));
         outputs.extend(self.upgrade.check(now, &report.members, facts, config.upgrade_after));
     }
 
@@ -164,17 +171,17 @@ impl Leader {
     }
 
     /// Notes that one of this leader's entries was applied or refused, so that the next one may follow.
-    pub(crate) fn entry_done(&mut self, now: Moment) {
+    pub(crate) fn note_entry_done(&mut self, now: Moment) {
         self.in_flight = self.in_flight.saturating_sub(1);
         if self.in_flight == 0 {
-            self.schedule.all_applied(now);
+            self.schedule.note_all_applied(now);
             self.queues.begin_round();
-            self.duties.all_applied(now);
+            self.duties.note_all_applied(now);
         }
     }
 
     /// The next entry, with as many waiting commands as fit; `None` if none is due.
-    pub(crate) fn next_entry(
+    pub(crate) fn make_next_entry(
         &mut self,
         now: Moment,
         config: &Config,
@@ -189,7 +196,7 @@ impl Leader {
             return None;
         }
         let waiting = self.queues.waiting()?;
-        self.held_until = self.schedule.held_until(now, waiting, spacing);
+        self.held_until = self.schedule.decide_delay(now, waiting, spacing);
         if self.held_until.is_some() {
             return None;
         }
@@ -198,13 +205,13 @@ impl Leader {
         let mut batch = BatchWriter::new(self.clock.as_mut()?.stamp(now), capacity);
         let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, facts.reach);
         while let Some(command) = self.queues.pop_cluster(&mut entry) {
-            batch.cluster_bytes(&command);
+            batch.add_encoded_cluster_command(&command);
         }
         while let Some(segment) = self.queues.pop(&mut entry) {
-            batch.numbered(&segment);
+            batch.add_numbered(&segment);
         }
         self.in_flight += 1;
-        self.duties.entry_made(now, self.queues.take_activity());
-        Some(Output::Append { term: self.term, commands: batch.commands(), batch: batch.finish() })
+        self.duties.note_entry_made(now, self.queues.take_activity());
+        Some(Output::Append { term: self.term, commands: batch.command_count(), batch: batch.finish() })
     }
 }

@@ -143,26 +143,34 @@ impl Member {
             Input::AwaitTakeoverDrain(ticket, _) if mutant!(self.config.mutants, TakeoverDrainSkipped) => {
                 outputs.push(Output::WaitOver { ticket, is_complete: true });
             }
-            Input::AwaitTakeoverDrain(ticket, owner) => self.takeover_drain.ask(now, ticket, owner, outputs),
+            Input::AwaitTakeoverDrain(ticket, owner) => {
+                self.takeover_drain.ask_old_node(now, ticket, owner, outputs)
+            }
             Input::PeerAnswered(ticket, answer) => {
-                self.takeover_drain.answered(now, ticket, answer, outputs);
+                self.takeover_drain.handle_answer(now, ticket, answer, outputs);
                 self.end_waits(outputs);
             }
             Input::DrainConnection(ticket, connection) if self.boot.live() == Some(connection.origin()) => {
-                self.takeover_drain.finish(now, ticket, connection.serial, outputs);
+                self.takeover_drain.drain_local_connection(now, ticket, connection.serial, outputs);
             }
             // The node has restarted or was declared down since it had this connection, so no commands of the connection are left to wait
             // for.
             Input::DrainConnection(ticket, _) => outputs.push(Output::WaitOver { ticket, is_complete: true }),
             Input::WasRead(ticket) => {
                 let skips = mutant!(self.config.mutants, LastCommandsNotAwaited);
-                self.takeover_drain
-                    .was_read(ticket, if skips { CommandNumber(0) } else { self.window.last() });
+                self.takeover_drain.note_socket_drained(
+                    ticket,
+                    if skips { CommandNumber(0) } else { self.window.last_number() },
+                );
                 self.hurry();
                 self.end_waits(outputs);
             }
             Input::Retire => {
-                self.boot.retire(now + self.config.last_commands, self.window.last(), self.window.cursor());
+                self.boot.retire(
+                    now + self.config.last_commands,
+                    self.window.last_number(),
+                    self.window.applied_number(),
+                );
                 self.hurry();
             }
         }
@@ -172,9 +180,12 @@ impl Member {
     #[must_use]
     pub fn due(&self) -> Option<Moment> {
         let stream = self.stream.as_ref().and_then(Stream::opens_at);
-        let leader = self.leader.as_ref().and_then(|leader| leader.due(&self.facts, &self.config));
+        let leader = self.leader.as_ref().and_then(|leader| leader.next_deadline(&self.facts, &self.config));
         let at_once = self.needs_turn.then_some(Moment::START);
-        [at_once, self.boot.due, stream, leader, self.takeover_drain.due()].into_iter().flatten().min()
+        [at_once, self.boot.due, stream, leader, self.takeover_drain.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// When the caller must next pass in [`Input::Check`], the periodic check of health, leader duties and checkpoints.
@@ -223,13 +234,13 @@ impl Member {
     /// is registered as up.
     #[must_use]
     pub fn last_number(&self, origin: Origin) -> Option<CommandNumber> {
-        (self.boot.live() == Some(origin)).then(|| self.window.last())
+        (self.boot.live() == Some(origin)).then(|| self.window.last_number())
     }
 
     /// The count and the total bytes of the commands that this node keeps for resending until they are applied.
     #[must_use]
     pub fn window_size(&self) -> (u64, u64) {
-        self.window.size()
+        self.window.commands_and_bytes()
     }
 
     /// Bytes of commands that are queued for the next log entries. 0 unless this node is the leader.
@@ -316,7 +327,7 @@ impl Member {
 
     /// Asks for an entry, since the leader may be holding unawaited commands of this node.
     fn hurry(&mut self) {
-        if self.window.last() > self.window.cursor() {
+        if self.window.last_number() > self.window.applied_number() {
             self.propose(&ClusterCommand::AdvanceTime(AdvanceTime));
         }
     }
@@ -328,22 +339,23 @@ impl Member {
             self.propose(&command);
         }
         self.needs_turn = false;
-        self.takeover_drain.turn(now, outputs);
+        self.takeover_drain.expire_waits(now, outputs);
         let local = StreamId { node: self.config.node, number: 0 };
         let spacing = self.spacing(now);
         let Some(stream) = &mut self.stream else { return };
-        let is_new = stream.open(now);
+        let is_new = stream.open_if_due(now);
         if is_new && !mutant!(self.config.mutants, SentCommandsForgotten) && self.window.rewind(now) {
             outputs.push(Output::Notice(Notice::Resent));
         }
-        let mut next =
-            || stream.is_open().then(|| Proposals::take(&mut self.cluster, &mut self.window)).flatten();
+        let mut next = || {
+            stream.is_open().then(|| Proposals::take_unsent(&mut self.cluster, &mut self.window)).flatten()
+        };
         match &mut self.leader {
             Some(leader) => {
                 if is_new {
                     leader.queues.open(local);
                 }
-                leader.duties.turn(now, &self.facts, &self.config, &mut leader.queues);
+                leader.duties.propose_due_commands(now, &self.facts, &self.config, &mut leader.queues);
                 // Each new entry frees queue capacity for more local commands, so repeat until no entry is due.
                 loop {
                     while leader.queues.has_capacity(local) == Some(true)
@@ -351,7 +363,7 @@ impl Member {
                     {
                         leader.queues.push(local, proposals);
                     }
-                    let Some(entry) = leader.next_entry(now, &self.config, &self.facts, spacing) else {
+                    let Some(entry) = leader.make_next_entry(now, &self.config, &self.facts, spacing) else {
                         break;
                     };
                     outputs.push(entry);
@@ -363,7 +375,7 @@ impl Member {
     }
 
     fn check(&mut self, now: Moment, report: &Report, outputs: &mut Vec<Output>) {
-        self.arrivals.note(now, self.config.beat(), &report.arrived);
+        self.arrivals.note_arrived_bytes(now, self.config.beat(), &report.arrived);
         self.check_line_to_leader(now, outputs);
         let has_stalled = self.stream.as_ref().is_some_and(|stream| stream.has_stalled(now, &self.window));
         if has_stalled && !mutant!(self.config.mutants, StallIgnored) {
@@ -372,10 +384,10 @@ impl Member {
         self.peers.forget_older(self.config.beat() * VITALS_EXPIRY_BEATS, now);
         self.check_voters(now, report, outputs);
         if let Some(leader) = &mut self.leader {
-            leader.check(now, report, &self.peers, &self.facts, &self.config, outputs);
+            leader.run_periodic_checks(now, report, &self.peers, &self.facts, &self.config, outputs);
             self.needs_turn |= !leader.queues.is_empty();
         }
-        let downloading_for = self.download.update(now, self.is_downloading(), self.facts.applied);
+        let downloading_for = self.download.update_duration(now, self.is_downloading(), self.facts.applied);
         let local = self.local_state(now, report, downloading_for);
         let serving = self.serving.check(now, report, local, outputs);
         self.check_standbys(now, report, local.leader);
@@ -388,14 +400,14 @@ impl Member {
         let Some(stream) = &mut self.stream else { return };
         let leader = self.peers.of(stream.leader).unwrap_or_default();
         // QoS 0 messages share the connection, so bytes that the leader gets may be no commands.
-        let (_, own_bytes) = self.window.size();
+        let (_, own_bytes) = self.window.commands_and_bytes();
         let sent = if own_bytes >= LARGE_BYTES { leader.arriving } else { 0 };
         // Entries on their way here hold up commands only if one of the two nodes waits for them.
         let lag = leader.lag.max(self.serving.vitals.lag);
         let received = if lag.is_zero() { 0 } else { self.arrivals.bytes_from(stream.leader) };
         let moved = sent.max(received);
-        let delay = lag.max(self.window.waited(now));
-        outputs.extend(stream.comparison.check(now, self.config.beat(), moved, delay));
+        let delay = lag.max(self.window.time_without_progress(now));
+        outputs.extend(stream.comparison.begin_comparison_if_due(now, self.config.beat(), moved, delay));
         if moved > 0 && !stream.comparison.has_faster_lines() {
             self.window.note_moving_bytes(now);
         }
@@ -438,7 +450,7 @@ impl Member {
     }
 
     fn local_state(&self, now: Moment, report: &Report, downloading_for: Duration) -> LocalState {
-        let stall = self.window.stall(now).max(if self.leader.is_some() {
+        let stall = self.window.time_without_movement(now).max(if self.leader.is_some() {
             Duration::ZERO
         } else {
             report.unanswered
@@ -447,7 +459,7 @@ impl Member {
             applied: self.facts.applied,
             is_live: self.boot.is_live,
             downloading_for,
-            is_stalled: self.window.waited(now) >= self.config.silence,
+            is_stalled: self.window.time_without_progress(now) >= self.config.silence,
             stall: self.stream.as_ref().map_or(Duration::ZERO, |stream| stall.min(now - stream.since)),
             leader: self.stream.as_ref().and_then(|stream| self.vitals_of(stream.leader)),
         }
@@ -463,7 +475,7 @@ impl Member {
             .collect();
         let Some(leader) = &mut self.leader else { return };
         let (beat, node) = (self.config.beat(), self.config.node);
-        leader.voters.update(now, beat, voters);
+        leader.voters.update_vitals(now, beat, voters);
         leader.voters.set_ranks(report.members.iter().map(|member| (member.node, member.rank)).collect());
         let health = LeaderHealth {
             vitals: self.serving.vitals,
@@ -471,11 +483,11 @@ impl Member {
             sickness: self.serving.sickness(),
             is_full: report.shortage == Some(Sickness::ShortOfDisk),
         };
-        let hand_over = leader.voters.hand_over(now, beat, node, health);
+        let hand_over = leader.voters.decide_hand_over_by_health(now, beat, node, health);
         if hand_over.is_some() {
             self.declines_lead_until = Some(now + beat * DECLINE_LEAD_BEATS);
         }
-        let hand_over = hand_over.or_else(|| leader.voters.hand_over_by_rank(now, beat, node));
+        let hand_over = hand_over.or_else(|| leader.voters.decide_hand_over_by_rank(now, beat, node));
         outputs.extend(hand_over);
     }
 
@@ -487,7 +499,7 @@ impl Member {
         wall: Timestamp,
         outputs: &mut Vec<Output>,
     ) {
-        self.stream = leader.map(|leader| Stream::to(leader, now));
+        self.stream = leader.map(|leader| Stream::new(leader, now));
         outputs.push(Output::CloseStream);
         let leads = leader == Some(self.config.node);
         if self.leader.take_if(|current| !leads || current.term != term).is_some() {
@@ -507,12 +519,12 @@ impl Member {
     }
 
     fn end_stream(&mut self, now: Moment, why: StreamEnd, outputs: &mut Vec<Output>) {
-        self.stream.iter_mut().for_each(|stream| stream.end(now, why, outputs));
+        self.stream.iter_mut().for_each(|stream| stream.close_and_back_off(now, why, outputs));
     }
 
     fn entry_done(&mut self, now: Moment, term: u64, is_refused: bool, outputs: &mut Vec<Output>) {
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term) else { return };
-        leader.entry_done(now);
+        leader.note_entry_done(now);
         self.needs_turn = true;
         if is_refused {
             outputs.extend([Output::Notice(Notice::EntryRefused), Output::EndPeerStreams]);
@@ -523,7 +535,7 @@ impl Member {
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         self.state_changed(now, broker, outputs);
-        self.group_commit.count(now, entry.publishers);
+        self.group_commit.note_applied_entry(now, entry.publishers);
         if entry.has_local_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }
@@ -539,7 +551,7 @@ impl Member {
         self.checkpoints.add_apply_time(entry.took, entry.grown_backlogs);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {
-            outputs.extend(self.reads.next_reads(now, broker).into_iter().map(Output::ReadBacklog));
+            outputs.extend(self.reads.start_due_reads(now, broker).into_iter().map(Output::ReadBacklog));
         }
         if let Some(vote) = self.digests.vote(self.config.node, broker) {
             self.propose(&ClusterCommand::VoteDigest(vote));
@@ -576,15 +588,15 @@ impl Member {
             }
         }
         if let Some(cursor) = cursor {
-            self.window.advance(now, cursor, broker.is_broadcasting(), outputs);
+            self.window.drop_applied(now, cursor, broker.is_broadcasting(), outputs);
         }
         self.end_waits(outputs);
     }
 
     fn end_waits(&mut self, outputs: &mut Vec<Output>) {
-        self.takeover_drain.update(
+        self.takeover_drain.complete_applied_waits(
             self.facts.applied,
-            self.boot.is_live.then(|| self.window.cursor()),
+            self.boot.is_live.then(|| self.window.applied_number()),
             outputs,
         );
     }

@@ -28,7 +28,7 @@ const MAX_PARCEL_BYTES: usize = 64 << 10;
 /// The maximum number of commands in one parcel (batch of commands).
 const MAX_PARCEL_COMMANDS: u32 = 1024;
 
-/// The maximum estimated work of applying one batch of commands, in [`steps`] (one step is one delivery). A more expensive command gets a
+/// The maximum estimated work of applying one batch of commands, in [`estimate_steps`] (one step is one delivery). A more expensive command gets a
 /// batch of its own.
 const MAX_PARCEL_STEPS: u64 = 4096;
 
@@ -59,7 +59,7 @@ pub struct WindowCost {
     /// Bytes counted against the node's separate limit on unapplied large payloads.
     pub large: usize,
     /// Receivers counted against the node's limit on fan-out in flight. Only commands with at least [`WIDE`] receivers count. Release them
-    /// with [`Outbox::free`].
+    /// with [`Outbox::free_capacity`].
     pub receivers: u64,
 }
 
@@ -100,13 +100,13 @@ pub struct Outbox {
 impl Outbox {
     /// Creates an empty outbox with deliberate bugs, to check that the simulation detects them.
     #[must_use]
-    pub fn mutants(mutants: Mutants) -> Self {
+    pub fn with_mutants(mutants: Mutants) -> Self {
         Self { mutants, ..Self::default() }
     }
 
     /// Accepts commands only from connections of this incarnation of the node, or none if the node is not registered as up (`None`). Call
     /// it for each [`Output::Live`](crate::Output::Live).
-    pub fn set_live(&mut self, live: Option<Origin>, now: Moment) {
+    pub fn set_live_boot(&mut self, live: Option<Origin>, now: Moment) {
         self.flush_delayed(now);
         self.live = live;
     }
@@ -126,7 +126,7 @@ impl Outbox {
             return Pushed::Dropped;
         }
         let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
-        let steps = steps(outgoing.command) + counted;
+        let steps = estimate_steps(outgoing.command) + counted;
         let receivers = if receivers < WIDE { 0 } else { receivers };
         let is_large = outgoing.is_large();
         let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(outgoing.append_to(out)) };
@@ -135,7 +135,7 @@ impl Outbox {
             && (self.turns.try_bypass(connection.serial, receivers)
                 || receivers == 0 && mutant!(self.mutants, TurnOvertaken))
         {
-            pack(&mut self.parcels, connection.origin(), steps, is_large, urgency, now, encode);
+            add_to_parcel(&mut self.parcels, connection.origin(), steps, is_large, urgency, now, encode);
             return Pushed::Packed;
         }
         let mut bytes = BytesMut::new();
@@ -144,7 +144,7 @@ impl Outbox {
         if is_paused {
             return Pushed::Paused;
         }
-        self.release(now(), FairQueue::is_due);
+        self.pack_waiting_commands(now(), FairQueue::is_due);
         Pushed::Held
     }
 
@@ -156,21 +156,21 @@ impl Outbox {
     /// Ends one [`pause`](Self::pause). Returns whether a command became ready to be proposed.
     pub fn resume(&mut self, serial: u64, now: Moment) -> bool {
         self.turns.resume(serial);
-        self.release(now, FairQueue::is_due)
+        self.pack_waiting_commands(now, FairQueue::is_due)
     }
 
     /// Releases the capacity of applied commands. Call it for each [`Output::Free`](crate::Output::Free). Returns whether a delayed command
     /// became ready to be proposed.
-    pub fn free(&mut self, cost: WindowCost, now: Moment) -> bool {
+    pub fn free_capacity(&mut self, cost: WindowCost, now: Moment) -> bool {
         self.turns.free(cost.receivers);
-        self.release(now, FairQueue::is_due)
+        self.pack_waiting_commands(now, FairQueue::is_due)
     }
 
     /// Makes all commands that were delayed or paused ready to be proposed. Call it before the node declares itself down, so
     /// that none is left behind.
     pub fn flush_delayed(&mut self, now: Moment) {
         self.turns.resume_all();
-        self.release(now, |_| true);
+        self.pack_waiting_commands(now, |_| true);
     }
 
     /// The bytes of a connection's commands that are delayed or paused. A pause itself counts as one, so that a takeover waits for it.
@@ -180,7 +180,7 @@ impl Outbox {
     }
 
     /// Moves waiting commands into parcels for as long as `is_due` allows it. Returns whether any was moved.
-    fn release(&mut self, now: Moment, is_due: impl Fn(&FairQueue) -> bool) -> bool {
+    fn pack_waiting_commands(&mut self, now: Moment, is_due: impl Fn(&FairQueue) -> bool) -> bool {
         let mut has_released = false;
         while let Some(origin) = self.live
             && is_due(&self.turns)
@@ -191,20 +191,20 @@ impl Outbox {
                 cost
             };
             // The command has waited already, so it is urgent now.
-            pack(&mut self.parcels, origin, steps, is_large, Urgency::Urgent, || now, append);
+            add_to_parcel(&mut self.parcels, origin, steps, is_large, Urgency::Urgent, || now, append);
             has_released = true;
         }
         has_released
     }
 
     /// Removes and returns all batches that are ready, to be passed to [`Input::Commands`](crate::Input::Commands).
-    pub fn take(&mut self) -> Vec<Parcel> {
+    pub fn take_parcels(&mut self) -> Vec<Parcel> {
         take(&mut self.parcels)
     }
 
     /// The number of commands in the outbox, and their size in bytes.
     #[must_use]
-    pub fn held(&self) -> (u64, u64) {
+    pub fn commands_and_bytes(&self) -> (u64, u64) {
         let (mut commands, mut bytes) = self.turns.commands_and_bytes();
         for parcel in &self.parcels {
             commands += u64::from(parcel.count);
@@ -216,7 +216,7 @@ impl Outbox {
 
 /// Appends a command to the last batch, or to a new batch if the last is full. `write` encodes the command. A large command shares its
 /// batch with no other, since joining them would copy it.
-fn pack(
+fn add_to_parcel(
     parcels: &mut Vec<Parcel>,
     origin: Origin,
     steps: u64,
@@ -254,7 +254,7 @@ fn pack(
 }
 
 /// Estimates the work of applying a command, in steps. One step is the cost of one delivery. The caller adds a step for each receiver.
-fn steps(command: &ConnectionCommand) -> u64 {
+fn estimate_steps(command: &ConnectionCommand) -> u64 {
     match command {
         ConnectionCommand::Publish(_) | ConnectionCommand::PublishSuperseded(_) => 1,
         ConnectionCommand::Acknowledge(command) => command.acks.len() as u64,

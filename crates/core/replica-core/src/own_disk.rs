@@ -155,7 +155,7 @@ impl OwnDisk {
             Evidence::BootStored(boot) => {
                 self.boots = Some(self.boots.as_ref().map_or(boot, |boots| *boots.start())..=boot);
             }
-            Evidence::BootKnown(known) => self.stale = self.stale.or(self.judge_boot(known)),
+            Evidence::BootKnown(known) => self.stale = self.stale.or(self.staleness_from_boot(known)),
             Evidence::ConfirmedEntryMissing(entry) => _ = self.stale.get_or_insert(Stale::Entry(entry)),
             Evidence::Committed(entry) => self.committed = self.committed.max(entry),
             // A member with an older membership has nothing new to tell, unless it is a copy that has gone on alone.
@@ -179,20 +179,20 @@ impl OwnDisk {
     ///
     /// A process that was declared down goes on under its next boot. A peer may know that boot from the log, and then refuse a late call
     /// that still names the one before. That proves nothing.
-    fn judge_boot(&self, known: Boot) -> Option<Stale> {
+    fn staleness_from_boot(&self, known: Boot) -> Option<Stale> {
         let (first, own) = self.boots.clone()?.into_inner();
         if known > own || known == own && own == first { Some(Stale::Boot { own, known }) } else { None }
     }
 
     /// The proof that the node must never run on this disk again, if there is one.
     #[must_use]
-    pub fn stale(&self) -> Option<Stale> {
+    pub fn proof_of_staleness(&self) -> Option<Stale> {
         self.stale
     }
 
     /// The highest entry that a member has reported as committed.
     #[must_use]
-    pub fn committed(&self) -> EntryId {
+    pub fn highest_known_commit(&self) -> EntryId {
         self.committed
     }
 
@@ -205,7 +205,7 @@ impl OwnDisk {
     /// Whether this empty node may found a cluster, if all its seeds are empty too. One call forbids it for as long as the process runs,
     /// because the caller may be silent later: a standby restarts for its promotion.
     #[must_use]
-    pub fn may_found(&self, now: Moment) -> Permission {
+    pub fn permission_to_found(&self, now: Moment) -> Permission {
         if self.is_called {
             Permission::No
         } else if now < self.started + CALLS_WITHIN {
@@ -217,17 +217,17 @@ impl OwnDisk {
 
     /// Whether this node may help to elect a node whose log ends at `last`, be it itself or another.
     #[must_use]
-    pub fn may_elect(&self, last: EntryId) -> Permission {
-        self.unless(last < self.committed)
+    pub fn permission_to_elect(&self, last: EntryId) -> Permission {
+        self.permission_unless(last < self.committed)
     }
 
     /// Whether this node may confirm entries to a leader of `term`. An old copy may have forgotten that it has deposed that leader.
     #[must_use]
-    pub fn may_follow(&self, term: u64) -> Permission {
-        self.unless(term < self.committed.term)
+    pub fn permission_to_follow(&self, term: u64) -> Permission {
+        self.permission_unless(term < self.committed.term)
     }
 
-    fn unless(&self, is_behind: bool) -> Permission {
+    fn permission_unless(&self, is_behind: bool) -> Permission {
         if self.stale.is_some() || is_behind {
             Permission::No
         } else if self.has_asked_members {
@@ -259,16 +259,18 @@ mod tests {
     fn empty_node_founds_a_cluster_only_if_nobody_has_called_in_time() {
         let times = [CALLS_WITHIN / 2, CALLS_WITHIN, CALLS_WITHIN * 1000].map(Moment);
         assert_eq!(
-            times.map(|now| after([]).may_found(now)),
+            times.map(|now| after([]).permission_to_found(now)),
             [Permission::NotYet, Permission::Yes, Permission::Yes]
         );
-        assert_eq!(times.map(|now| after([CalledAsMember]).may_found(now)), [Permission::No; 3]);
+        assert_eq!(times.map(|now| after([CalledAsMember]).permission_to_found(now)), [Permission::No; 3]);
     }
 
     #[test]
     fn only_the_boot_of_another_process_proves_a_disk_stale() {
         let is_stale = |last: u64, known| {
-            after((5..=last).map(Boot).map(BootStored).chain([BootKnown(Boot(known))])).stale().is_some()
+            after((5..=last).map(Boot).map(BootStored).chain([BootKnown(Boot(known))]))
+                .proof_of_staleness()
+                .is_some()
         };
         assert_eq!([4, 5, 6].map(|known| is_stale(5, known)), [false, true, true]);
         assert_eq!([5, 6, 7, 8].map(|known| is_stale(7, known)), [false, false, false, true]);
@@ -276,21 +278,22 @@ mod tests {
 
     #[test]
     fn node_asks_the_members_before_it_votes_and_elects_nobody_who_lacks_a_committed_entry() {
-        assert_eq!(after([]).may_elect(entry(1, 1)), Permission::NotYet);
-        assert_eq!(after([MembersAsked]).may_elect(EntryId::default()), Permission::Yes);
+        assert_eq!(after([]).permission_to_elect(entry(1, 1)), Permission::NotYet);
+        assert_eq!(after([MembersAsked]).permission_to_elect(EntryId::default()), Permission::Yes);
         let disk = after([Committed(entry(2, 50)), Committed(entry(2, 10)), MembersAsked]);
         assert_eq!(
-            [entry(1, 99), entry(2, 49), entry(2, 50), entry(3, 51)].map(|last| disk.may_elect(last)),
+            [entry(1, 99), entry(2, 49), entry(2, 50), entry(3, 51)]
+                .map(|last| disk.permission_to_elect(last)),
             [Permission::No, Permission::No, Permission::Yes, Permission::Yes]
         );
     }
 
     #[test]
     fn node_follows_no_leader_from_before_a_committed_entry() {
-        assert_eq!(after([]).may_follow(1), Permission::NotYet);
+        assert_eq!(after([]).permission_to_follow(1), Permission::NotYet);
         let disk = after([Committed(entry(2, 50)), MembersAsked]);
         assert_eq!(
-            [1, 2, 3].map(|term| disk.may_follow(term)),
+            [1, 2, 3].map(|term| disk.permission_to_follow(term)),
             [Permission::No, Permission::Yes, Permission::Yes]
         );
     }
@@ -305,7 +308,7 @@ mod tests {
     fn only_voter_is_stale_if_it_lacks_a_committed_entry_or_membership() {
         let is_stale = |members_at, last, found| {
             report(entry(2, 40), members_at, Some(OnlyVoter { members_at: 10, last, found }))
-                .stale()
+                .proof_of_staleness()
                 .is_some()
         };
         assert_eq!([9, 10, 11].map(|members_at| is_stale(members_at, 39, None)), [false, true, true]);
@@ -315,8 +318,9 @@ mod tests {
 
     #[test]
     fn commits_of_a_second_history_hold_up_no_election() {
-        let holds_up =
-            |(theirs, members_at)| report(theirs, members_at, None).may_elect(entry(2, 50)) == Permission::No;
+        let holds_up = |(theirs, members_at)| {
+            report(theirs, members_at, None).permission_to_elect(entry(2, 50)) == Permission::No
+        };
         assert_eq!(
             [(entry(3, 51), 10), (entry(3, 50), 10), (entry(3, 51), 9)].map(holds_up),
             [true, false, false]
@@ -328,8 +332,8 @@ mod tests {
         fn disk_that_lacks_a_confirmed_entry_never_votes_again(later in prop::collection::vec((0..4_usize, 0..9_u64), 0..20)) {
             let evidence = |(kind, n): (usize, u64)| [BootStored(Boot(n)), BootKnown(Boot(n)), Committed(entry(1, n)), MembersAsked][kind];
             let disk = after([ConfirmedEntryMissing(entry(1, 5))].into_iter().chain(later.into_iter().map(evidence)));
-            prop_assert_eq!(disk.stale(), Some(Stale::Entry(entry(1, 5))));
-            prop_assert_eq!(disk.may_elect(entry(9, 9)), Permission::No);
+            prop_assert_eq!(disk.proof_of_staleness(), Some(Stale::Entry(entry(1, 5))));
+            prop_assert_eq!(disk.permission_to_elect(entry(9, 9)), Permission::No);
         }
     }
 }

@@ -62,7 +62,7 @@ impl Trust {
 
     /// The trust of a registered node, which has had a leader so long `ago`.
     #[must_use]
-    pub fn of_registered(voters: usize, ago: Option<Duration>) -> Self {
+    pub fn for_registered_node(voters: usize, ago: Option<Duration>) -> Self {
         if voters <= 1 {
             Self::None
         } else if ago.is_some_and(|ago| ago < Self::CURRENT_FOR) {
@@ -110,7 +110,7 @@ impl KnownProcesses {
 
     /// Whether this node believes the process `shown`, which calls its disk stale. If it trusts its log, that must be the process in it.
     #[must_use]
-    pub fn can_condemn(self, shown: Process, logged: Boot, trust: Trust) -> bool {
+    pub fn believes_claim_of_stale_disk(self, shown: Process, logged: Boot, trust: Trust) -> bool {
         let is_accepted = self.accepted.is_none_or(|accepted| accepted.incarnation == shown.incarnation);
         trust == Trust::None || (is_accepted && shown.boot <= logged)
     }
@@ -168,7 +168,7 @@ pub enum Admission {
 impl CallBack {
     /// Decides about the caller.
     #[must_use]
-    pub fn admit(self) -> Admission {
+    pub fn decide_admission(self) -> Admission {
         match (self.at_known_address, self.at_new_address) {
             (Found::Caller, _) => Admission::Accept,
             // The other process may be the copy, which this node has accepted by mistake. The other members will stop it.
@@ -216,13 +216,15 @@ mod tests {
 
     #[test]
     fn only_the_process_in_the_own_log_is_believed() {
-        let can_condemn = |(shown, accepted)| known(accepted).can_condemn(shown, Boot(5), Trust::Confirmed);
+        let can_condemn = |(shown, accepted)| {
+            known(accepted).believes_claim_of_stale_disk(shown, Boot(5), Trust::Confirmed)
+        };
         let (original, copy) = (registered(5, 50), registered(6, 51));
         assert_eq!([(original, Some(original)), (original, None)].map(can_condemn), [true; 2]);
         let copies = [(copy, Some(original)), (copy, Some(copy)), (registered(5, 51), Some(original))];
         assert_eq!(copies.map(can_condemn), [false; 3]);
-        let of_only_voter = Trust::of_registered(1, Some(Duration::ZERO));
-        assert!(known(Some(original)).can_condemn(copy, Boot(5), of_only_voter));
+        let of_only_voter = Trust::for_registered_node(1, Some(Duration::ZERO));
+        assert!(known(Some(original)).believes_claim_of_stale_disk(copy, Boot(5), of_only_voter));
     }
 
     #[test]
@@ -262,7 +264,7 @@ mod tests {
     fn starting_process_is_accepted_only_where_it_answers_and_no_other_does() {
         let admit = |(at_known_address, at_new_address)| {
             CallBack { at_known_address, at_new_address, is_registered: false, can_name_address: true }
-                .admit()
+                .decide_admission()
         };
         assert_eq!(admit((Found::Caller, Found::Nobody)), Admission::Accept);
         assert_eq!(admit((Found::Nobody, Found::Caller)), Admission::AcceptMoved);
@@ -278,10 +280,13 @@ mod tests {
             is_registered: true,
             can_name_address: true,
         };
-        assert_eq!(unfound.admit(), Admission::Accept);
-        assert_eq!(CallBack { at_known_address: Found::Another, ..unfound }.admit(), Admission::NotYet);
+        assert_eq!(unfound.decide_admission(), Admission::Accept);
         assert_eq!(
-            CallBack { is_registered: false, can_name_address: false, ..unfound }.admit(),
+            CallBack { at_known_address: Found::Another, ..unfound }.decide_admission(),
+            Admission::NotYet
+        );
+        assert_eq!(
+            CallBack { is_registered: false, can_name_address: false, ..unfound }.decide_admission(),
             Admission::Accept
         );
     }

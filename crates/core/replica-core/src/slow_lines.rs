@@ -34,7 +34,7 @@ const FASTER_BEATS: u32 = 10;
 pub(crate) struct Arrivals(VecDeque<(Moment, NodeId, u64)>);
 
 impl Arrivals {
-    pub(crate) fn note(&mut self, now: Moment, beat: Duration, arrived: &[(NodeId, u64)]) {
+    pub(crate) fn note_arrived_bytes(&mut self, now: Moment, beat: Duration, arrived: &[(NodeId, u64)]) {
         self.0.retain(|(at, ..)| now - *at < beat * RECENT_BEATS);
         self.0.extend(arrived.iter().map(|(node, bytes)| (now, *node, *bytes)));
     }
@@ -53,7 +53,7 @@ pub(crate) struct Download {
 
 impl Download {
     /// Returns how long bytes have been arriving since an entry was last applied.
-    pub(crate) fn update(&mut self, now: Moment, is_arriving: bool, applied: LogIndex) -> Duration {
+    pub(crate) fn update_duration(&mut self, now: Moment, is_arriving: bool, applied: LogIndex) -> Duration {
         if self.applied != applied {
             *self = Self { arriving: Since::default(), applied };
         }
@@ -78,7 +78,7 @@ impl LineComparison {
 
     /// Returns a comparison if one is due. `moved` is what the line to the leader has carried in the recent beats, and `delay` is how long
     /// commands have waited for it.
-    pub(crate) fn check(
+    pub(crate) fn begin_comparison_if_due(
         &mut self,
         now: Moment,
         beat: Duration,
@@ -119,7 +119,7 @@ mod tests {
         let mut arrivals = Arrivals::default();
         let seen = [&[(NodeId(1), 10), (NodeId(2), 5)][..], &[(NodeId(1), 20)], &[], &[]];
         let sums = Vec::from_iter((0..).zip(seen).map(|(second, arrived)| {
-            arrivals.note(Moment(BEAT * second), BEAT, arrived);
+            arrivals.note_arrived_bytes(Moment(BEAT * second), BEAT, arrived);
             arrivals.bytes_from(NodeId(1))
         }));
         assert_eq!(sums, [10, 30, 20, 0]);
@@ -130,7 +130,7 @@ mod tests {
         let mut download = Download::default();
         let seen = [(true, 1), (true, 1), (true, 1), (true, 2), (true, 2), (false, 2)];
         let times = (0..).zip(seen).map(|(second, (is_arriving, applied))| {
-            download.update(Moment(BEAT * second), is_arriving, LogIndex(applied)).as_secs()
+            download.update_duration(Moment(BEAT * second), is_arriving, LogIndex(applied)).as_secs()
         });
         assert_eq!(Vec::from_iter(times), [0, 1, 2, 0, 1, 0]);
     }
@@ -138,8 +138,12 @@ mod tests {
     /// The comparisons during a transfer that moves so many bytes in two seconds.
     fn comparisons(moved: u64, seconds: u32) -> Vec<(u32, Output)> {
         let mut comparison = LineComparison::default();
-        let check =
-            |second| Some((second, comparison.check(Moment(BEAT * second), BEAT, moved, BEAT * second)?));
+        let check = |second| {
+            Some((
+                second,
+                comparison.begin_comparison_if_due(Moment(BEAT * second), BEAT, moved, BEAT * second)?,
+            ))
+        };
         (0..seconds).filter_map(check).collect()
     }
 
@@ -162,7 +166,7 @@ mod tests {
         let mut comparison = LineComparison::default();
         comparison.note_result(Moment::START, BEAT, true);
         let holds = [9, 10].map(|second| {
-            comparison.check(Moment(BEAT * second), BEAT, 0, Duration::ZERO);
+            comparison.begin_comparison_if_due(Moment(BEAT * second), BEAT, 0, Duration::ZERO);
             comparison.has_faster_lines()
         });
         assert_eq!(holds, [true, false]);

@@ -32,7 +32,7 @@ impl StateFacts {
         // The state may be waiting for the leader to read messages from disk and propose them. A lost proposal is retried only after an
         // entry is applied, so set an immediate deadline to force an entry.
         self.deadline =
-            if crate::backlog::is_awaited(broker) { Some(self.time) } else { broker.next_deadline() };
+            if crate::backlog::awaits_disk_read(broker) { Some(self.time) } else { broker.next_deadline() };
         self.may_rest = Capability::QuietLog.is_in(self.cluster_version) && !broker.has_system_subscriber();
         (self.reach, self.date) = (broker.max_receivers(), broker.date());
         self.boots.clear();

@@ -63,7 +63,7 @@ pub struct EstimatedCommands {
 
 impl Proposals {
     /// Builds the next message for the leader from the unsent commands. Returns `None` if there are none.
-    pub(crate) fn take(cluster: &mut ClusterQueue, window: &mut Window) -> Option<Self> {
+    pub(crate) fn take_unsent(cluster: &mut ClusterQueue, window: &mut Window) -> Option<Self> {
         let mut message = Self { cluster: Vec::new(), segments: Vec::new() };
         let mut cluster_bytes = 0;
         while let Some(command) =
@@ -113,7 +113,7 @@ enum Phase {
 }
 
 impl Stream {
-    pub(crate) fn to(leader: NodeId, since: Moment) -> Self {
+    pub(crate) fn new(leader: NodeId, since: Moment) -> Self {
         Self {
             leader,
             since,
@@ -136,7 +136,7 @@ impl Stream {
     }
 
     /// Opens the stream if its backoff has elapsed. Returns whether this call opened it.
-    pub(crate) fn open(&mut self, now: Moment) -> bool {
+    pub(crate) fn open_if_due(&mut self, now: Moment) -> bool {
         let is_due = self.opens_at().is_some_and(|until| until <= now);
         if is_due {
             self.phase = Phase::Open { since: now };
@@ -149,7 +149,7 @@ impl Stream {
     }
 
     /// Closes the stream if it is open, and schedules its reopening after a backoff.
-    pub(crate) fn end(&mut self, now: Moment, why: StreamEnd, outputs: &mut Vec<Output>) {
+    pub(crate) fn close_and_back_off(&mut self, now: Moment, why: StreamEnd, outputs: &mut Vec<Output>) {
         let Phase::Open { since } = self.phase else { return };
         if now - since > MAX_BACKOFF * 2 {
             self.backoff = MIN_BACKOFF;

@@ -76,7 +76,7 @@ pub(crate) struct TakeoverDrain {
 impl TakeoverDrain {
     /// On the client's new node: asks the node of its old connection, `owner`, to drain that. A node that has just failed to answer is not
     /// asked.
-    pub(crate) fn ask(
+    pub(crate) fn ask_old_node(
         &mut self,
         now: Moment,
         ticket: Ticket,
@@ -86,30 +86,30 @@ impl TakeoverDrain {
         if self.silent.get(&owner.node).is_some_and(|since| now - *since < SILENT_BACKOFF) {
             return outputs.push(Output::WaitOver { ticket, is_complete: false });
         }
-        self.wait(ticket, now + DRAIN_TIMEOUT, Awaited::Peer(owner.node));
+        self.insert_wait(ticket, now + DRAIN_TIMEOUT, Awaited::Peer(owner.node));
         outputs.push(Output::AskPeer(ticket, owner));
     }
 
     /// On the client's new node: handles the old node's answer.
-    pub(crate) fn answered(
+    pub(crate) fn handle_answer(
         &mut self,
         now: Moment,
         ticket: Ticket,
         answer: PeerAnswer,
         outputs: &mut Vec<Output>,
     ) {
-        let Some((until, Awaited::Peer(node))) = self.remove(ticket) else { return };
+        let Some((until, Awaited::Peer(node))) = self.remove_wait(ticket) else { return };
         match answer {
             // The peer also answers with its index when its own wait times out, so a late answer proves nothing.
             PeerAnswer::Applied(index) if now < until => {
                 self.silent.remove(&node);
-                return self.wait(ticket, until, Awaited::Entry(index.0));
+                return self.insert_wait(ticket, until, Awaited::Entry(index.0));
             }
             PeerAnswer::Failed => {
                 self.silent.insert(node, now);
             }
             PeerAnswer::Applied(_) | PeerAnswer::Late => {
-                return outputs.push(self.unanswered(now, ticket, node));
+                return outputs.push(self.handle_timeout(now, ticket, node));
             }
             PeerAnswer::Busy => {
                 self.busy.insert(node, now);
@@ -120,22 +120,28 @@ impl TakeoverDrain {
     }
 
     /// On the client's old node: begins to read the connection `serial` to its end.
-    pub(crate) fn finish(&mut self, now: Moment, ticket: Ticket, serial: u64, outputs: &mut Vec<Output>) {
-        self.wait(ticket, now + DRAIN_TIMEOUT, Awaited::Socket);
+    pub(crate) fn drain_local_connection(
+        &mut self,
+        now: Moment,
+        ticket: Ticket,
+        serial: u64,
+        outputs: &mut Vec<Output>,
+    ) {
+        self.insert_wait(ticket, now + DRAIN_TIMEOUT, Awaited::Socket);
         outputs.push(Output::ReadToEnd(ticket, serial));
     }
 
     /// Called when a client's old socket has been read to its end. The session takeover now waits until this node's commands up to `last`
     /// are applied.
-    pub(crate) fn was_read(&mut self, ticket: Ticket, last: CommandNumber) {
-        if let Some((until, _)) = self.remove(ticket) {
-            self.wait(ticket, until, Awaited::Command(last.0));
+    pub(crate) fn note_socket_drained(&mut self, ticket: Ticket, last: CommandNumber) {
+        if let Some((until, _)) = self.remove_wait(ticket) {
+            self.insert_wait(ticket, until, Awaited::Command(last.0));
         }
     }
 
     /// Lets the session takeovers proceed whose awaited entry or command is now applied. `cursor` is the sequence number of this node's
     /// last applied command. `None` means that the node was declared down, so no command is worth waiting for.
-    pub(crate) fn update(
+    pub(crate) fn complete_applied_waits(
         &mut self,
         applied: LogIndex,
         cursor: Option<CommandNumber>,
@@ -148,24 +154,24 @@ impl TakeoverDrain {
             while let Some(&(_, ticket)) =
                 self.by_awaited.range((from, Ticket(0))..=(to, Ticket(u64::MAX))).next()
             {
-                self.remove(ticket);
+                self.remove_wait(ticket);
                 outputs.push(Output::WaitOver { ticket, is_complete: true });
             }
         }
     }
 
-    pub(crate) fn due(&self) -> Option<Moment> {
+    pub(crate) fn next_deadline(&self) -> Option<Moment> {
         self.waits.first_key_value().map(|(_, (until, _))| *until)
     }
 
     /// Ends the waits that have timed out.
-    pub(crate) fn turn(&mut self, now: Moment, outputs: &mut Vec<Output>) {
+    pub(crate) fn expire_waits(&mut self, now: Moment, outputs: &mut Vec<Output>) {
         while let Some((&ticket, &(until, awaited))) = self.waits.first_key_value()
             && until <= now
         {
-            self.remove(ticket);
+            self.remove_wait(ticket);
             outputs.push(match awaited {
-                Awaited::Peer(node) => self.unanswered(now, ticket, node),
+                Awaited::Peer(node) => self.handle_timeout(now, ticket, node),
                 Awaited::Entry(_) | Awaited::Socket | Awaited::Command(_) => {
                     Output::WaitOver { ticket, is_complete: false }
                 }
@@ -174,7 +180,7 @@ impl TakeoverDrain {
     }
 
     /// Returns what follows if `node` has not answered in time: it is asked again if it is only busy, and otherwise counts as silent.
-    fn unanswered(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
+    fn handle_timeout(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
         if self.busy.get(&node).is_some_and(|reported| now - *reported < BUSY_GRACE) {
             return Output::AskAgain(ticket);
         }
@@ -182,12 +188,12 @@ impl TakeoverDrain {
         Output::WaitOver { ticket, is_complete: false }
     }
 
-    fn wait(&mut self, ticket: Ticket, until: Moment, awaited: Awaited) {
+    fn insert_wait(&mut self, ticket: Ticket, until: Moment, awaited: Awaited) {
         self.waits.insert(ticket, (until, awaited));
         self.by_awaited.insert((awaited, ticket));
     }
 
-    fn remove(&mut self, ticket: Ticket) -> Option<(Moment, Awaited)> {
+    fn remove_wait(&mut self, ticket: Ticket) -> Option<(Moment, Awaited)> {
         let (until, awaited) = self.waits.remove(&ticket)?;
         self.by_awaited.remove(&(awaited, ticket));
         Some((until, awaited))

@@ -49,7 +49,7 @@ impl Fixture {
         for origin in [OTHER, LOCAL] {
             fixture.apply(ClusterCommand::NodeUp(NodeUp { origin }));
         }
-        fixture.outbox.set_live(Some(LOCAL), Moment::START);
+        fixture.outbox.set_live_boot(Some(LOCAL), Moment::START);
         fixture.handle(Input::Leader { term: 1, leader: Some(leader), wall: Timestamp(0) });
         fixture.turn();
         fixture
@@ -110,7 +110,11 @@ impl Fixture {
                 })
             );
         }
-        self.outbox.take().into_iter().flat_map(|parcel| self.handle(Input::Commands(parcel))).collect()
+        self.outbox
+            .take_parcels()
+            .into_iter()
+            .flat_map(|parcel| self.handle(Input::Commands(parcel)))
+            .collect()
     }
 
     /// Lets the member send its pending commands. Returns (first sequence number, number of commands) for each batch sent.
@@ -118,7 +122,7 @@ impl Fixture {
         let segments =
             self.messages().into_iter().flat_map(|message| message.segments).map(|segment| segment.numbered);
         segments
-            .inspect(|segment| segment.check().unwrap())
+            .inspect(|segment| segment.validate().unwrap())
             .map(|segment| (segment.first.0, segment.count))
             .collect()
     }
@@ -380,7 +384,7 @@ fn fan_out_capacity_is_fully_freed_only_once_the_message_is_queued_for_all_subsc
         },
     );
     for (is_broadcasting, freed) in [(true, 49_999), (true, 49_999), (false, 1)] {
-        window.advance(since, CommandNumber(1), is_broadcasting, &mut outputs);
+        window.drop_applied(since, CommandNumber(1), is_broadcasting, &mut outputs);
         assert_eq!(outputs.last(), Some(&Output::Free(cost(freed))));
     }
 }

@@ -47,7 +47,7 @@ pub(crate) struct Window {
 }
 
 /// The sequence number of the last command in `segment`.
-fn last_of(segment: &EstimatedCommands) -> u64 {
+fn last_number_of(segment: &EstimatedCommands) -> u64 {
     segment.numbered.first.0 + u64::from(segment.numbered.count) - 1
 }
 
@@ -74,11 +74,11 @@ impl Window {
 
     /// Returns the next batch of commands to send to the leader, and marks them as sent. `None` if all commands were sent.
     pub(crate) fn take_unsent(&mut self) -> Option<EstimatedCommands> {
-        let at = self.segments.partition_point(|(segment, _)| last_of(segment) <= self.sent);
+        let at = self.segments.partition_point(|(segment, _)| last_number_of(segment) <= self.sent);
         let (segment, _) = self.segments.get(at)?;
         let numbered = segment.numbered.starting_at(CommandNumber(self.sent + 1));
         let unsent = EstimatedCommands { numbered, ..*segment };
-        self.sent = last_of(&unsent);
+        self.sent = last_number_of(&unsent);
         Some(unsent)
     }
 
@@ -92,7 +92,7 @@ impl Window {
 
     /// Drops the commands up to the sequence number `applied`, which need no resending. Frees their capacity for new
     /// commands.
-    pub(crate) fn advance(
+    pub(crate) fn drop_applied(
         &mut self,
         now: Moment,
         CommandNumber(applied): CommandNumber,
@@ -126,7 +126,7 @@ impl Window {
         let mut freed =
             WindowCost { receivers: core::mem::take(&mut self.withheld), ..WindowCost::default() };
         while let Some((segment, cost)) =
-            self.segments.pop_front_if(|(segment, _)| last_of(segment) <= number)
+            self.segments.pop_front_if(|(segment, _)| last_number_of(segment) <= number)
         {
             self.bytes -= segment.numbered.commands.len();
             freed += cost;
@@ -135,12 +135,12 @@ impl Window {
     }
 
     /// The sequence number of this node's newest command.
-    pub(crate) fn last(&self) -> CommandNumber {
+    pub(crate) fn last_number(&self) -> CommandNumber {
         CommandNumber(self.last)
     }
 
     /// The sequence number up to which this node's own commands are applied.
-    pub(crate) fn cursor(&self) -> CommandNumber {
+    pub(crate) fn applied_number(&self) -> CommandNumber {
         CommandNumber(self.applied)
     }
 
@@ -155,7 +155,7 @@ impl Window {
     }
 
     /// How long commands have been waiting without any being applied. Resending does not reset this time.
-    pub(crate) fn waited(&self, now: Moment) -> Duration {
+    pub(crate) fn time_without_progress(&self, now: Moment) -> Duration {
         if self.last > self.applied {
             now - (self.progressed_at + self.travel_time())
         } else {
@@ -164,8 +164,8 @@ impl Window {
     }
 
     /// How long commands have been waiting while none was applied and no bytes of a large message moved.
-    pub(crate) fn stall(&self, now: Moment) -> Duration {
-        self.waited(now).min(now - self.bytes_moved_at)
+    pub(crate) fn time_without_movement(&self, now: Moment) -> Duration {
+        self.time_without_progress(now).min(now - self.bytes_moved_at)
     }
 
     pub(crate) fn note_moving_bytes(&mut self, now: Moment) {
@@ -178,7 +178,7 @@ impl Window {
     }
 
     /// The number of commands in the window, and their bytes.
-    pub(crate) fn size(&self) -> (u64, u64) {
+    pub(crate) fn commands_and_bytes(&self) -> (u64, u64) {
         (self.last.saturating_sub(self.applied), self.bytes as u64)
     }
 }

@@ -132,15 +132,15 @@ impl Writer {
         while let Some(first) = self.requests.wait() {
             // A frozen file system blocks any write, not only the sync.
             self.shared.counters.syncing_since(Some(Instant::now()));
-            self.commit(first);
+            self.write_group(first);
             self.shared.counters.syncing_since(None);
         }
-        self.leave();
+        self.flush_before_exit();
         drop(panic_guard);
     }
 
     /// Writes one group: `first` and the requests queued behind it, up to the maximum size of a batch.
-    fn commit(&mut self, first: Request) {
+    fn write_group(&mut self, first: Request) {
         let mut size = first.size();
         let mut group = vec![first];
         while size < self.batch_bytes {
@@ -154,7 +154,7 @@ impl Writer {
         let purged_before = self.purged;
         let outcome = match self.shared.failure() {
             Some(error) => Err(error),
-            None => self.write(&group),
+            None => self.write_or_fail(&group),
         };
         for Request { work, done, .. } in group {
             if outcome.is_ok()
@@ -184,7 +184,7 @@ impl Writer {
         }
     }
 
-    fn write(&mut self, group: &[Request]) -> Result<(), Error> {
+    fn write_or_fail(&mut self, group: &[Request]) -> Result<(), Error> {
         self.try_write(group).inspect_err(|error| self.shared.fail(error))
     }
 
@@ -194,14 +194,15 @@ impl Writer {
         let mut tally = Tally::default();
         let purged_before = self.purged;
         for request in group {
-            self.add(&mut batch, &request.work, &mut tally).map_err(|error| self.payload_failed(&error))?;
+            self.add_to_batch(&mut batch, &request.work, &mut tally)
+                .map_err(|error| self.explain_payload_error(&error))?;
         }
-        self.add_committed(&mut batch);
+        self.add_commit_position(&mut batch);
         let mut unneeded_files = None;
         if self.purged > purged_before {
             unneeded_files = Some(self.payloads.forget_below(&self.shared.database, &mut batch, self.purged));
         }
-        self.sync(batch, u64::try_from(group.len()).unwrap_or(u64::MAX), &tally)?;
+        self.write_and_sync(batch, u64::try_from(group.len()).unwrap_or(u64::MAX), &tally)?;
         // A file may go only when the purge of its entries is on disk.
         if let Some(numbers) = &unneeded_files {
             self.payloads.release(&self.shared.database, numbers);
@@ -209,7 +210,7 @@ impl Writer {
         Ok(())
     }
 
-    fn payload_failed(&self, error: &io::Error) -> Error {
+    fn explain_payload_error(&self, error: &io::Error) -> Error {
         explain(self.shared.database.dir(), "writing the log", error)
     }
 
@@ -234,7 +235,7 @@ impl Writer {
         Ok(())
     }
 
-    fn add(&mut self, batch: &mut WriteBatch, work: &LogWrite, tally: &mut Tally) -> io::Result<()> {
+    fn add_to_batch(&mut self, batch: &mut WriteBatch, work: &LogWrite, tally: &mut Tally) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
         let database = &shared.database;
         let log = database.family(LOG);
@@ -277,7 +278,7 @@ impl Writer {
 
     /// Adds the commit position to `batch` if it has changed, unless it is past the last written entry: a restart would then look for
     /// missing entries.
-    fn add_committed(&mut self, batch: &mut WriteBatch) {
+    fn add_commit_position(&mut self, batch: &mut WriteBatch) {
         let latest = *self.shared.committed.lock();
         if latest == self.committed || latest.map(|id| id.index) > self.last {
             return;
@@ -294,7 +295,7 @@ impl Writer {
         self.committed = latest;
     }
 
-    fn sync(&mut self, mut batch: WriteBatch, requests: u64, tally: &Tally) -> Result<(), Error> {
+    fn write_and_sync(&mut self, mut batch: WriteBatch, requests: u64, tally: &Tally) -> Result<(), Error> {
         self.number += 1;
         let database = &self.shared.database;
         let number = encode_number(self.number);
@@ -306,7 +307,7 @@ impl Writer {
             // Sleep before the write: data that a slow disk has not written yet may be lost in a power cut.
             sleep(delay());
         }
-        self.payloads.sync().map_err(|error| self.payload_failed(&error))?;
+        self.payloads.sync().map_err(|error| self.explain_payload_error(&error))?;
         database.write(batch)?;
         let took = begun.elapsed();
         self.mark.advance(self.number).map_err(|e| explain(database.dir(), "marking the log durable", &e))?;
@@ -328,12 +329,12 @@ impl Writer {
     }
 
     /// Writes the latest commit position and flushes the memtables, so that the next start has nothing to replay.
-    fn leave(&mut self) {
+    fn flush_before_exit(&mut self) {
         self.payloads.delete_spares();
         let pending = *self.shared.committed.lock() != self.committed;
         if pending && self.shared.failure().is_none() {
             // An error can be ignored here, because `write_or_fail` has already recorded and logged it.
-            self.write(&[]).ok();
+            self.write_or_fail(&[]).ok();
         }
         if self.shared.failure().is_none() {
             self.shared.database.flush(true);

@@ -298,5 +298,5 @@ fn raft_error(fatal: Fatal<TypeConfig>) -> Error {
 fn note_registration(formed: &Formed) {
     let Some(origin) = *formed.view.origin.borrow() else { return };
     let voters = formed.view.roster.read().voter_count();
-    formed.peers.peer_check.set_registered(origin.boot, Trust::of_registered(voters, formed.led()));
+    formed.peers.peer_check.set_registered(origin.boot, Trust::for_registered_node(voters, formed.led()));
 }

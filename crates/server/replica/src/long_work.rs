@@ -44,7 +44,7 @@ pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: Subscription
 /// Whether applying an entry's batch may take long. A malformed batch is reported later, when it is applied.
 pub(crate) fn batch_may_be_long(batch: &Bytes, subscriptions: SubscriptionCounts) -> bool {
     let reader = || BatchReader::new(batch.clone());
-    let (commands, bytes) = (reader().map_or(1, BatchReader::commands), batch.len() as u64);
+    let (commands, bytes) = (reader().map_or(1, BatchReader::count_commands), batch.len() as u64);
     // Batches of only PUBLISH handshakes get higher limits: they grow no large table, and their payloads are not parsed. With many clients,
     // nearly all entries are of this kind.
     let is_light = || {

@@ -43,7 +43,8 @@ impl Cluster {
         inputs.into_iter().try_for_each(|input| self.tell(at, input))?;
         if !is_slow {
             let finished = self.read_for_peers(at)?;
-            let parcels = self.nodes[at].running().map(|process| process.outbox.take()).unwrap_or_default();
+            let parcels =
+                self.nodes[at].running().map(|process| process.outbox.take_parcels()).unwrap_or_default();
             parcels
                 .into_iter()
                 .map(Input::Commands)
@@ -107,9 +108,9 @@ impl Cluster {
                     }
                     self.launch(at, term, batch);
                 }
-                Output::Free(cost) => _ = process.outbox.free(cost, process.moment(self.now)),
+                Output::Free(cost) => _ = process.outbox.free_capacity(cost, process.moment(self.now)),
                 Output::HandOver(to, _) => self.ideal_leader = (self.ideal_leader.0 + 1, Some(to)),
-                Output::Live(origin) => process.outbox.set_live(origin, process.moment(self.now)),
+                Output::Live(origin) => process.outbox.set_live_boot(origin, process.moment(self.now)),
                 Output::NextBoot => process.next_boot = Some(Boot(node.boot.0 + 1)),
                 Output::Serving(serving) => process.is_serving = serving.is_yes(),
                 Output::CloseAll(reason) => {
@@ -118,8 +119,9 @@ impl Cluster {
                 }
                 Output::Checkpoint => self.begin_checkpoint(at)?,
                 Output::ReadBacklog(read) => {
-                    let found =
-                        read.run(&mut Source(&process.messages, &node.checkpoint)).expect("a piece decodes");
+                    let found = read
+                        .read_from(&mut Source(&process.messages, &node.checkpoint))
+                        .expect("a piece decodes");
                     process.inbox.push(Input::BacklogRead(found));
                 }
                 Output::Purge(upto) => self.purge(at, upto)?,

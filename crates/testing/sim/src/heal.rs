@@ -130,7 +130,7 @@ impl Cluster {
         self.flights.is_empty()
             && self.log.tip().cluster_version() == NEWEST_CLUSTER_VERSION
             && !self.log.tip().has_work()
-            && !quartet_replica_core::backlog::is_awaited(self.log.tip())
+            && !quartet_replica_core::backlog::awaits_disk_read(self.log.tip())
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(quiet))
             && crate::collectors::are_at_rest(self.log.tip())
             && self.members_run()

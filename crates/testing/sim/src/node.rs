@@ -98,7 +98,7 @@ impl SimulatedNode {
         let (broker, messages) = self.checkpoint.thaw(config.mutants)?;
         self.process = Some(NodeProcess {
             connection_config: Arc::new(connections::config(config.mutants)),
-            outbox: Outbox::mutants(config.mutants),
+            outbox: Outbox::with_mutants(config.mutants),
             has_broadcasts,
             member: Member::new(config, self.boot, &broker),
 
@@ -221,7 +221,7 @@ impl NodeProcess {
 
     /// The number of commands that this node has proposed and not yet applied.
     pub(crate) fn unapplied(&self) -> u64 {
-        self.outbox.held().0 + self.member.window_size().0
+        self.outbox.commands_and_bytes().0 + self.member.window_size().0
     }
 
     /// Whether the node may read from its sockets, because it has fewer than `WINDOW` unapplied commands.

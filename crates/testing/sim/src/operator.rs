@@ -68,7 +68,8 @@ impl Cluster {
         };
         let source = &mut Source(&process.messages, &node.checkpoint);
         let lost = || Finding::new("a failed job is kept", format!("{request:?}"));
-        let Ok(BacklogReadResult::Items(mut found)) = BacklogRead::Items(vec![request]).run(source) else {
+        let Ok(BacklogReadResult::Items(mut found)) = BacklogRead::Items(vec![request]).read_from(source)
+        else {
             return Err(lost());
         };
         let jobs = Vec::from_iter((request.from..).zip(found.parts.pop().ok_or_else(lost)?.items));

@@ -475,7 +475,7 @@ impl FanOutRun<'_> {
         }
         let mut sessions = matched.sessions.into_iter();
         while let Some((slot, copy, kind)) = sessions.next() {
-            self.prefetch(sessions.as_slice());
+            self.prefetch_sessions(sessions.as_slice());
             match kind {
                 CopyKind::Plain => self.give(slot, copy, Mark::None),
                 CopyKind::Job(key) => self.give(slot, copy, key.map_or(Mark::None, Mark::Key)),
@@ -489,7 +489,7 @@ impl FanOutRun<'_> {
         }
     }
 
-    fn prefetch(&self, later: &[(SessionSlot, MessageCopy, CopyKind)]) {
+    fn prefetch_sessions(&self, later: &[(SessionSlot, MessageCopy, CopyKind)]) {
         if let Some((near, ..)) = later.get(PREFETCH_DISTANCE) {
             self.broker.receivers.prefetch_window(*near);
         }

@@ -11,7 +11,7 @@ use crate::command::strategy::{ORIGIN, cluster_command, connection_command};
 fn numbered(first: u64, commands: &[ConnectionCommand]) -> NumberedCommands {
     let mut out = BytesMut::new();
     for command in commands {
-        put_numbered_command(command, &mut out);
+        append_numbered_command(command, &mut out);
     }
     NumberedCommands {
         origin: ORIGIN,
@@ -24,10 +24,10 @@ fn numbered(first: u64, commands: &[ConnectionCommand]) -> NumberedCommands {
 #[test]
 fn batch_encodes_to_the_expected_bytes() {
     let mut batch = BatchWriter::new(Timestamp(300), 100);
-    batch.cluster(&ClusterCommand::AdvanceTime(AdvanceTime));
+    batch.add_cluster_command(&ClusterCommand::AdvanceTime(AdvanceTime));
     let commands = Bytes::from_static(b"\x01x\x02yz");
-    batch.numbered(&NumberedCommands { origin: ORIGIN, first: CommandNumber(130), count: 2, commands });
-    assert_eq!(batch.commands(), 3);
+    batch.add_numbered(&NumberedCommands { origin: ORIGIN, first: CommandNumber(130), count: 2, commands });
+    assert_eq!(batch.command_count(), 3);
     assert_eq!(&batch.finish()[..], b"\x01\xac\x02\x02\x01\x12\x01\x03\x09\x82\x01\x02\x05\x01x\x02yz");
 }
 
@@ -35,11 +35,11 @@ fn batch_encodes_to_the_expected_bytes() {
 fn segment_iterates_and_skips_commands_by_number_without_decoding_them() {
     let commands = Bytes::from_static(b"\x01x\x02yz\x00");
     let segment = NumberedCommands { origin: ORIGIN, first: CommandNumber(7), count: 3, commands };
-    segment.check().unwrap();
+    segment.validate().unwrap();
     let found: Vec<_> = segment.iter().map(Result::unwrap).map(|(number, bytes)| (number.0, bytes)).collect();
     assert_eq!(found, [(7, Bytes::from("x")), (8, Bytes::from("yz")), (9, Bytes::new())]);
     let rest = segment.starting_at(CommandNumber(9));
-    rest.check().unwrap();
+    rest.validate().unwrap();
     assert_eq!((rest.first, rest.count, &rest.commands[..]), (CommandNumber(9), 1, &b"\x00"[..]));
     assert_eq!(segment.starting_at(CommandNumber(3)), segment);
     assert_eq!(segment.starting_at(CommandNumber(50)).count, 0);
@@ -49,7 +49,7 @@ fn segment_iterates_and_skips_commands_by_number_without_decoding_them() {
 fn a_segment_whose_lengths_do_not_add_up_is_refused() {
     let segment = |first, count, commands: &'static [u8]| {
         let commands = Bytes::from_static(commands);
-        NumberedCommands { origin: ORIGIN, first: CommandNumber(first), count, commands }.check()
+        NumberedCommands { origin: ORIGIN, first: CommandNumber(first), count, commands }.validate()
     };
     assert!(segment(1, 1, b"\x01x").is_ok());
     assert!(segment(1, 0, b"").is_err(), "no command");
@@ -76,13 +76,13 @@ proptest! {
         let mut batch = BatchWriter::new(Timestamp(time), 0);
         let mut expected = Vec::new();
         for command in &cluster {
-            batch.cluster(command);
+            batch.add_cluster_command(command);
             expected.push(Segment::Cluster(command.clone()));
         }
         for (first, commands) in &segments {
             let segment = numbered(u64::from(*first) + 1, commands);
-            prop_assert!(segment.check().is_ok());
-            batch.numbered(&segment);
+            prop_assert!(segment.validate().is_ok());
+            batch.add_numbered(&segment);
             expected.push(Segment::Numbered(segment));
         }
         let reader = BatchReader::new(batch.finish()).unwrap();
@@ -119,7 +119,7 @@ proptest! {
     #[test]
     fn has_only_handshakes_is_true_only_for_publish_and_acknowledge_commands(commands in vec(connection_command(), 1..3)) {
         let mut batch = BatchWriter::new(Timestamp(1), 0);
-        batch.numbered(&numbered(1, &commands));
+        batch.add_numbered(&numbered(1, &commands));
         let expected = commands.iter().all(|one| matches!(one, ConnectionCommand::Publish(_) | ConnectionCommand::Acknowledge(_)));
         prop_assert_eq!(BatchReader::new(batch.finish()).expect("a batch").has_only_handshakes(), expected);
     }

@@ -70,8 +70,8 @@ impl Duties {
         }
     }
 
-    pub(super) fn due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
-        match self.system_due(facts, config) {
+    pub(super) fn next_deadline(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
+        match self.next_system_update(facts, config) {
             Some(system_due) if facts.has_work => Some(system_due.min(self.work_due)),
             None if facts.has_work => Some(self.work_due),
             system_due => system_due,
@@ -80,7 +80,7 @@ impl Duties {
 
     /// When the next `$SYS` update is due. The first update of a term is due at once. If `$SYS` is turned off, updates are due only until
     /// they have cleared its remaining values.
-    fn system_due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
+    fn next_system_update(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
         if config.system.is_zero() && !facts.has_system {
             return None;
         }
@@ -89,8 +89,14 @@ impl Duties {
     }
 
     /// Proposes an update of `$SYS`, and an entry for background work, if they are due.
-    pub(crate) fn turn(&mut self, now: Moment, facts: &StateFacts, config: &Config, queues: &mut Queues) {
-        if self.system_due(facts, config).is_some_and(|due| due <= now) {
+    pub(crate) fn propose_due_commands(
+        &mut self,
+        now: Moment,
+        facts: &StateFacts,
+        config: &Config,
+        queues: &mut Queues,
+    ) {
+        if self.next_system_update(facts, config).is_some_and(|due| due <= now) {
             let interval = u32::try_from(config.system.as_millis()).unwrap_or(u32::MAX);
             queues.propose(&ClusterCommand::PublishSystem(PublishSystem {
                 leader: config.node,
@@ -101,13 +107,13 @@ impl Duties {
         }
         if facts.has_work && self.work_due <= now {
             self.work_due = now + WORK_INTERVAL;
-            self.advance(now, queues);
+            self.force_entry(now, queues);
         }
     }
 
     /// Called when all proposed entries are applied. If the state machine has work left, the entry that continues it may be proposed at
     /// once.
-    pub(super) fn all_applied(&mut self, now: Moment) {
+    pub(super) fn note_all_applied(&mut self, now: Moment) {
         self.work_due = now;
     }
 
@@ -115,7 +121,7 @@ impl Duties {
         facts.may_rest && now - self.active_at > RESTS_AFTER
     }
 
-    pub(super) fn entry_made(&mut self, now: Moment, has_activity: bool) {
+    pub(super) fn note_entry_made(&mut self, now: Moment, has_activity: bool) {
         self.advanced_at = now;
         if has_activity {
             self.active_at = now;
@@ -123,7 +129,7 @@ impl Duties {
     }
 
     /// Proposes `AdvanceTime` if there has been no entry for too long. `time` is the current replicated time.
-    pub(super) fn advance_time(
+    pub(super) fn advance_time_if_due(
         &mut self,
         now: Moment,
         time: Timestamp,
@@ -137,13 +143,13 @@ impl Duties {
         };
         // This check may run only once per `IDLE_TICK`. Propose now if the interval would be exceeded by the next check.
         if now - self.advanced_at + IDLE_TICK > interval {
-            self.advance(now, queues);
+            self.force_entry(now, queues);
         }
     }
 
     /// Proposes `AdvanceTime` to force an entry, unless urgent commands will cause one anyway. Every entry advances time and does
     /// background work.
-    fn advance(&mut self, now: Moment, queues: &mut Queues) {
+    fn force_entry(&mut self, now: Moment, queues: &mut Queues) {
         if queues.urgency() != Urgency::Urgent {
             self.advanced_at = now;
             queues.propose(&ClusterCommand::AdvanceTime(AdvanceTime));
@@ -151,7 +157,7 @@ impl Duties {
     }
 
     /// Proposes NodeDown for each node that has been silent or out of service for too long. Returns the notices to log.
-    pub(super) fn end_silent_boots(
+    pub(super) fn declare_silent_nodes_down(
         &mut self,
         now: Moment,
         report: &Report,

@@ -32,7 +32,7 @@ pub(crate) struct LogGrowth {
 
 impl LogGrowth {
     /// Notes that the log ends at `last`. Entries are overdue `after` this time.
-    pub(super) fn note(&mut self, now: Moment, last: LogIndex, after: Duration) {
+    pub(super) fn note_last_index(&mut self, now: Moment, last: LogIndex, after: Duration) {
         self.recent.push_back((now, last));
         self.overdue.after = Some(after);
         while let Some((_, entry)) = self.recent.pop_front_if(|(seen, _)| now - *seen >= after) {
@@ -54,10 +54,10 @@ mod tests {
     #[test]
     fn member_is_behind_if_it_lacks_an_old_entry_or_is_silent_for_as_long() {
         let mut growth = LogGrowth::default();
-        growth.note(Moment::START, LogIndex(100), SECOND * 4);
+        growth.note_last_index(Moment::START, LogIndex(100), SECOND * 4);
         assert!(!growth.overdue().is_behind(None, None), "a new leader has heard of nobody yet");
         for second in 1..=6 {
-            growth.note(Moment(SECOND * second), LogIndex(100 + u64::from(second)), SECOND * 4);
+            growth.note_last_index(Moment(SECOND * second), LogIndex(100 + u64::from(second)), SECOND * 4);
         }
         let is_behind =
             |(matched, silent)| growth.overdue().is_behind(Some(LogIndex(matched)), Some(SECOND * silent));

@@ -54,7 +54,7 @@ impl NodeQueue {
     /// Takes as many commands of the oldest segment as fit into the entry.
     fn pop(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
         let EstimatedCommands { numbered, steps, urgency } = self.segments.front_mut()?;
-        let taken = numbered.take_first(|command| entry.try_add(command, true))?;
+        let taken = numbered.take_while_fits(|command| entry.try_add(command, true))?;
         entry.add_segment(taken.encoded_len() - taken.commands.len(), *steps);
         self.bytes -= taken.commands.len();
         self.commands -= u64::from(taken.count);
@@ -243,7 +243,7 @@ mod tests {
             count: commands.len() as u32,
             commands: bytes.freeze(),
         };
-        segment.check().expect("a segment");
+        segment.validate().expect("a segment");
         Proposals {
             cluster: Vec::new(),
             segments: vec![EstimatedCommands { numbered: segment, steps: 1, urgency: Urgency::Urgent }],

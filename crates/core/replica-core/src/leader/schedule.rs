@@ -140,7 +140,7 @@ struct Hold {
 impl Hold {
     /// Called when an entry is proposed, to score whether delaying its commands for batching paid off. `has_timed_out` means that it did
     /// not: the timer ended the wait, and not a new command.
-    fn end(&mut self, has_timed_out: bool) {
+    fn score_delay(&mut self, has_timed_out: bool) {
         if self.is_active {
             self.is_active = false;
             self.credit = if has_timed_out {
@@ -158,13 +158,13 @@ impl Hold {
 impl Schedule {
     /// Called when all proposed entries are applied. Starts a pause in which commands collect for the next entry. It lasts as long as the
     /// last entry took, up to [`MAX_PAUSE`].
-    pub(super) fn all_applied(&mut self, now: Moment) {
+    pub(super) fn note_all_applied(&mut self, now: Moment) {
         self.pause_ends = self.last_entry.map(|last| now + (now - last).min(MAX_PAUSE));
     }
 
     /// Returns the time until which to delay the queued commands, or `None` if the caller must propose them now. Call it again when more
     /// commands arrive or an entry is applied.
-    pub(super) fn held_until(
+    pub(super) fn decide_delay(
         &mut self,
         now: Moment,
         waiting: WaitingCommands,
@@ -172,9 +172,9 @@ impl Schedule {
     ) -> Option<Moment> {
         self.qos2_acks += waiting.new_qos2_acks;
         let until = self
-            .unawaited_until(now, waiting)
-            .or_else(|| self.spaced_until(now, waiting, spacing))
-            .or_else(|| self.wait_until(now, waiting));
+            .delay_unawaited(now, waiting)
+            .or_else(|| self.delay_for_spacing(now, waiting, spacing))
+            .or_else(|| self.delay_for_pause(now, waiting));
         if until.is_none() {
             self.unawaited_since = None;
             self.qos2_acks = 0;
@@ -182,7 +182,7 @@ impl Schedule {
         until
     }
 
-    fn unawaited_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
+    fn delay_unawaited(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         if waiting.urgency != Urgency::Unawaited || waiting.bytes >= LARGE_BYTES {
             return None;
         }
@@ -190,7 +190,7 @@ impl Schedule {
         if now < until { Some(until) } else { None }
     }
 
-    fn spaced_until(&self, now: Moment, waiting: WaitingCommands, spacing: Spacing) -> Option<Moment> {
+    fn delay_for_spacing(&self, now: Moment, waiting: WaitingCommands, spacing: Spacing) -> Option<Moment> {
         let until = match spacing {
             Spacing::Fixed(interval) => self.last_entry? + interval,
             Spacing::GroupCommit { gathers_until }
@@ -204,7 +204,7 @@ impl Schedule {
     }
 
     /// Applies the third rule. If that does not delay the commands, notes that their entry is made.
-    fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
+    fn delay_for_pause(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
         let mut next_request = None;
         if waiting.has_new_request {
@@ -234,8 +234,8 @@ impl Schedule {
         self.pause_ends = None;
         self.had_request = self.has_request;
         self.has_request = false;
-        self.for_request.end(until.is_some());
-        self.for_ack.end(until.is_some());
+        self.for_request.score_delay(until.is_some());
+        self.for_ack.score_delay(until.is_some());
         None
     }
 }
@@ -264,19 +264,19 @@ mod tests {
         let mut held = 0;
         for _ in 0..handshakes {
             *now = *now + ENTRY;
-            assert_eq!(schedule.wait_until(*now, PUBLISH), None, "the pause is over");
+            assert_eq!(schedule.delay_for_pause(*now, PUBLISH), None, "the pause is over");
             *now = *now + ENTRY;
-            schedule.all_applied(*now);
-            if let Some(until) = schedule.wait_until(*now, PUBREL) {
+            schedule.note_all_applied(*now);
+            if let Some(until) = schedule.delay_for_pause(*now, PUBREL) {
                 held += 1;
                 if !waits {
                     continue;
                 }
                 *now = until;
-                assert_eq!(schedule.wait_until(*now, PUBREL), None);
+                assert_eq!(schedule.delay_for_pause(*now, PUBREL), None);
             }
             *now = *now + ENTRY;
-            schedule.all_applied(*now);
+            schedule.note_all_applied(*now);
         }
         held
     }
@@ -298,16 +298,16 @@ mod tests {
             Schedule { for_request: Hold { credit: 1, ..Hold::default() }, ..Schedule::default() },
             Moment::START,
         );
-        schedule.wait_until(start, PUBLISH);
+        schedule.delay_for_pause(start, PUBLISH);
         let applied = start + Duration::from_secs(1);
-        schedule.all_applied(applied);
-        assert_eq!(Schedule { ..schedule }.wait_until(applied, PUBLISH), None, "requests are rare");
+        schedule.note_all_applied(applied);
+        assert_eq!(Schedule { ..schedule }.delay_for_pause(applied, PUBLISH), None, "requests are rare");
         schedule.last_request = Some(applied);
         for now in [applied, applied + ENTRY] {
-            assert_eq!(schedule.wait_until(now, PUBLISH), Some(applied + MAX_PAUSE + HOLD));
+            assert_eq!(schedule.delay_for_pause(now, PUBLISH), Some(applied + MAX_PAUSE + HOLD));
         }
         assert_eq!(
-            schedule.wait_until(applied + ENTRY, WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }),
+            schedule.delay_for_pause(applied + ENTRY, WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }),
             None
         );
     }
@@ -315,8 +315,8 @@ mod tests {
     /// A schedule whose last entry was made at the start, and is applied.
     fn after_an_entry() -> Schedule {
         let mut schedule = Schedule::default();
-        assert_eq!(schedule.held_until(Moment::START, PUBLISH, Spacing::None), None);
-        schedule.all_applied(Moment::START + ENTRY);
+        assert_eq!(schedule.decide_delay(Moment::START, PUBLISH, Spacing::None), None);
+        schedule.note_all_applied(Moment::START + ENTRY);
         schedule
     }
 
@@ -324,7 +324,7 @@ mod tests {
     fn commit_interval_delays_urgent_commands_too_but_no_large_entry() {
         let (start, interval) = (Moment::START, Duration::from_millis(8));
         let held =
-            |after, waiting| after_an_entry().held_until(start + after, waiting, Spacing::Fixed(interval));
+            |after, waiting| after_an_entry().decide_delay(start + after, waiting, Spacing::Fixed(interval));
         assert_eq!(
             held(ENTRY, WaitingCommands { urgency: Urgency::Urgent, ..PUBLISH }),
             Some(start + interval)
@@ -337,7 +337,7 @@ mod tests {
     fn group_commit_delays_only_a_few_ordinary_commands() {
         let (now, gathers_until) = (Moment::START + ENTRY, Moment::START + 5 * ENTRY);
         let held =
-            |waiting| after_an_entry().held_until(now, waiting, Spacing::GroupCommit { gathers_until });
+            |waiting| after_an_entry().decide_delay(now, waiting, Spacing::GroupCommit { gathers_until });
         assert_eq!(held(PUBLISH), Some(gathers_until));
         assert_eq!(
             held(WaitingCommands { expects_a_node: true, ..PUBLISH }),
@@ -351,21 +351,21 @@ mod tests {
     fn unawaited_commands_wait_for_the_next_entry_and_later_ones_do_not_prolong_that() {
         let (mut schedule, first) = (after_an_entry(), Moment::START + ENTRY);
         let due = first + UNAWAITED_AT_LEADER;
-        assert_eq!(schedule.held_until(first, PUBACK, Spacing::None), Some(due));
-        assert_eq!(schedule.held_until(first + ENTRY, PUBACK, Spacing::None), Some(due));
-        assert_eq!(schedule.held_until(due, PUBACK, Spacing::None), None);
-        schedule.all_applied(due);
-        assert_eq!(schedule.held_until(due, PUBACK, Spacing::None), Some(due + UNAWAITED_AT_LEADER));
-        assert_eq!(schedule.held_until(due + ENTRY, PUBLISH, Spacing::None), None);
+        assert_eq!(schedule.decide_delay(first, PUBACK, Spacing::None), Some(due));
+        assert_eq!(schedule.decide_delay(first + ENTRY, PUBACK, Spacing::None), Some(due));
+        assert_eq!(schedule.decide_delay(due, PUBACK, Spacing::None), None);
+        schedule.note_all_applied(due);
+        assert_eq!(schedule.decide_delay(due, PUBACK, Spacing::None), Some(due + UNAWAITED_AT_LEADER));
+        assert_eq!(schedule.decide_delay(due + ENTRY, PUBLISH, Spacing::None), None);
     }
 
     #[test]
     fn small_entry_waits_a_limited_time_for_the_entry_in_flight() {
         let (mut schedule, now) = (Schedule::default(), Moment::START);
-        assert_eq!(schedule.wait_until(now, PUBLISH), None);
-        assert_eq!(schedule.wait_until(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }), None);
-        assert_eq!(schedule.wait_until(now, PUBLISH), Some(now + OVERLAP_AFTER));
-        assert_eq!(schedule.wait_until(now + OVERLAP_AFTER, PUBLISH), None);
+        assert_eq!(schedule.delay_for_pause(now, PUBLISH), None);
+        assert_eq!(schedule.delay_for_pause(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }), None);
+        assert_eq!(schedule.delay_for_pause(now, PUBLISH), Some(now + OVERLAP_AFTER));
+        assert_eq!(schedule.delay_for_pause(now + OVERLAP_AFTER, PUBLISH), None);
     }
 
     /// Simulates 1000 QoS 2 messages, one at a time, and returns how often the leader delayed the first of PUBREL and PUBREC. With
@@ -374,19 +374,19 @@ mod tests {
         let one = WaitingCommands { new_qos2_acks: 1, ..PUBREL };
         let handshake = |_: &u32| {
             *now = *now + ENTRY;
-            assert_eq!(schedule.wait_until(*now, PUBLISH), None);
-            schedule.all_applied(*now);
-            let held = schedule.held_until(*now, one, Spacing::None);
+            assert_eq!(schedule.delay_for_pause(*now, PUBLISH), None);
+            schedule.note_all_applied(*now);
+            let held = schedule.decide_delay(*now, one, Spacing::None);
             let is_paired =
-                held.is_some() && has_second && schedule.held_until(*now, one, Spacing::None).is_none();
+                held.is_some() && has_second && schedule.decide_delay(*now, one, Spacing::None).is_none();
             if let Some(until) = held.filter(|_| !is_paired) {
                 *now = until;
                 assert_eq!(
-                    schedule.held_until(*now, WaitingCommands { new_qos2_acks: 0, ..one }, Spacing::None),
+                    schedule.decide_delay(*now, WaitingCommands { new_qos2_acks: 0, ..one }, Spacing::None),
                     None
                 );
             }
-            schedule.all_applied(*now);
+            schedule.note_all_applied(*now);
             if has_second { is_paired } else { held.is_some() }
         };
         (0..1000).filter(handshake).count()

@@ -90,13 +90,13 @@ pub(crate) struct Voters {
 }
 
 impl Voters {
-    pub(crate) fn update(&mut self, now: Moment, beat: Duration, all: Vec<(NodeId, Option<Vitals>)>) {
+    pub(crate) fn update_vitals(&mut self, now: Moment, beat: Duration, all: Vec<(NodeId, Option<Vitals>)>) {
         self.has_heard_all = self.term.update(true, now) >= Some(beat * ALL_HEARD_BEATS) || all.len() == 1;
         self.all = all;
     }
 
     /// Whether a voter is silent, although it has had the time to answer this leader.
-    fn misses_one(&self) -> bool {
+    fn has_silent_voter(&self) -> bool {
         self.has_heard_all && self.all.iter().any(|(_, vitals)| vitals.is_none())
     }
 
@@ -104,26 +104,27 @@ impl Voters {
         self.ranks = ranks;
     }
 
-    fn rank(&self, node: NodeId) -> LeadRank {
+    fn lead_rank_of(&self, node: NodeId) -> LeadRank {
         self.ranks.iter().find(|(other, _)| *other == node).map(|(_, rank)| *rank).unwrap_or_default()
     }
 
     /// Returns a leadership transfer if a voter with a higher priority ([`LeadRank`]) has been healthy for some time. A leader that is a
     /// witness (a voter that serves no clients) skips that wait.
-    pub(crate) fn hand_over_by_rank(
+    pub(crate) fn decide_hand_over_by_rank(
         &mut self,
         now: Moment,
         beat: Duration,
         leader: NodeId,
     ) -> Option<Output> {
-        let healthy = self.without(leader).filter(|(_, vitals)| {
+        let healthy = self.heard_voters_except(leader).filter(|(_, vitals)| {
             vitals.is_healthy && !vitals.declines_lead && vitals.lag.max(vitals.stall) < beat
         });
         let better = healthy
-            .map(|(node, vitals)| (self.rank(node), vitals.lag, node))
+            .map(|(node, vitals)| (self.lead_rank_of(node), vitals.lag, node))
             .min()
-            .filter(|(rank, ..)| *rank < self.rank(leader));
-        let wait = if self.rank(leader) == LeadRank::Witness { Duration::ZERO } else { beat * STABLE_BEATS };
+            .filter(|(rank, ..)| *rank < self.lead_rank_of(leader));
+        let wait =
+            if self.lead_rank_of(leader) == LeadRank::Witness { Duration::ZERO } else { beat * STABLE_BEATS };
         // Wait for fresh reports from all voters, because older health data may come from a previous leader that has since died.
         let is_due = self.outranked.update(better.is_some(), now) >= Some(wait)
             && self.has_heard_all
@@ -139,7 +140,8 @@ impl Voters {
     /// Whether the healthy voters form a majority without `node`, so that it may stop serving when it is short of disk or memory. `None`
     /// while this leader is too new to know.
     pub(crate) fn can_spare(&self, node: NodeId) -> Option<bool> {
-        let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_healthy).count());
+        let is_spared =
+            self.is_majority(self.heard_voters_except(node).filter(|(_, vitals)| vitals.is_healthy).count());
         if is_spared || self.has_heard_all { Some(is_spared) } else { None }
     }
 
@@ -148,7 +150,7 @@ impl Voters {
     }
 
     /// Returns a leadership transfer if this leader is unreachable, sick or far slower than a follower.
-    pub(crate) fn hand_over(
+    pub(crate) fn decide_hand_over_by_health(
         &mut self,
         now: Moment,
         beat: Duration,
@@ -159,7 +161,7 @@ impl Voters {
         let serves = self.serves_majority(local, beat * MAX_DELAY_BEATS);
         self.has_served |= self.served.update(serves, now) >= Some(beat * (MAX_DELAY_BEATS + 1));
         let mut transfer = self.successor_if_unfit(beat, leader, health);
-        if self.is_sending(beat, leader, local) {
+        if self.is_sending_large_entries(beat, leader, local) {
             self.is_sending_until = now + beat * SENDING_BEATS;
         }
         if transfer.is_none() && now >= self.is_sending_until {
@@ -184,14 +186,22 @@ impl Voters {
         health: LeaderHealth,
     ) -> Option<(NodeId, HandOverReason)> {
         let LeaderHealth { vitals: local, unapplied, sickness, is_full } = health;
-        let (to, best) = self.without(leader).min_by_key(|(node, vitals)| {
-            (!vitals.is_healthy, vitals.declines_lead, vitals.lag >= beat, self.rank(*node), vitals.lag)
+        let (to, best) = self.heard_voters_except(leader).min_by_key(|(node, vitals)| {
+            (
+                !vitals.is_healthy,
+                vitals.declines_lead,
+                vitals.lag >= beat,
+                self.lead_rank_of(*node),
+                vitals.lag,
+            )
         })?;
         let cannot_reach_leader = |vitals: &Vitals| {
             vitals.stall
                 >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
         };
-        if self.is_majority(self.without(leader).filter(|(_, vitals)| cannot_reach_leader(vitals)).count()) {
+        if self.is_majority(
+            self.heard_voters_except(leader).filter(|(_, vitals)| cannot_reach_leader(vitals)).count(),
+        ) {
             return Some((to, HandOverReason::Unreachable));
         }
         if !best.is_healthy {
@@ -202,7 +212,7 @@ impl Voters {
             .is_some_and(|why| !(best.declines_lead && matches!(why, Sickness::Slow | Sickness::CutOff)));
         if is_sick {
             Some((to, HandOverReason::Sick))
-        } else if is_full && self.misses_one() {
+        } else if is_full && self.has_silent_voter() {
             Some((to, HandOverReason::Full))
         } else if unapplied >= (beat * MAX_DELAY_BEATS).max(best.lag * SLOW_FACTOR) {
             Some((to, HandOverReason::Slow))
@@ -212,8 +222,8 @@ impl Voters {
     }
 
     /// Whether this leader waits for entries whose bytes are arriving at a majority.
-    fn is_sending(&self, beat: Duration, leader: NodeId, local: Vitals) -> bool {
-        let receiving = self.without(leader).filter(|(_, vitals)| vitals.arriving > 0).count();
+    fn is_sending_large_entries(&self, beat: Duration, leader: NodeId, local: Vitals) -> bool {
+        let receiving = self.heard_voters_except(leader).filter(|(_, vitals)| vitals.arriving > 0).count();
         local.lag >= beat && self.is_majority(receiving + 1)
     }
 
@@ -223,7 +233,7 @@ impl Voters {
     fn successor_if_stuck(&self, beat: Duration, leader: NodeId, local: Vitals) -> Option<NodeId> {
         let limit = beat * MAX_DELAY_BEATS;
         let is_stuck =
-            self.delays(local).any(|(_, delay)| delay >= limit) && !self.serves_majority(local, limit);
+            self.client_delays(local).any(|(_, delay)| delay >= limit) && !self.serves_majority(local, limit);
         // A leader whose disk hangs can make every follower lag. So lag does not count if a majority may have disks that work. That
         // includes a silent voter, which the next leader may reach.
         let syncs = |vitals: &Vitals| vitals.syncing_for.is_some_and(|time| time < beat / 2);
@@ -231,15 +241,18 @@ impl Voters {
         let hangs_alone = local.syncing_for >= Some(limit) && self.is_majority(may_sync.count());
         // A silent voter may be cut off only from this leader, and elect the next. If it is dead, the election is in vain. So only a leader
         // that has served tries that, and does not again after its re-election.
-        let voting = if self.has_served { self.all.len() - 1 } else { self.without(leader).count() };
+        let voting =
+            if self.has_served { self.all.len() - 1 } else { self.heard_voters_except(leader).count() };
         let may_elect = hangs_alone || self.is_majority(voting);
         // The delays that a new leader finds are the fault of the one before it.
         if !is_stuck || !may_elect || !self.has_heard_all {
             return None;
         }
         // Such a voter applies what it gets, so its own disk and processor are not the cause.
-        let fit =
-            || self.without(leader).filter(|(_, vitals)| vitals.lag < beat || (hangs_alone && syncs(vitals)));
+        let fit = || {
+            self.heard_voters_except(leader)
+                .filter(|(_, vitals)| vitals.lag < beat || (hangs_alone && syncs(vitals)))
+        };
         // A voter in quarantine has no clients, and so shows nothing about the lines. But it is a better choice than one that has failed.
         let is_idle = |vitals: &Vitals| !vitals.is_healthy && vitals.stall < beat;
         if !hangs_alone && fit().all(|(_, vitals)| is_idle(&vitals)) {
@@ -248,24 +261,24 @@ impl Voters {
         fit()
             .filter(|(_, vitals)| self.has_served || !vitals.declines_lead)
             .min_by_key(|(node, vitals)| {
-                (vitals.declines_lead, self.asked == Some(*node), is_idle(vitals), self.rank(*node))
+                (vitals.declines_lead, self.asked == Some(*node), is_idle(vitals), self.lead_rank_of(*node))
             })
             .map(|(node, _)| node)
     }
 
     /// For each voter that is heard: whether it is healthy, and how long its clients wait.
-    fn delays(&self, local: Vitals) -> impl Iterator<Item = (bool, Duration)> {
+    fn client_delays(&self, local: Vitals) -> impl Iterator<Item = (bool, Duration)> {
         let heard = self.all.iter().filter_map(|(_, vitals)| vitals.as_ref());
         heard.map(move |vitals| (vitals.is_healthy, vitals.lag.max(vitals.stall).max(local.lag)))
     }
 
     fn serves_majority(&self, local: Vitals, within: Duration) -> bool {
         self.is_majority(
-            self.delays(local).filter(|(is_healthy, delay)| *is_healthy && *delay < within).count(),
+            self.client_delays(local).filter(|(is_healthy, delay)| *is_healthy && *delay < within).count(),
         )
     }
 
-    fn without(&self, node: NodeId) -> impl Iterator<Item = (NodeId, Vitals)> {
+    fn heard_voters_except(&self, node: NodeId) -> impl Iterator<Item = (NodeId, Vitals)> {
         self.all
             .iter()
             .filter(move |(other, _)| *other != node)
@@ -292,8 +305,8 @@ mod tests {
     fn lead(all: &[Option<Vitals>]) -> (Voters, Vec<Output>) {
         let (mut voters, local) = (Voters::default(), all[0].expect("the leader has vitals"));
         let outputs = Vec::from_iter((0..10).map(|second| Moment(BEAT * second)).filter_map(|now| {
-            voters.update(now, BEAT, (0..).map(NodeId).zip(all.iter().copied()).collect());
-            voters.hand_over(
+            voters.update_vitals(now, BEAT, (0..).map(NodeId).zip(all.iter().copied()).collect());
+            voters.decide_hand_over_by_health(
                 now,
                 BEAT,
                 NodeId(0),
@@ -352,9 +365,9 @@ mod tests {
         let mut voters = Voters::default();
         for (second, lag) in (0..).zip([7, 5, 4, 3]) {
             let (now, local) = (Moment(BEAT * second), fit(lag, 0));
-            voters.update(now, BEAT, (0..).map(NodeId).zip([local, fit(0, 0), fit(0, 0)]).collect());
+            voters.update_vitals(now, BEAT, (0..).map(NodeId).zip([local, fit(0, 0), fit(0, 0)]).collect());
             let health = LeaderHealth { vitals: local.unwrap_or_default(), ..LeaderHealth::default() };
-            assert_eq!(voters.hand_over(now, BEAT, NodeId(0), health), None);
+            assert_eq!(voters.decide_hand_over_by_health(now, BEAT, NodeId(0), health), None);
         }
     }
 
@@ -370,9 +383,13 @@ mod tests {
         let mut voters = Voters::default();
         Vec::from_iter((0..stuck.end).filter_map(|second| {
             let (now, local) = (Moment(BEAT * second), fit(second.saturating_sub(stuck.start), 0));
-            voters.update(now, BEAT, (0..).map(NodeId).zip([local].into_iter().chain(followers)).collect());
+            voters.update_vitals(
+                now,
+                BEAT,
+                (0..).map(NodeId).zip([local].into_iter().chain(followers)).collect(),
+            );
             let health = LeaderHealth { vitals: local?, ..LeaderHealth::default() };
-            Some((second, voters.hand_over(now, BEAT, NodeId(0), health)?))
+            Some((second, voters.decide_hand_over_by_health(now, BEAT, NodeId(0), health)?))
         }))
     }
 
@@ -406,8 +423,8 @@ mod tests {
         voters.set_ranks([(NodeId(1), local), (NodeId(2), other)].into());
         (0..60).find(|second| {
             let now = Moment::START + beat * *second;
-            voters.update(now, beat, [(NodeId(1), None), (NodeId(2), Some(vitals))].into());
-            voters.hand_over_by_rank(now, beat, NodeId(1)).is_some()
+            voters.update_vitals(now, beat, [(NodeId(1), None), (NodeId(2), Some(vitals))].into());
+            voters.decide_hand_over_by_rank(now, beat, NodeId(1)).is_some()
         })
     }
 

@@ -21,7 +21,7 @@ fn filled(commands: &[(u64, u64)]) -> Outbox {
 
 fn filled_after_pauses(paused: &[u64], commands: &[(u64, u64)]) -> Outbox {
     let mut outbox = Outbox::default();
-    outbox.set_live(Some(LOCAL), Moment::START);
+    outbox.set_live_boot(Some(LOCAL), Moment::START);
     paused.iter().for_each(|serial| outbox.pause(*serial));
     for (index, (serial, receivers)) in (0..).zip(commands) {
         let connection = ConnectionId { node: LOCAL.node, boot: LOCAL.boot, serial: *serial };
@@ -37,7 +37,7 @@ fn filled_after_pauses(paused: &[u64], commands: &[(u64, u64)]) -> Outbox {
 fn rounds(mut outbox: Outbox) -> Vec<Vec<usize>> {
     let round = || {
         let mut indexes = Vec::new();
-        for Parcel { origin, count, commands, cost, steps, .. } in outbox.take() {
+        for Parcel { origin, count, commands, cost, steps, .. } in outbox.take_parcels() {
             assert!(steps <= MAX_PARCEL_STEPS || count == 1);
             let segment =
                 NumberedCommands { origin, first: CommandNumber(1), count, commands: commands.freeze() };
@@ -47,7 +47,7 @@ fn rounds(mut outbox: Outbox) -> Vec<Vec<usize>> {
                 };
                 indexes.push(end.session.0 as usize);
             }
-            outbox.free(cost, Moment::START);
+            outbox.free_capacity(cost, Moment::START);
         }
         (!indexes.is_empty()).then_some(indexes)
     };
@@ -90,7 +90,7 @@ fn fair_queue_keeps_per_connection_order_and_the_in_flight_limit() {
 fn outbox_releases_all_delayed_commands_when_the_node_is_declared_down() {
     let mut outbox = filled(&[(1, 40_000); 3]);
     assert!(outbox.delayed_bytes(1) > 0);
-    outbox.set_live(None, Moment::START);
+    outbox.set_live_boot(None, Moment::START);
     assert_eq!(rounds(outbox), [[0, 1, 2]]);
 }
 
@@ -128,7 +128,7 @@ fn large_command_keeps_its_place_and_is_not_copied_in_the_outbox_even_after_a_pa
             outbox.push(outgoing, 0, Urgency::Urgent, Moment::default, |_| WindowCost::default());
         }
         outbox.resume(1, Moment::START);
-        let parcels = outbox.take();
+        let parcels = outbox.take_parcels();
         assert_eq!(Vec::from_iter(parcels.iter().map(|parcel| parcel.count)), [2, 1, 1, 1, 1]);
         assert_eq!(buffers, [1, 3, 4].map(|large| parcels[large].commands.as_ptr()));
         let mut decoded = Vec::new();

@@ -23,15 +23,15 @@ impl DiskJudge {
     /// Learns `evidence`, and returns the error with which the node must stop if its disk is stale.
     pub(crate) fn weigh(&self, evidence: Evidence) -> Option<Error> {
         self.learn(evidence);
-        self.0.borrow().stale().map(Error::from)
+        self.0.borrow().proof_of_staleness().map(Error::from)
     }
 
     pub(crate) fn committed(&self) -> EntryId {
-        self.0.borrow().committed()
+        self.0.borrow().highest_known_commit()
     }
 
-    pub(crate) fn may_found(&self) -> Permission {
-        self.0.borrow().may_found(tick::now())
+    pub(crate) fn permission_to_found(&self) -> Permission {
+        self.0.borrow().permission_to_found(tick::now())
     }
 
     /// Waits until each member has had the time to object to this process (`members/others_led.rs`).
@@ -42,14 +42,17 @@ impl DiskJudge {
 
     /// Fails unless this node may help to elect a node whose log ends at `last`.
     pub(crate) async fn check_election(&self, last: Option<LogId>) -> Result<(), Status> {
-        self.check(|disk| disk.may_elect(entry_id(last)), "a log in this election lacks committed entries")
-            .await
+        self.check(
+            |disk| disk.permission_to_elect(entry_id(last)),
+            "a log in this election lacks committed entries",
+        )
+        .await
     }
 
     /// Fails unless this node may follow a leader of `term`.
     pub(crate) async fn check_leader(&self, term: u64) -> Result<(), Status> {
         self.check(
-            |disk| disk.may_follow(term),
+            |disk| disk.permission_to_follow(term),
             "this node's disk is stale, or a later leader has committed entries",
         )
         .await

@@ -71,7 +71,7 @@ pub(crate) fn read_now(
 ) -> Result<BacklogReadResult, Error> {
     let database = checkpoints.database();
     let disk = database.as_deref().map(|database| (database, StoredMessages::of(database)));
-    read.run(&mut Source { applier, disk }).map_err(|failure| match failure {
+    read.read_from(&mut Source { applier, disk }).map_err(|failure| match failure {
         ReadFailure::Disk(error) => error,
         ReadFailure::Malformed(malformed) => checkpoints.damaged(malformed),
     })

@@ -195,7 +195,7 @@ impl Formation {
                     is_auxiliary,
                 },
             ),
-            is_called: self.disk_judge.may_found() == Permission::No,
+            is_called: self.disk_judge.permission_to_found() == Permission::No,
         }
     }
 
@@ -310,7 +310,7 @@ impl Formation {
             if answers.iter().any(|answer| answer.is_called) {
                 self.disk_judge.learn(Evidence::CalledAsMember);
             }
-            let may_found = self.disk_judge.may_found();
+            let may_found = self.disk_judge.permission_to_found();
             match seeds_state(&answers, own) {
                 // One answer is enough: the other seeds may be lost for good.
                 SeedsState::Living(cluster_id) if own == Some(cluster_id) => return None,
@@ -352,7 +352,7 @@ impl Formation {
                 );
             } else if listed && let Some(cluster_id) = self.living().await {
                 self.say_lost(cluster_id);
-            } else if self.disk_judge.may_found() == Permission::No {
+            } else if self.disk_judge.permission_to_found() == Permission::No {
                 self.say_called();
             } else if listed {
                 let first = self.config.seeds.first().map(|seed| seed.name.as_str()).unwrap_or_default();

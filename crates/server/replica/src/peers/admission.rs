@@ -64,7 +64,7 @@ async fn call_back(
         can_name_address: caller.release.can_name_address(),
     };
     let node = caller.node;
-    match found.admit() {
+    match found.decide_admission() {
         Admission::Accept => {}
         Admission::AcceptMoved => peers.moved(node, &member.peer_address, &new.unwrap_or(known)),
         Admission::Copy => return Err(peers.refuse(PeerRefusal::Copy { node, original: known })),

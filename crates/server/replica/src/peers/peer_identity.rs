@@ -426,7 +426,11 @@ impl PeerCheck {
 
     /// Whether this node believes the `sender` of a refusal that calls its disk stale. `logged` is the sender's highest boot in the log.
     pub(crate) fn believes(&self, sender: &PeerIdentity, logged: Boot) -> bool {
-        self.known(sender.node).processes.can_condemn(sender.process, logged, *self.trust.lock())
+        self.known(sender.node).processes.believes_claim_of_stale_disk(
+            sender.process,
+            logged,
+            *self.trust.lock(),
+        )
     }
 
     /// Refuses this process from now on.

@@ -212,7 +212,10 @@ pub(crate) fn proposals(node: NodeId, request: proto::ProposeRequest) -> Result<
         let origin = Origin { node, boot: Boot(boot) };
         let segment = NumberedCommands { origin, first: CommandNumber(first), count, commands };
         let steps = steps.ok_or_else(|| malformed("a segment without an estimate of its work"))?;
-        segment.check().map(|()| EstimatedCommands { numbered: segment, steps, urgency }).map_err(malformed)
+        segment
+            .validate()
+            .map(|()| EstimatedCommands { numbered: segment, steps, urgency })
+            .map_err(malformed)
     };
     Ok(Proposals {
         cluster: request.cluster,

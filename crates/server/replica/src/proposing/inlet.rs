@@ -42,7 +42,7 @@ struct Waiting {
 
 impl Waiting {
     fn free(&mut self, cost: WindowCost) -> bool {
-        let has_released = self.outbox.free(cost, tick::now());
+        let has_released = self.outbox.free_capacity(cost, tick::now());
         if has_released {
             self.pickup.hurry();
         }
@@ -190,7 +190,7 @@ impl Inlet {
         let mut parcels = Vec::new();
         // The leader has no message to save, and holds its commands in its queues. So its next entry has them all.
         if pickup.is_due(now) || member.leads() {
-            parcels = outbox.take();
+            parcels = outbox.take_parcels();
             pickup.done(now, !parcels.is_empty(), spacing);
         }
         pickup.follow_round(now, spacing);
@@ -199,17 +199,17 @@ impl Inlet {
 
     /// Takes all commands that are ready, without affecting the driver loop's polling.
     pub(super) fn take_all(&self) -> Vec<Parcel> {
-        self.waiting.lock().outbox.take()
+        self.waiting.lock().outbox.take_parcels()
     }
 
     pub(super) fn set_live(&self, live: Option<Origin>) {
-        self.waiting.lock().outbox.set_live(live, tick::now());
+        self.waiting.lock().outbox.set_live_boot(live, tick::now());
         self.turned.notify_waiters();
     }
 
     /// The number of buffered commands, and their size in bytes.
     pub(crate) fn held(&self) -> (u64, u64) {
-        self.waiting.lock().outbox.held()
+        self.waiting.lock().outbox.commands_and_bytes()
     }
 }
 
