@@ -49,7 +49,7 @@ impl Acknowledge {
         let jobs = self.answered_jobs(broker);
         let outcomes = self.advance_handshakes(broker, effects);
         let next = outcomes.next;
-        self.settle(outcomes, jobs, broker, effects);
+        self.report_outcomes(outcomes, jobs, broker, effects);
         match next {
             Next::Wait => {}
             Next::SendMore => {
@@ -68,7 +68,7 @@ impl Acknowledge {
         }
         let mut handshakes = Handshakes {
             client: self.connection,
-            rules: self.rules(broker),
+            rules: self.cluster_rules(broker),
             now: broker.cluster.time,
             messages: &mut broker.store.messages,
             groups: &mut broker.receivers.groups,
@@ -78,12 +78,12 @@ impl Acknowledge {
         broker.receivers.sessions.change(self.session, |session| {
             let was_wound_down = session.outbound.is_wound_down();
             if let Some(max) = self.reader_window
-                && session.outbound.follow_reader(max)
+                && session.outbound.set_qos2_limit(max)
             {
                 handshakes.outcomes.next = Next::SendMore;
             }
             for ack in &self.acks {
-                handshakes.advance(*ack, session);
+                handshakes.apply_ack(*ack, session);
                 if handshakes.outcomes.next == Next::Close {
                     return;
                 }
@@ -96,7 +96,7 @@ impl Acknowledge {
     }
 
     /// Tells the accounts, the work queues and the shared subscriptions what has become of their messages.
-    fn settle(
+    fn report_outcomes(
         &self,
         outcomes: MessageOutcomes,
         jobs: Option<AnsweredJobs>,
@@ -119,7 +119,7 @@ impl Acknowledge {
         }
     }
 
-    fn rules(&self, broker: &Broker) -> Rules {
+    fn cluster_rules(&self, broker: &Broker) -> Rules {
         let closes_window = self.acks.iter().any(|ack| ack.kind == AckKind::CloseWindow)
             && broker.cluster.has(Capability::WindDown);
         Rules {
@@ -145,12 +145,15 @@ impl Acknowledge {
             return None;
         }
         let worker = broker.receivers.sessions.get(self.session)?;
-        Some(AnsweredJobs { earliest: self.earliest(worker), latest: self.latest_job(worker) })
+        Some(AnsweredJobs {
+            earliest: self.earliest_answered_message(worker),
+            latest: self.latest_answered_job(worker),
+        })
     }
 
     /// Finds the most recently sent work-queue job that this command answers with PUBACK or PUBREC, and returns its position in the
     /// session's send order.
-    fn latest_job(&self, worker: &Session) -> Option<u64> {
+    fn latest_answered_job(&self, worker: &Session) -> Option<u64> {
         let outbound = &worker.outbound;
         let answers = self.acks.iter().filter(|ack| {
             matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
@@ -159,7 +162,7 @@ impl Acknowledge {
     }
 
     /// The packet identifier and sequence number of the oldest in-flight message that this command acknowledges.
-    fn earliest(&self, session: &Session) -> Option<(PacketId, u64)> {
+    fn earliest_answered_message(&self, session: &Session) -> Option<(PacketId, u64)> {
         let answers = self.acks.iter().filter(|ack| ack.kind.answers_delivery());
         answers
             .filter_map(|ack| Some((ack.packet_id, session.outbound.sequence_of(ack.packet_id)?)))
@@ -185,21 +188,21 @@ struct Handshakes<'a> {
 }
 
 impl Handshakes<'_> {
-    fn advance(&mut self, ack: Ack, session: &mut Session) {
+    fn apply_ack(&mut self, ack: Ack, session: &mut Session) {
         // A work queue counts its own jobs.
         let counted = if session.outbound.has_job(ack.packet_id) { None } else { Some(ack) };
-        let returning = if self.rules.returns_denied && ack.leaves_out_denied() {
+        let returning = if self.rules.returns_denied && ack.is_for_denied_resend() {
             session.outbound.for_its_group(ack.packet_id)
         } else {
             None
         };
-        match ack.step(session, self.rules, self.now) {
+        match ack.advance_handshake(session, self.rules, self.now) {
             Step::Answer(packet) => self.send(packet),
             Step::Received(pubrel, handle) => {
                 self.send(pubrel);
                 match returning {
-                    Some((group, delivery)) => self.give_back(group, delivery, counted),
-                    None => self.release(handle, counted),
+                    Some((group, delivery)) => self.return_to_group(group, delivery, counted),
+                    None => self.release_message(handle, counted),
                 }
                 self.outcomes.note_taken(ack, handle);
                 // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in bytes, as it
@@ -210,7 +213,7 @@ impl Handshakes<'_> {
             }
             Step::Done(handle) => {
                 if let Some(handle) = handle {
-                    self.release(handle, counted);
+                    self.release_message(handle, counted);
                     self.outcomes.note_taken(ack, handle);
                 }
                 self.outcomes.next = Next::SendMore;
@@ -219,7 +222,7 @@ impl Handshakes<'_> {
                 if ack.kind == AckKind::Discard {
                     self.outcomes.too_large.push((group, delivery));
                 } else {
-                    self.give_back(group, delivery, Some(ack));
+                    self.return_to_group(group, delivery, Some(ack));
                 }
                 self.outcomes.next = Next::SendMore;
             }
@@ -232,13 +235,13 @@ impl Handshakes<'_> {
         self.effects.push(send(self.client, packet));
     }
 
-    fn release(&mut self, handle: MessageHandle, counted: Option<Ack>) {
+    fn release_message(&mut self, handle: MessageHandle, counted: Option<Ack>) {
         self.messages.release(handle, self.effects);
         self.outcomes.count_outcome(counted);
     }
 
     /// Returns a message to its shared subscription. It ends here if that has no consumer left.
-    fn give_back(&mut self, group: GroupId, delivery: Delivery, counted: Option<Ack>) {
+    fn return_to_group(&mut self, group: GroupId, delivery: Delivery, counted: Option<Ack>) {
         if !self.groups.give_back(group, delivery, self.messages, self.effects) {
             self.outcomes.count_outcome(counted);
         }
@@ -323,7 +326,7 @@ impl Ack {
 
     /// Whether this comes from the client's node, and reports that it skipped the resend of a QoS 2 message because the client has lost the
     /// right to read it.
-    fn leaves_out_denied(self) -> bool {
+    fn is_for_denied_resend(self) -> bool {
         self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
     }
 
@@ -345,7 +348,7 @@ impl Ack {
     }
 
     /// Advances the handshake that this acknowledgement belongs to.
-    fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
+    fn advance_handshake(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
             outbound.freeing_answers.closes = 0;
@@ -369,7 +372,7 @@ impl Ack {
                 return Step::Nothing;
             }
             AckKind::AnswerWindow if rules.has_answer_window => {
-                outbound.follow_answers(self.reported_number());
+                outbound.set_answer_window(self.reported_number());
                 return Step::Done(None);
             }
             AckKind::AnswerWindow => return Step::Nothing,
@@ -391,7 +394,7 @@ impl Ack {
                 None => AckOutcome::Unknown,
             },
             AckKind::Replayed => {
-                outbound.replayed();
+                outbound.note_batch_written();
                 return Step::Done(None);
             }
         };

@@ -96,12 +96,12 @@ impl Connect {
             broker.close(self.connection, CloseReason::ProtocolError, effects);
             return;
         }
-        let existing = self.living_session(broker, effects);
-        if let Some(reason) = self.refusal(broker, existing) {
+        let existing = self.find_session_or_expire_it(broker, effects);
+        if let Some(reason) = self.reason_to_refuse(broker, existing) {
             return self.refuse(reason, broker, effects);
         }
         let Some(slot) = existing else {
-            return self.begin(broker, None, effects);
+            return self.create_session(broker, None, effects);
         };
         // A session with expiry 0 cannot be resumed: it ends when the takeover closes its connection ([MQTT3-3.1.2-6]).
         let is_persistent =
@@ -113,7 +113,7 @@ impl Connect {
             && broker.receivers.sessions.get(slot).is_some_and(|session| session.admits(&self.principal))
         {
             broker.publish_due_will(slot, effects);
-            return self.attach(broker, slot, true, effects);
+            return self.attach_to_session(broker, slot, true, effects);
         }
         broker.end_session(
             slot,
@@ -124,7 +124,7 @@ impl Connect {
         let undelivered =
             broker.receivers.sessions.change(slot, |session| session.undelivered.take()).flatten();
         broker.queues().release_session(slot, effects);
-        self.begin(broker, undelivered, effects);
+        self.create_session(broker, undelivered, effects);
     }
 
     /// Closes the connection without a session, and counts why.
@@ -142,7 +142,7 @@ impl Connect {
     }
 
     /// Finds the session of this client id. If it has expired but background work has not removed it yet, deletes it and returns `None`.
-    fn living_session(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
+    fn find_session_or_expire_it(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
         let slot = broker.receivers.sessions.find(self.client_id.as_bytes())?;
         let owner = broker.receivers.sessions.get(slot)?.connection;
         if let Some(owner) = owner
@@ -162,7 +162,7 @@ impl Connect {
     }
 
     /// Why this CONNECT is rejected, or `None` if it is accepted. `existing` is the existing session with its client id.
-    fn refusal(&self, broker: &Broker, existing: Option<SessionSlot>) -> Option<CloseReason> {
+    fn reason_to_refuse(&self, broker: &Broker, existing: Option<SessionSlot>) -> Option<CloseReason> {
         let session = existing.and_then(|slot| broker.receivers.sessions.get(slot));
         let superseded = match session {
             Some(session) => session.last_connect > self.read_at,
@@ -186,7 +186,7 @@ impl Connect {
         let own = session.filter(|session| session.admits(&self.principal));
         if let Some(foreign) = session
             && own.is_none()
-            && (foreign.link.is_some() || !self.replaces_foreign(broker, foreign))
+            && (foreign.link.is_some() || !self.may_replace_foreign_session(broker, foreign))
         {
             return Some(CloseReason::NotAuthorized);
         }
@@ -215,14 +215,14 @@ impl Connect {
         if session.is_none() && broker.cluster.proposal_cursors.short_of_disk() {
             return Some(CloseReason::QuotaExceeded(Limit::DiskReserve));
         }
-        self.tenant_limit(broker, session)
-            .or_else(|| self.user_limit(broker, own))
+        self.exceeded_tenant_limit(broker, session)
+            .or_else(|| self.exceeded_user_limit(broker, own))
             .map(CloseReason::QuotaExceeded)
     }
 
     /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and it
     /// asks for a Clean Start or the session has no messages. With `clean_start_across_users`, a Clean Start is enough.
-    fn replaces_foreign(&self, broker: &Broker, session: &Session) -> bool {
+    fn may_replace_foreign_session(&self, broker: &Broker, session: &Session) -> bool {
         let is_assigned = broker.cluster.has(Capability::Scopes)
             && broker
                 .registry
@@ -234,7 +234,7 @@ impl Connect {
     }
 
     /// The tenant quota that this CONNECT would exceed, if any. Taking over an existing `session` or its connection uses no further quota.
-    fn tenant_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
+    fn exceeded_tenant_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
         let tenant = broker.registry.tenants.get(self.login.tenant?)?;
         let counts = broker.receivers.sessions.indexes().tenants().counts(tenant.id);
         let is_reached = |quota, used| tenant.quota(quota).is_some_and(|max| used >= max);
@@ -249,7 +249,7 @@ impl Connect {
     }
 
     /// The per-user limit that this CONNECT would exceed, if any. Taking over the user's own `session` or its connection adds no usage.
-    fn user_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
+    fn exceeded_user_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
         let user = in_tenant(user(broker.cluster.seed, self.principal.0.as_bytes()), self.login.tenant);
         if user == ANONYMOUS {
             return None;
@@ -267,7 +267,12 @@ impl Connect {
     }
 
     /// Creates a new session and attaches the connection to it.
-    fn begin(self, broker: &mut Broker, undelivered: Option<Box<UndeliveredCounts>>, effects: &mut Effects) {
+    fn create_session(
+        self,
+        broker: &mut Broker,
+        undelivered: Option<Box<UndeliveredCounts>>,
+        effects: &mut Effects,
+    ) {
         broker.receivers.ends.remove(self.client_id.as_bytes());
         let mut session = Session::new(
             broker.cluster.seed,
@@ -279,11 +284,17 @@ impl Connect {
         session.undelivered = undelivered;
         session.set_tenant(self.login.tenant);
         let slot = broker.receivers.sessions.insert(session);
-        self.attach(broker, slot, false, effects);
+        self.attach_to_session(broker, slot, false, effects);
     }
 
     /// Makes this connection the session's owner. Sends CONNACK, then the unacknowledged and the queued messages.
-    fn attach(self, broker: &mut Broker, slot: SessionSlot, session_present: bool, effects: &mut Effects) {
+    fn attach_to_session(
+        self,
+        broker: &mut Broker,
+        slot: SessionSlot,
+        session_present: bool,
+        effects: &mut Effects,
+    ) {
         let connection = self.connection;
         let session_expiry = broker.cluster.settings.session_expiry(self.version, self.session_expiry);
         let tenant = self.login.tenant.and_then(|id| broker.registry.tenants.get(id)).map(|tenant| &**tenant);
@@ -329,8 +340,8 @@ impl Connect {
             if let Some(deduplication) = session.inbound.deduplication_mut() {
                 deduplication.connect(skips_silent);
             }
-            let unreleased = session.inbound.iter().collect();
-            let releases = session.outbound.pending_pubrels();
+            let unreleased = session.inbound.held_packet_ids().collect();
+            let releases = session.outbound.pending_pubrel_count();
             let packet = ServerPacket::ConnAck {
                 session: slot,
                 session_present,
@@ -344,7 +355,7 @@ impl Connect {
             effects.push(send(connection, packet));
             let resends =
                 mutant!(mutants, InflightNotResent, right = &mut *effects, wrong = &mut Effects::of(None));
-            session.outbound.resume(terms, connection, now, resends);
+            session.outbound.resend_unacknowledged(terms, connection, now, resends);
             for (filter, subscription) in session.filters.of_system().take(MAX_RESUMED_REPLAYS) {
                 if subscription.options.qos > QoS::AtMostOnce || keeps_qos0 {
                     session.outbound.replay(filter.clone(), next_retained);

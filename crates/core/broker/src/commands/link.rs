@@ -382,14 +382,14 @@ impl TakeLink {
                 session: slot,
                 session_present: true,
                 session_expiry: NEVER,
-                unreleased: session.inbound.iter().collect(),
-                releases: session.outbound.pending_pubrels(),
+                unreleased: session.inbound.held_packet_ids().collect(),
+                releases: session.outbound.pending_pubrel_count(),
                 follows_reader: false,
                 habits: None,
                 era: None,
             };
             effects.push(send(connection, packet));
-            session.outbound.resume(WindowTerms::fixed(window), connection, now, effects);
+            session.outbound.resend_unacknowledged(WindowTerms::fixed(window), connection, now, effects);
         });
         broker.pump(slot, effects);
     }

@@ -73,7 +73,7 @@ impl Broker {
         self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.unpumped = false;
-            session.outbound.detach();
+            session.outbound.reset_after_disconnect();
         });
         self.work_queues().worker_lost(slot, loss, effects);
         self.session_event("disconnected", slot, effects, |json| json.text("reason", reason.name()));
@@ -82,7 +82,7 @@ impl Broker {
 
     /// Call this before the session is detached, which forgets its closed window.
     fn loss_of_connection(&self, slot: SessionSlot) -> WorkerLoss {
-        match self.receivers.sessions.get(slot).is_some_and(|session| session.outbound.is_closed()) {
+        match self.receivers.sessions.get(slot).is_some_and(|session| session.outbound.is_winding_down()) {
             true => WorkerLoss::NodeStop,
             false => WorkerLoss::Connection,
         }
@@ -102,10 +102,11 @@ impl Broker {
         let loss = self.loss_of_connection(slot);
         let expiry = self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
-            session.left_at =
-                (is_awaited || may_give_back && session.outbound.held().returnable > 0).then_some(at);
+            session.left_at = (is_awaited
+                || may_give_back && session.outbound.inflight_totals().returnable > 0)
+                .then_some(at);
             session.unpumped = false;
-            session.outbound.detach();
+            session.outbound.reset_after_disconnect();
             let expiry = session.session_expiry;
             session.expires_at = (expiry != NEVER).then(|| at.plus_seconds(expiry));
             expiry
@@ -198,7 +199,7 @@ impl Broker {
                 };
                 let subscriber = Subscriber { filters: &session.filters, client, access, seed };
                 let mut pulls = Pulls::new(slot, &subscriber, groups);
-                session.outbound.pump(to, &subscriber, &mut pulls, &mut context)
+                session.outbound.fill_window(to, &subscriber, &mut pulls, &mut context)
             });
             positions[1] = session.outbound.next_sequence() + 1;
             session.settle_cursors(&self.receivers.collectors);
@@ -209,7 +210,7 @@ impl Broker {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
         if replays_retained {
-            self.tell_awaits_retained(slot, true, effects);
+            self.send_awaits_retained(slot, true, effects);
         }
         self.queues().count_matched(work.replayed);
         self.queues().count_delivered(work.sent_at_qos0);

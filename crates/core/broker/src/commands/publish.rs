@@ -40,24 +40,24 @@ impl Publish {
             return;
         }
         self.note_stale_alias(broker);
-        let keyed = self.keyed(broker);
+        let keyed = self.hash_key(broker);
         if self.defer_if_no_room(keyed, broker, effects) {
             return self.hand_back(broker, effects);
         }
-        let answer = Answer::to(&self);
+        let answer = Answer::for_publish(&self);
         let memory = match self.check_for_duplicate(keyed, broker) {
             Arrival::New(memory) => memory,
             Arrival::Known if self.is_routed_by_mutant(broker) => Memory::Nothing,
             // A duplicate is acknowledged like its original, even if the message would be rejected now [MQTT-4.3.3-10].
             Arrival::Known => return answer.send(ReasonCode::Success, effects),
         };
-        match self.decide(keyed, broker, effects) {
+        match self.decide_on_new_message(keyed, broker, effects) {
             Decision::Accept(accepted) => {
-                answer.hold(broker, memory);
+                answer.hold_packet_id(broker, memory);
                 answer.send_and_publish(accepted, broker, effects);
             }
             Decision::Drop => {
-                answer.hold(broker, memory);
+                answer.hold_packet_id(broker, memory);
                 answer.send(ReasonCode::Success, effects);
             }
             Decision::Refuse(reason) => {
@@ -75,8 +75,13 @@ impl Publish {
     }
 
     /// Decides what becomes of a new message, and uses up its idempotency key.
-    fn decide(mut self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> Decision {
-        let Some(keyed) = keyed else { return self.admit(broker, effects) };
+    fn decide_on_new_message(
+        mut self,
+        keyed: Option<Keyed>,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) -> Decision {
+        let Some(keyed) = keyed else { return self.pass_gate(broker, effects) };
         let new_key = match self.check_key(keyed, broker, effects) {
             KeyVerdict::Pass(new_key) => new_key,
             KeyVerdict::Repeat => return Decision::Drop,
@@ -85,13 +90,13 @@ impl Publish {
                 None
             }
         };
-        let Some(new_key) = new_key else { return self.admit(broker, effects) };
+        let Some(new_key) = new_key else { return self.pass_gate(broker, effects) };
         broker.note_key(new_key, Some(self.session), &mut self.message);
         let is_retained = self.message.retain;
-        let decision = self.admit(broker, effects);
+        let decision = self.pass_gate(broker, effects);
         let uses_key = match &decision {
             // The key stays unused if nobody gets the message, so the publisher can send it again once there is a receiver.
-            Decision::Accept(accepted) => is_retained || accepted.is_wanted(),
+            Decision::Accept(accepted) => is_retained || accepted.has_receivers(),
             Decision::Drop => false,
             Decision::Refuse(_) => mutant!(broker.cluster.mutants, RefusalUsesKey),
         };
@@ -102,13 +107,13 @@ impl Publish {
     }
 
     /// Checks the message against the ACL and the limits, and finds its receivers.
-    fn admit(self, broker: &mut Broker, effects: &mut Effects) -> Decision {
+    fn pass_gate(self, broker: &mut Broker, effects: &mut Effects) -> Decision {
         let reason = match self.verdict {
             PublishVerdict::Refuse(reason) => reason,
             PublishVerdict::StaleAlias => PublishVerdict::STALE_ALIAS_CODE,
             PublishVerdict::Admit => match broker.admit_from_session(self.session, self.message, effects) {
                 Ok(accepted) => return Decision::Accept(accepted),
-                Err(refusal) => reason_code(refusal, is_v5(self.session, broker), broker),
+                Err(refusal) => count_and_encode_refusal(refusal, is_v5(self.session, broker), broker),
             },
         };
         // MQTT 3.x can reject a message only by closing the connection, and the client would then reconnect and resend it forever.
@@ -124,7 +129,7 @@ impl Publish {
     }
 
     /// The reason code, if the publisher may not publish this message.
-    fn refusal(&self, broker: &Broker) -> Option<ReasonCode> {
+    fn reason_to_refuse(&self, broker: &Broker) -> Option<ReasonCode> {
         match self.verdict {
             PublishVerdict::Refuse(reason) => Some(reason),
             PublishVerdict::StaleAlias => Some(PublishVerdict::STALE_ALIAS_CODE),
@@ -143,7 +148,7 @@ fn is_v5(slot: SessionSlot, broker: &Broker) -> bool {
 }
 
 /// The reason code for a rejected PUBLISH. Also counts the rejection if a limit on retained messages caused it.
-fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
+fn count_and_encode_refusal(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
     match refusal {
         Refusal::Denied => ReasonCode::NotAuthorized,
         Refusal::Limit(limit) => {
@@ -191,7 +196,7 @@ struct Answer {
 }
 
 impl Answer {
-    fn to(publish: &Publish) -> Self {
+    fn for_publish(publish: &Publish) -> Self {
         Self {
             connection: publish.connection,
             session: publish.session,
@@ -212,7 +217,7 @@ impl Answer {
     fn send_and_publish(&self, accepted: Accepted, broker: &mut Broker, effects: &mut Effects) {
         let reason = if accepted.is_throttled {
             ReasonCode::QuotaExceeded
-        } else if accepted.is_wanted() {
+        } else if accepted.has_receivers() {
             ReasonCode::Success
         } else {
             ReasonCode::NoMatchingSubscribers
@@ -243,7 +248,7 @@ impl Answer {
     }
 
     /// Marks the packet identifier of a QoS 2 message as in use until its PUBREL, so that a resent PUBLISH is recognised as a duplicate.
-    fn hold(&self, broker: &mut Broker, memory: Memory) {
+    fn hold_packet_id(&self, broker: &mut Broker, memory: Memory) {
         if self.qos == QoS::ExactlyOnce
             && let Some(packet_id) = self.packet_id
         {

@@ -23,7 +23,12 @@ const LOOK_AHEAD: usize = 8;
 
 impl Broker {
     /// Holds live QoS 0 back for a new filter whose replay cannot begin yet, unless that has nothing to send.
-    pub(crate) fn hold_live_for(&self, slot: SessionSlot, filter: &TopicFilter, effects: &mut Effects) {
+    pub(crate) fn hold_live_qos0_behind_retained(
+        &self,
+        slot: SessionSlot,
+        filter: &TopicFilter,
+        effects: &mut Effects,
+    ) {
         if self.receivers.sessions.get(slot).is_none_or(|session| session.outbound.replays_retained()) {
             return;
         }
@@ -35,10 +40,10 @@ impl Broker {
                 LookupStep::Match { .. } => break,
             }
         }
-        self.tell_awaits_retained(slot, true, effects);
+        self.send_awaits_retained(slot, true, effects);
     }
 
-    pub(crate) fn tell_awaits_retained(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
+    pub(crate) fn send_awaits_retained(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
         let client = self.receivers.sessions.get(slot).filter(|session| session.link.is_none());
         if let Some(to) = client.and_then(|session| self.cluster.live(session))
             && self.cluster.has(Capability::RetainedFirst)

@@ -204,7 +204,7 @@ impl Broker {
                 }
             });
             if old.is_none() {
-                self.hold_live_for(slot, &filter, effects);
+                self.hold_live_qos0_behind_retained(slot, &filter, effects);
             }
         }
         self.receivers.subscriptions.insert(&filter, slot, subscription);

@@ -86,7 +86,7 @@ impl Broker {
         if had_replay == Some(true)
             && self.receivers.sessions.get(slot).is_some_and(|session| !session.outbound.replays_retained())
         {
-            self.tell_awaits_retained(slot, false, effects);
+            self.send_awaits_retained(slot, false, effects);
         }
         if filter.is_shared() {
             self.shared_groups().settle_group(&filter);

@@ -107,7 +107,7 @@ fn becomes_denied(
     let by = message.published_by.as_deref().filter(|by| !by.client_id.is_empty())?;
     let (topic, intent) = (Delay::of(&message.topic)?.topic, rights.intent);
     let (added, address) = row.by.as_ref().map_or((None, None), |by| (by.added, by.address));
-    let tenant = broker.publishing_tenant(&by.client_id, &topic);
+    let tenant = broker.tenant_of_publisher(&by.client_id, &topic);
     let due = broker.calendar().due_date(row.due_time(broker.calendar()));
     let lasts = |user: &User| user.revocation(due).is_none();
     let is_revoked = match intent.user(broker, &by.user) {

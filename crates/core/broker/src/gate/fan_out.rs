@@ -121,7 +121,7 @@ impl Birth {
 
     /// If a link receives a Sparkplug death message on `topic`, identifies the birth that the death ends, so that a drop can be recorded
     /// for that device. Returns `None` for all other messages.
-    fn ended_by(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
+    fn ended_by_death(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
         if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
             return None;
         }
@@ -155,7 +155,7 @@ impl Retention {
         cluster.record_value_date(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
     }
 
-    fn of(
+    fn for_message(
         broker: &Broker,
         retain: bool,
         has_payload: bool,
@@ -189,7 +189,11 @@ enum MessageBytes {
 
 impl FanOut {
     /// Finds the receivers of a new message. `publisher` is the publishing session, for No Local ([MQTT-3.8.3-3]).
-    pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
+    pub(crate) fn for_new_message(
+        broker: &Broker,
+        mut message: Message,
+        publisher: Option<SessionSlot>,
+    ) -> Self {
         let matched =
             matching(broker, &message.topic, message.qos, publisher, message.published_by.as_deref());
         if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
@@ -202,10 +206,15 @@ impl FanOut {
         {
             message.record_publisher(session.as_publisher());
         }
-        let retention =
-            Retention::of(broker, message.retain, !message.payload.is_empty(), &message.topic, publisher);
+        let retention = Retention::for_message(
+            broker,
+            message.retain,
+            !message.payload.is_empty(),
+            &message.topic,
+            publisher,
+        );
         let birth = Birth::in_message(broker, &message, publisher, &matched)
-            .or_else(|| Birth::ended_by(broker, &message.topic, &matched));
+            .or_else(|| Birth::ended_by_death(broker, &message.topic, &matched));
         Self { birth, ..Self::new(message, matched, retention) }
     }
 
@@ -250,7 +259,8 @@ impl FanOut {
 
     /// Creates a fan-out without receivers, which only changes the topic's retained message.
     pub(crate) fn only_retained(broker: &Broker, message: Message) -> Self {
-        let retention = Retention::of(broker, true, !message.payload.is_empty(), &message.topic, None);
+        let retention =
+            Retention::for_message(broker, true, !message.payload.is_empty(), &message.topic, None);
         Self::new(message, Matched::default(), retention)
     }
 
@@ -273,21 +283,31 @@ impl FanOut {
     }
 
     /// Finds the receivers of a `$SYS` value, which has no publisher.
-    pub(crate) fn of_system(broker: &Broker, message: Message) -> Self {
-        Self { system: true, ..Self::of_message(broker, message, None) }
+    pub(crate) fn for_system_value(broker: &Broker, message: Message) -> Self {
+        Self { system: true, ..Self::for_new_message(broker, message, None) }
     }
 
     /// Finds the receivers of an already stored message, and takes over the caller's reference to it. Its expiry interval starts now.
-    pub(crate) fn of_stored(broker: &Broker, stored: StoredMessage, publisher: Option<SessionSlot>) -> Self {
+    pub(crate) fn for_stored_message(
+        broker: &Broker,
+        stored: StoredMessage,
+        publisher: Option<SessionSlot>,
+    ) -> Self {
         let matched = matching(broker, &stored.topic, stored.qos, publisher, None);
-        let birth = Birth::ended_by(broker, &stored.topic, &matched);
+        let birth = Birth::ended_by_death(broker, &stored.topic, &matched);
         Self {
             matched,
             qos: stored.qos,
             retain: stored.retain,
             message_expiry: stored.message_expiry,
             size: stored.size,
-            retention: Retention::of(broker, stored.retain, stored.has_payload, &stored.topic, publisher),
+            retention: Retention::for_message(
+                broker,
+                stored.retain,
+                stored.has_payload,
+                &stored.topic,
+                publisher,
+            ),
             bytes: MessageBytes::Stored(stored.handle),
             system: false,
             takes_reserve: false,
@@ -299,7 +319,7 @@ impl FanOut {
     }
 
     /// Counts the retained message towards the limits of the user whose hash is `owner`.
-    pub(crate) fn retained_for(mut self, owner: u64) -> Self {
+    pub(crate) fn with_retained_owner(mut self, owner: u64) -> Self {
         if let Retention::Set { user, .. } = &mut self.retention {
             *user = owner;
         }
@@ -310,23 +330,23 @@ impl FanOut {
     }
 
     /// Whether the message has any receiver. The fan-out must run even if it has none, because the message may have to be retained.
-    pub(crate) fn is_wanted(&self) -> bool {
-        self.width() > 0 || self.matched.skipped.is_some()
+    pub(crate) fn has_receivers(&self) -> bool {
+        self.copy_count() > 0 || self.matched.skipped.is_some()
     }
 
     /// The number of copies to deliver, which is the fan-out's cost in work units.
-    pub(crate) fn width(&self) -> u32 {
+    pub(crate) fn copy_count(&self) -> u32 {
         let matched = &self.matched;
         u32::try_from(matched.sessions.len() + matched.groups.len() + matched.streams.len())
             .unwrap_or(u32::MAX)
     }
 
     /// Sends the message to connected receivers, queues it for the others, and retains it if requested.
-    pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
-        self.count(broker);
+    pub(crate) fn deliver(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
+        self.count_copies(broker);
         self.send_replaced(broker, effects);
         let is_spread = self.is_spread(broker);
-        let (handle, unstored) = self.bytes.identify(broker);
+        let (handle, unstored) = self.bytes.assign_handle(broker);
         self.retention.note_date(unstored.as_ref(), broker);
         let expires_at = match self.moved {
             Some(lifetime) if !mutant!(broker.cluster.mutants, MoveAgesAnew) => lifetime.expires_at,
@@ -357,7 +377,7 @@ impl FanOut {
             holds_reference: !is_new,
             custody: Custody::Nobody,
         };
-        run.prepare(&mut self.matched, is_spread);
+        run.prepare_receivers(&mut self.matched, is_spread);
         run.give_to_all(self.matched);
         run.take_sample();
         let replaced = run.retain(self.retention);
@@ -373,8 +393,8 @@ impl FanOut {
     }
 
     /// Counts the copies, and what the matching has found beside them.
-    fn count(&mut self, broker: &mut Broker) {
-        broker.counts.copies += u64::from(self.width());
+    fn count_copies(&mut self, broker: &mut Broker) {
+        broker.counts.copies += u64::from(self.copy_count());
         if !self.matched.faults.is_empty() {
             broker.counts.faults.add(&self.matched.faults);
         }
@@ -388,7 +408,7 @@ impl FanOut {
 
 impl MessageBytes {
     /// The handle that the message has or will get, and the message with its id if it is not stored yet.
-    fn identify(self, broker: &Broker) -> (MessageHandle, Option<Message>) {
+    fn assign_handle(self, broker: &Broker) -> (MessageHandle, Option<Message>) {
         match self {
             Self::Unstored(mut message) => {
                 let handle = broker.store.messages.next();
@@ -438,7 +458,7 @@ struct FanOutRun<'a> {
 impl FanOutRun<'_> {
     /// Takes out the receivers that get no copy now, and gives the others their earlier messages. This comes before any delivery, because
     /// queueing may evict messages, which is safe only while the store's reference counts are up to date.
-    fn prepare(&mut self, matched: &mut Matched, is_spread: bool) {
+    fn prepare_receivers(&mut self, matched: &mut Matched, is_spread: bool) {
         if !matched.full_links.is_empty() {
             self.leave_out_full_links(matched);
         }

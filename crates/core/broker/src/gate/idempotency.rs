@@ -49,7 +49,7 @@ impl Keyed {
             .as_ref()
             .map(|by| by.client_id.as_str())
             .or_else(|| str::from_utf8(client_id).ok());
-        let Some(tenant) = client_id.and_then(|id| broker.publishing_tenant(id, &message.topic)) else {
+        let Some(tenant) = client_id.and_then(|id| broker.tenant_of_publisher(id, &message.topic)) else {
             return self;
         };
         let tenant = tenant.0.get().to_le_bytes();

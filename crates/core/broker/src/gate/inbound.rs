@@ -127,19 +127,19 @@ impl Refusal {
 
 impl Accepted {
     /// Whether the message has a receiver. Always true for a delayed message, whose receivers are not known yet.
-    pub(crate) fn is_wanted(&self) -> bool {
-        self.fan_out.as_deref().is_none_or(FanOut::is_wanted)
+    pub(crate) fn has_receivers(&self) -> bool {
+        self.fan_out.as_deref().is_none_or(FanOut::has_receivers)
     }
 
     /// The number of copies to deliver, which is the cost of publishing in work units.
-    pub(crate) fn width(&self) -> u32 {
-        self.fan_out.as_deref().map_or(0, FanOut::width)
+    pub(crate) fn copy_count(&self) -> u32 {
+        self.fan_out.as_deref().map_or(0, FanOut::copy_count)
     }
 
     /// Delivers the message to its receivers.
     pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> Custody {
         match self.fan_out {
-            Some(fan_out) => fan_out.run(Permit(()), broker, effects),
+            Some(fan_out) => fan_out.deliver(Permit(()), broker, effects),
             // A delayed message is stored already.
             None => Custody::Kept,
         }
@@ -177,7 +177,7 @@ impl Publisher {
         )
     }
 
-    fn at_full_queue(self, cluster: &ClusterState) -> AtFullQueue {
+    fn rule_at_full_queue(self, cluster: &ClusterState) -> AtFullQueue {
         match self {
             Self::Client(_)
             | Self::Link(_)
@@ -218,14 +218,14 @@ impl Broker {
                 if !self.may_publish(publisher, &stored.topic, None) {
                     return Err(Refusal::Denied);
                 }
-                Box::new(FanOut::of_stored(self, stored, publisher.session()))
+                Box::new(FanOut::for_stored_message(self, stored, publisher.session()))
             }
             Content::New(message) => {
                 if !self.may_publish(publisher, &message.topic, message.published_by.as_deref()) {
                     return Err(Refusal::Denied);
                 }
-                if let Some(user) = self.limited_user(publisher, &message)
-                    && let Some(limit) = self.message_limit(&message, user, effects)
+                if let Some(user) = self.user_for_limits(publisher, &message)
+                    && let Some(limit) = self.check_message_limits(&message, user, effects)
                     && !(limit == Limit::TenantRetained && self.isolates_tenants(publisher))
                 {
                     self.count_limit(limit, &message.topic);
@@ -236,11 +236,11 @@ impl Broker {
                 {
                     return self.store_delayed(publisher, &delay, message, effects);
                 }
-                Box::new(self.route(publisher, message))
+                Box::new(self.find_receivers(publisher, message))
             }
         };
         let mut is_throttled = false;
-        match publisher.at_full_queue(&self.cluster) {
+        match publisher.rule_at_full_queue(&self.cluster) {
             AtFullQueue::Refuse => match fan_out.queue_admission(publisher.client(), self, effects) {
                 QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
                 QueueAdmission::Reserve => is_throttled = true,
@@ -254,13 +254,13 @@ impl Broker {
 
     /// Makes the check for full queues that a link's message would have to pass, and returns true if a queue of the message's own tenant
     /// rejects it. The message is not published, but the check may evict others.
-    pub(crate) fn is_refused_by_tenant(
+    pub(crate) fn check_for_full_tenant_queue(
         &mut self,
         link: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> bool {
-        self.route(Publisher::Link(link), message.clone()).is_refused_by_tenant(self, effects)
+        self.find_receivers(Publisher::Link(link), message.clone()).check_for_full_tenant_queue(self, effects)
     }
 
     /// Whether this is a link that keeps tenants apart. At a tenant's quota of retained messages it delivers without retaining: waiting
@@ -273,7 +273,12 @@ impl Broker {
     }
 
     /// Accepts a new message for a link's side queue. `time` is when it was published.
-    pub(crate) fn admit_aside(&self, side: SessionSlot, message: Message, time: Timestamp) -> Accepted {
+    pub(crate) fn admit_to_side_queue(
+        &self,
+        side: SessionSlot,
+        message: Message,
+        time: Timestamp,
+    ) -> Accepted {
         Accepted {
             fan_out: Some(Box::new(FanOut::for_side_queue(self, message, side, time))),
             is_throttled: false,
@@ -289,7 +294,7 @@ impl Broker {
         lifetime: Lifetime,
         effects: &mut Effects,
     ) {
-        FanOut::for_move(self, message, to, time, lifetime).run(Permit(()), self, effects);
+        FanOut::for_move(self, message, to, time, lifetime).deliver(Permit(()), self, effects);
     }
 
     /// Counts that a message on this topic has reached a limit.
@@ -316,7 +321,7 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<u32, Refusal> {
         let accepted = self.admit_message(publisher, content, effects)?;
-        let work = accepted.width();
+        let work = accepted.copy_count();
         accepted.publish(self, effects);
         Ok(work)
     }
@@ -338,14 +343,14 @@ impl Broker {
             }
         }
         for message in messages {
-            self.route(publisher, message).admitted().run(Permit(()), self, effects);
+            self.find_receivers(publisher, message).admitted().deliver(Permit(()), self, effects);
         }
         Ok(())
     }
 
     /// The hash of the user whose limits on retained messages apply to this message. `None` if this publisher's messages are not rejected
-    /// for those limits or for a disk shortage ([`message_limit`](Self::message_limit)).
-    fn limited_user(&self, publisher: Publisher, message: &Message) -> Option<u64> {
+    /// for those limits or for a disk shortage ([`check_message_limits`](Self::check_message_limits)).
+    fn user_for_limits(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
             // MQTT 3.x clients are exempt, because their messages could be rejected only by closing the connection. Instead, the node stops
             // reading from such a client, and the messages that it has already read are accepted.
@@ -356,7 +361,7 @@ impl Broker {
                 .filter(|session| message.qos > QoS::AtMostOnce && session.version.is_v5())
                 .map(|session| session.user),
             Publisher::Link(_) | Publisher::Http => Some(ANONYMOUS),
-            Publisher::HttpUser(_) | Publisher::Saved { .. } => Some(self.named_user(message)),
+            Publisher::HttpUser(_) | Publisher::Saved { .. } => Some(self.hash_of_recorded_user(message)),
             // These messages are already stored, so publishing them frees as much disk space as it takes.
             Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
             Publisher::Will(_)
@@ -369,18 +374,18 @@ impl Broker {
     }
 
     /// The limit that keeps a client's message from being retained now, if any.
-    pub(crate) fn lack_of_retained_room(
+    pub(crate) fn check_retained_room(
         &mut self,
         slot: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> Option<Limit> {
         let user = self.receivers.sessions.get(slot)?.user;
-        self.message_limit(message, user, effects)
+        self.check_message_limits(message, user, effects)
     }
 
     /// Returns the limit that a new message would exceed, if any: the disk reserve, or a limit on retained messages.
-    fn message_limit(&mut self, message: &Message, user: u64, effects: &mut Effects) -> Option<Limit> {
+    fn check_message_limits(&mut self, message: &Message, user: u64, effects: &mut Effects) -> Option<Limit> {
         let is_short = self.cluster.proposal_cursors.short_of_disk();
         if (message.retain && message.payload.is_empty()) || !(message.retain || is_short) {
             return None;
@@ -426,7 +431,7 @@ impl Broker {
 
     /// Finds the receivers of an admitted message.
     #[inline(always)]
-    fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
+    fn find_receivers(&self, publisher: Publisher, mut message: Message) -> FanOut {
         // A dead letter, a message that a link republishes, and the retained copy of a Sparkplug birth are new messages, so they must not
         // keep the id or the key of their original. A link has derived a key of its own.
         if matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. }) {
@@ -439,18 +444,20 @@ impl Broker {
         }
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
-            Publisher::System => FanOut::of_system(self, message),
-            Publisher::Certificate { user } => FanOut::of_message(self, message, None).retained_for(user),
+            Publisher::System => FanOut::for_system_value(self, message),
+            Publisher::Certificate { user } => {
+                FanOut::for_new_message(self, message, None).with_retained_owner(user)
+            }
             Publisher::Saved { is_delivered: false, .. } => {
-                let user = self.named_user(&message);
-                FanOut::only_retained(self, message).retained_for(user)
+                let user = self.hash_of_recorded_user(&message);
+                FanOut::only_retained(self, message).with_retained_owner(user)
             }
             Publisher::Delayed { .. }
             | Publisher::HttpUser(_)
             | Publisher::Superseded(_)
             | Publisher::Saved { .. } => {
-                let user = self.named_user(&message);
-                FanOut::of_message(self, message, None).retained_for(user)
+                let user = self.hash_of_recorded_user(&message);
+                FanOut::for_new_message(self, message, None).with_retained_owner(user)
             }
             Publisher::Client(_)
             | Publisher::Will(_)
@@ -458,7 +465,7 @@ impl Broker {
             | Publisher::Link(_)
             | Publisher::Http
             | Publisher::Event
-            | Publisher::Imported(_) => FanOut::of_message(self, message, publisher.session()),
+            | Publisher::Imported(_) => FanOut::for_new_message(self, message, publisher.session()),
         }
     }
 }

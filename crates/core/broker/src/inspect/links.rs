@@ -103,13 +103,13 @@ impl Inspector<'_> {
             first_open: first.unwrap_or(outbound.next_sequence()) + 1,
             inflight: length(outbound.inflight().len()),
             queued: outbound.queue().len(),
-            waiting_bytes: outbound.queue().bytes() + outbound.held().bytes,
+            waiting_bytes: outbound.queue().bytes() + outbound.inflight_totals().bytes,
             overflowed: session.overflowed,
             expired: undelivered(Undelivered::Expired),
             dead_letters: refused
                 .and_then(|slot| self.receivers.sessions.get(*slot))
                 .map_or(0, Session::waiting),
-            free_packet_id: outbound.free_packet_id(),
+            free_packet_id: outbound.next_unused_packet_id(),
         })
     }
 

@@ -127,7 +127,7 @@ impl<'a> Inspector<'a> {
             has_guessed_ids: outbound.freeing_answers.is_guessed,
             resumed_handshakes: session.outbound.resumed_handshakes,
             is_stuck: self.cluster.live(session).is_some() && outbound.is_stuck(),
-            unreleased: session.inbound.iter().collect(),
+            unreleased: session.inbound.held_packet_ids().collect(),
             inflight,
             queued_messages: outbound.queue().len(),
             queued_bytes: outbound.queue().bytes(),

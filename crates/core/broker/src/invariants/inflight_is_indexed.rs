@@ -28,11 +28,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         }
         let mut held = HeldMessages::default();
         outbound.inflight().values().for_each(|message| held.add(message));
-        require(held == outbound.held(), INVARIANT.id, || {
-            format!("{slot:?} has {held:?}, counted {:?}", outbound.held())
+        require(held == outbound.inflight_totals(), INVARIANT.id, || {
+            format!("{slot:?} has {held:?}, counted {:?}", outbound.inflight_totals())
         })?;
-        require(&owed == outbound.owed(), INVARIANT.id, || {
-            format!("{slot:?} owes {owed:?}, indexed {:?}", outbound.owed())
+        require(&owed == outbound.pending_resends(), INVARIANT.id, || {
+            format!("{slot:?} owes {owed:?}, indexed {:?}", outbound.pending_resends())
         })?;
         require(owed.is_empty() || session.connection.is_some(), INVARIANT.id, || {
             format!("{slot:?} owes to no connection: {owed:?}")

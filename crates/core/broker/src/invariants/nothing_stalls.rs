@@ -14,12 +14,13 @@ pub(super) const INVARIANT: Invariant = Invariant { id: "nothing-stalls", check 
 fn check(broker: &Broker) -> Result<(), Violation> {
     for (slot, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
-        let unfinished = outbound.inflight().len() - outbound.owed().len();
+        let unfinished = outbound.inflight().len() - outbound.pending_resends().len();
         let replays = outbound.replays();
-        let waits = !outbound.owed().is_empty() || !outbound.queue().is_empty() || !replays.is_empty();
+        let waits =
+            !outbound.pending_resends().is_empty() || !outbound.queue().is_empty() || !replays.is_empty();
         let next_is_qos0 =
-            outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
-        let next_is_qos0 = next_is_qos0 && !outbound.replay_is_due();
+            outbound.pending_resends().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
+        let next_is_qos0 = next_is_qos0 && !outbound.is_replay_due();
         let can_send = next_is_qos0 || outbound.has_free_slot();
         let awaits_refill = outbound.queue().front().is_none()
             && broker.receivers.sessions.indexes().needing_refill().contains(&slot);
@@ -31,7 +32,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 "{slot:?} of {}: {unfinished} of {} unfinished, {} owed, {} queued, {} replays",
                 session.client_id,
                 outbound.window(),
-                outbound.owed().len(),
+                outbound.pending_resends().len(),
                 outbound.queue().len(),
                 replays.len()
             )

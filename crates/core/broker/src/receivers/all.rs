@@ -183,7 +183,7 @@ impl Receivers {
             let connected = session.last_connect;
             self.sessions.change_inbound(slot, |inbound| {
                 if cluster.has(Capability::StandardFirst) {
-                    inbound.check_for_misuse(packet_id);
+                    inbound.note_reuse_of_held_id(packet_id);
                 }
                 inbound.record_other_packet(packet_id, dup, connected);
             });

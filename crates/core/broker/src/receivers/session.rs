@@ -262,14 +262,15 @@ impl Session {
     /// delivered nor lost yet. For an ended session, these are only the messages that can return to a shared subscription. The others were
     /// counted as undelivered when it ended.
     pub(crate) fn waiting(&self) -> u64 {
-        let held = self.outbound.held();
+        let held = self.outbound.inflight_totals();
         if self.ending { held.returnable } else { self.outbound.queue().len() + held.messages }
     }
 
     /// Since when the client has been offline with unacknowledged QoS 1 messages of a shared subscription, which other consumers could take
     /// over. `None` if it is connected or has no such messages.
     pub(crate) fn consumer_away_since(&self) -> Option<Timestamp> {
-        let is_away = self.connection.is_none() && !self.ending && self.outbound.held().returnable > 0;
+        let is_away =
+            self.connection.is_none() && !self.ending && self.outbound.inflight_totals().returnable > 0;
         // `left_at` is missing if the client disconnected before cluster version 4.
         is_away.then(|| self.left_at.unwrap_or(Timestamp(0)))
     }

@@ -123,7 +123,7 @@ impl Sessions {
 
     /// The number of a session's messages in flight. `None` if the session cannot be sent another message now.
     pub(crate) fn load(&self, slot: SessionSlot) -> Option<u64> {
-        self.get(slot)?.outbound.load()
+        self.get(slot)?.outbound.load_if_ready()
     }
 
     /// The possible workers whose sessions have changed, and which work queues must therefore rank again.
@@ -286,20 +286,20 @@ impl Sessions {
         // Fast path: a message that is sent at once changes no index. The exception is a consumer of shared subscriptions, which is indexed
         // by its number of messages in flight.
         let changes_no_index =
-            |session: &Session| session.outbound.sends_at_once() && session.filters.shared_len() == 0;
+            |session: &Session| session.outbound.can_send_at_once() && session.filters.shared_len() == 0;
         if let Some(to) = to
             && delivery.qos > QoS::AtMostOnce
             && self.get(slot).is_some_and(changes_no_index)
             && let Some(session) = self.mark_changed(slot)
         {
             // If `begin` detects an internal inconsistency, it stays recorded in the session until the next call of `change` collects it.
-            Arc::make_mut(session).outbound.begin(delivery, None, to, now, effects);
+            Arc::make_mut(session).outbound.begin_handshake(delivery, None, to, now, effects);
             let is_connected = session.connection.is_some();
             self.indexes.totals.connected_inflight += u64::from(is_connected);
             self.indexes.totals.inflight += 1;
             self.indexes.totals.waiting += 1;
         } else {
-            self.change(slot, |session| session.outbound.deliver(delivery, to, now, effects));
+            self.change(slot, |session| session.outbound.send_or_queue(delivery, to, now, effects));
         }
     }
 
@@ -343,7 +343,7 @@ impl Sessions {
         let expired = self.change(slot, |session| {
             session.unpumped |=
                 session.connection.is_some() && session.outbound.queue().head_position() == position;
-            session.outbound.expire(position)
+            session.outbound.remove_expired(position)
         });
         if let Some(Some(entry)) = self.slots.get_mut(slot.index()) {
             entry.mark.expired(position, &entry.session);
@@ -548,7 +548,7 @@ pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
     match session.connection {
         Some(connection) => ConsumerState {
             boot: Some(connection.origin()),
-            load: session.outbound.load().filter(|_| !is_unranked),
+            load: session.outbound.load_if_ready().filter(|_| !is_unranked),
             is_unranked,
             user: session.user,
             grants: session.grants.as_ref().map_or(0, |grants| grants.digest),

@@ -324,7 +324,7 @@ impl BrokerBuilder {
         for (packet_id, message) in unreleased {
             session.inbound.hold(packet_id, message);
         }
-        session.inbound.restore(repetitions, deduplication);
+        session.inbound.restore_deduplication(repetitions, deduplication);
         session.inbound.outcomes = outcomes;
         if let Some(will) = will {
             self.broker.store.messages.add_references(will.message.handle, will.message.size, 1);
@@ -338,7 +338,7 @@ impl BrokerBuilder {
         for (_, item) in &queue {
             refer(&mut self.broker.store.messages, item);
         }
-        session.outbound = Outbound::restored(
+        session.outbound = Outbound::from_rows(
             window,
             next_packet_id,
             next_sequence,

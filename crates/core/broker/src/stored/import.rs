@@ -17,7 +17,7 @@ use crate::commands::registry::tenants::TenantEdit;
 use crate::gate::inbound::{Content, Publisher};
 use crate::receivers::all::Receivers;
 use crate::receivers::session::deduplication::KnownMessage;
-use crate::receivers::session::inbound::content;
+use crate::receivers::session::inbound::content_hash;
 use crate::receivers::session::inflight::Inflight;
 use crate::receivers::session::{Session, UNCLAIMED};
 use crate::stores::cluster::ClusterState;
@@ -224,7 +224,7 @@ impl Import {
                 let qos = if session.link.is_some() { message.qos } else { imported.qos };
                 let delivery = Delivery {
                     handle: *handle,
-                    qos: outbound.qos(qos, QoS::ExactlyOnce),
+                    qos: outbound.delivery_qos(qos, QoS::ExactlyOnce),
                     retain: imported.retain,
                     expires_at: message.message_expiry.map(|seconds| now.plus_seconds(seconds)),
                     size: message.size(),
@@ -239,7 +239,7 @@ impl Import {
                     (Some(id), QoS::ExactlyOnce) => outbound.inherit(id, Inflight::AwaitingPubRec(delivery)),
                     (Some(id), QoS::AtLeastOnce) => outbound.inherit(id, Inflight::AwaitingPubAck(delivery)),
                     (None, _) | (_, QoS::AtMostOnce) => {
-                        outbound.deliver(delivery, None, *now, &mut Effects::all());
+                        outbound.send_or_queue(delivery, None, *now, &mut Effects::all());
                     }
                 }
             }
@@ -250,7 +250,7 @@ impl Import {
                 let known = message
                     .map(|message| &self.messages[message].1)
                     .filter(|message| message.properties.is_empty());
-                let content = known.map(|message| content(*seed, message));
+                let content = known.map(|message| content_hash(*seed, message));
                 if session.inbound.hold(packet_id, KnownMessage { content, ..KnownMessage::default() }) {
                     self.unrouted.extend(message.map(|message| (message, slot)));
                 }

@@ -35,7 +35,7 @@ impl Broker {
     ) {
         match source {
             Some(source) => self.move_message(message, side, time, source.lifetime, effects),
-            None => _ = self.admit_aside(side, message, time).publish(self, effects),
+            None => _ = self.admit_to_side_queue(side, message, time).publish(self, effects),
         }
     }
 

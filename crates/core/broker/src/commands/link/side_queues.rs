@@ -38,7 +38,7 @@ impl Broker {
             && let Some(side) = self.side_queue_for(slot, &message, effects)
         {
             self.check_room_aside(side, &message)?;
-            return Ok(self.admit_aside(side, message, self.cluster.time));
+            return Ok(self.admit_to_side_queue(side, message, self.cluster.time));
         }
         self.admit_message(Publisher::Client(slot), Content::New(message), effects)
     }
@@ -119,7 +119,7 @@ impl Broker {
         let isolation = self.receivers.isolation(link)?;
         let tenant = tenant_name(message);
         let has_to_wait = self.receivers.used_side_queue(link, tenant).is_some()
-            || (isolation.is_on && self.is_refused_by_tenant(link, message, effects));
+            || (isolation.is_on && self.check_for_full_tenant_queue(link, message, effects));
         if has_to_wait { self.open_side_queue(link, tenant, effects) } else { None }
     }
 

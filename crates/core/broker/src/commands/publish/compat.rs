@@ -23,11 +23,12 @@ impl Publish {
         session: &Session,
         broker: &Broker,
     ) -> Option<NonZeroU64> {
-        let old_hash = || inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message);
+        let old_hash =
+            || inbound::content_hash(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message);
         if !broker.cluster.has(Capability::StandardFirst) {
             return Some(old_hash());
         }
-        session.inbound.content_under(packet_id).filter(|known| *known == old_hash())
+        session.inbound.last_content_hash(packet_id).filter(|known| *known == old_hash())
     }
 
     /// The rules of cluster versions before 4.

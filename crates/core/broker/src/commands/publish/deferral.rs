@@ -65,7 +65,7 @@ impl Publish {
     fn try_make_room(&self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> bool {
         let own_waiting = broker.receivers.sessions.get(self.session).map_or(0, Session::waiting);
         if let Some(keyed) = keyed
-            && self.refusal(broker).is_none()
+            && self.reason_to_refuse(broker).is_none()
         {
             match broker.try_key(keyed) {
                 Err(KeyRefusal::NoRoom) => {
@@ -92,8 +92,8 @@ impl Publish {
     ) -> Option<Limit> {
         if broker.cluster.settings.wait_for_room
             && self.message.retain
-            && self.refusal(broker).is_none()
-            && let Some(limit) = broker.lack_of_retained_room(self.session, &self.message, effects)
+            && self.reason_to_refuse(broker).is_none()
+            && let Some(limit) = broker.check_retained_room(self.session, &self.message, effects)
         {
             return Some(limit);
         }
@@ -103,7 +103,7 @@ impl Publish {
             let is_space_shared = !broker.store.delayed.is_empty()
                 || broker.receivers.waiting() > own_waiting
                 || broker.ledger().streams_keep();
-            if !is_space_shared || self.refusal(broker).is_some() {
+            if !is_space_shared || self.reason_to_refuse(broker).is_some() {
                 return None;
             }
             let session = broker.receivers.sessions.get(self.session);
@@ -112,10 +112,10 @@ impl Publish {
         }
         let may_be_full =
             broker.ledger().streams_keep() || broker.ledger().may_keep() && broker.receivers.waiting() > 0;
-        if !may_be_full || self.refusal(broker).is_some() {
+        if !may_be_full || self.reason_to_refuse(broker).is_some() {
             return None;
         }
-        FanOut::of_message(broker, self.message.clone(), Some(self.session)).blocking_limit(
+        FanOut::for_new_message(broker, self.message.clone(), Some(self.session)).blocking_limit(
             self.session,
             broker,
             effects,

@@ -31,12 +31,12 @@ impl Publish {
         let Some(session) = broker.receivers.sessions.get(self.session) else {
             return Arrival::New(Memory::Nothing);
         };
-        let arriving = self.arriving(packet_id, keyed, session, broker);
+        let arriving = self.arrival_facts(packet_id, keyed, session, broker);
         let mutants = broker.cluster.mutants;
         match broker
             .receivers
             .sessions
-            .change_inbound(self.session, |inbound| inbound.recognise(arriving, mutants))
+            .change_inbound(self.session, |inbound| inbound.recognise_duplicate(arriving, mutants))
         {
             None | Some(Recognised::Open) => Arrival::Known,
             Some(Recognised::Repeated) => {
@@ -67,10 +67,10 @@ impl Publish {
             return true;
         }
         self.message.qos == QoS::ExactlyOnce
-            && session.inbound.original_of(self.arriving(packet_id, keyed, session, broker)).is_some()
+            && session.inbound.find_original(self.arrival_facts(packet_id, keyed, session, broker)).is_some()
     }
 
-    fn arriving(
+    fn arrival_facts(
         &self,
         packet_id: PacketId,
         keyed: Option<Keyed>,
@@ -104,13 +104,13 @@ impl Publish {
     ) -> NonZeroU64 {
         // An alias of an earlier connection does not tell the topic, so the resend counts as the message that holds its identifier.
         if (self.verdict == PublishVerdict::StaleAlias || self.marks.is_resent_by_alias)
-            && let Some(held) = session.inbound.held_content(packet_id)
+            && let Some(held) = session.inbound.held_content_hash(packet_id)
         {
             return held;
         }
         let properties = &self.message.properties;
         if keyed.is_none() && properties.is_sorted() {
-            return inbound::content(broker.cluster.seed, &self.message);
+            return inbound::content_hash(broker.cluster.seed, &self.message);
         }
         if let Some(hash) = self.content_hash_by_old_rules(packet_id, keyed, session, broker) {
             return hash;
@@ -122,13 +122,13 @@ impl Publish {
         {
             seed ^= broker.word_of_key(key.as_bytes());
         }
-        inbound::content(seed, &Message { properties: properties.sorted(), ..self.message.clone() })
+        inbound::content_hash(seed, &Message { properties: properties.sorted(), ..self.message.clone() })
     }
 
     /// Whether a planted bug delivers this duplicate again.
     pub(super) fn is_routed_by_mutant(&self, broker: &Broker) -> bool {
         let mutants = broker.cluster.mutants;
         mutant!(mutants, HeldIdentifierRouted)
-            || mutant!(mutants, RefusalBreaksHandshake) && self.refusal(broker).is_some()
+            || mutant!(mutants, RefusalBreaksHandshake) && self.reason_to_refuse(broker).is_some()
     }
 }

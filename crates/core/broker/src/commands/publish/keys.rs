@@ -28,7 +28,7 @@ pub(super) enum KeyVerdict {
 impl Publish {
     /// The hashes of the message's idempotency key. `None` without a key, at QoS 0, and before cluster version 6.
     #[inline]
-    pub(super) fn keyed(&self, broker: &Broker) -> Option<Keyed> {
+    pub(super) fn hash_key(&self, broker: &Broker) -> Option<Keyed> {
         let key = self
             .key
             .as_ref()
@@ -47,7 +47,7 @@ impl Publish {
     }
 
     pub(super) fn check_key(&self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> KeyVerdict {
-        if self.refusal(broker).is_some() {
+        if self.reason_to_refuse(broker).is_some() {
             return KeyVerdict::Pass(None);
         }
         let is_link =

@@ -155,7 +155,7 @@ impl FanOutRun<'_> {
         };
         let (to, outbound, maximum_packet_size) =
             (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size());
-        let (qos, held_qos0) = (outbound.qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
+        let (qos, held_qos0) = (outbound.delivery_qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
         let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
         self.broker.queues().count_matched(1);
         if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
@@ -185,11 +185,11 @@ impl FanOutRun<'_> {
     ) -> Option<Mark> {
         let (name, session) = (QueueName::Session(slot), self.broker.receivers.sessions.get(slot)?);
         let outbound = Some(&session.outbound).filter(|outbound| !outbound.cursors.is_behind(stream))?;
-        let needs_no_slot = outbound.qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
+        let needs_no_slot = outbound.delivery_qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
             && outbound.queue().is_empty()
             && outbound.replays().is_empty();
         let is_sent =
-            self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_slot);
+            self.broker.cluster.live(session).is_some() && (outbound.can_send_at_once() || needs_no_slot);
         if !self.broker.cluster.has(Capability::ReaderCatchesUp)
             || mutant!(self.broker.cluster.mutants, ReaderQueueDrops)
             || is_sent && outbound.cursors.0.is_empty()
@@ -214,7 +214,7 @@ impl FanOutRun<'_> {
             .is_some_and(|session| self.broker.cluster.live(session).is_some());
         let update_cursor = |session: &mut Session| {
             let queue_position = session.outbound.next_position();
-            let is_sent = is_sent || is_live && session.outbound.sends_at_once();
+            let is_sent = is_sent || is_live && session.outbound.can_send_at_once();
             let cursor = session.outbound.cursors.of(stream, position);
             if is_full || cursor.loss.is_some() {
                 cursor.loss = cursor.loss.or(Some(Loss::Newest));

@@ -28,7 +28,8 @@ impl FanOutRun<'_> {
     pub(super) fn give(&mut self, slot: SessionSlot, merged: MessageCopy, mark: Mark) {
         let owner = self.broker.receivers.sessions.get(slot);
         let to = owner.and_then(|session| self.broker.cluster.live(session));
-        let qos = owner.map_or(QoS::AtMostOnce, |session| session.outbound.qos(self.qos, merged.qos));
+        let qos =
+            owner.map_or(QoS::AtMostOnce, |session| session.outbound.delivery_qos(self.qos, merged.qos));
         // `$SYS` values are not queued for an offline session. It gets the current retained value when it resumes.
         if to.is_none() && self.system {
             return;
@@ -132,7 +133,7 @@ impl FanOutRun<'_> {
             QoS::AtLeastOnce | QoS::ExactlyOnce => Custody::Uncertain,
         };
         let is_link = session.outbound.is_link;
-        let waits = to.is_none() || !session.outbound.sends_at_once();
+        let waits = to.is_none() || !session.outbound.can_send_at_once();
         if waits && self.broker.cluster.expires_at_once(self.expires_at) {
             return self.broker.queues().count_expired(QueueName::Session(slot), 1, self.effects);
         }

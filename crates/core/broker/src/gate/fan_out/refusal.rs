@@ -131,7 +131,7 @@ impl FanOut {
     }
 
     /// Checks for a full queue, which may evict messages. Returns true if one rejects this message, and only the messages of its tenant.
-    pub(crate) fn is_refused_by_tenant(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
+    pub(crate) fn check_for_full_tenant_queue(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
         let full =
             (self.qos > QoS::AtMostOnce).then(|| self.full_queue(None, false, broker, effects)).flatten();
         full.is_some_and(|(name, _)| {
@@ -233,7 +233,7 @@ impl FanOut {
         let session = broker.receivers.sessions.get(slot)?;
         let live = broker.cluster.live(session).is_some();
         let count = if live {
-            session.outbound.would_wait(copies, self.size)
+            session.outbound.count_that_would_wait(copies, self.size)
         } else {
             copies + if copies > 0 { length(broker.receivers.broadcasts.pending_for(slot)) } else { 0 }
         };

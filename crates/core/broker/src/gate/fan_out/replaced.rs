@@ -58,7 +58,7 @@ fn owed_packets(
         let Some(subscription) = session.filters.get(filter) else { continue };
         let is_owed = replay.position <= outbound.front_position()
             && old.number < replay.below
-            && outbound.qos(old.qos, subscription.options.qos) == QoS::AtMostOnce
+            && outbound.delivery_qos(old.qos, subscription.options.qos) == QoS::AtMostOnce
             && matches(filter, topic)
             && retained::is_ahead(topic, &replay.from)
             && !old.is_excluded_by_no_local(subscription, broker.cluster.seed, &session.client_id);

@@ -28,7 +28,7 @@ const MAX_PENDING_BROADCASTS: usize = 8;
 
 impl FanOut {
     pub(super) fn is_spread(&self, broker: &Broker) -> bool {
-        self.width() / MIN_RECEIVERS_PER_UNIT >= broker.cluster.settings.work_per_entry.max(1)
+        self.copy_count() / MIN_RECEIVERS_PER_UNIT >= broker.cluster.settings.work_per_entry.max(1)
             && broker.cluster.has(Capability::Turns)
             && !self.system
     }

@@ -63,7 +63,7 @@ impl Broker {
                 !checks_rights || by.is_none_or(|by| self.may_still_publish(by, None, None, topic))
             }
             Publisher::Delayed { added, address } => {
-                self.named_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
+                self.recorded_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
             }
             Publisher::DeadLetter
             | Publisher::Link(_)
@@ -78,7 +78,7 @@ impl Broker {
 
     /// The client recorded as the publisher of a message that has no publishing session, such as a delayed message. `None` for an
     /// operator's request, which has no client id.
-    fn named_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
+    fn recorded_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
         by.filter(|by| {
             !by.client_id.is_empty()
                 && self.cluster.has(Capability::DelayedRechecked)
@@ -88,16 +88,16 @@ impl Broker {
 
     /// The tenant of a publisher, derived from the prefix of its client id. The topic must belong to that tenant too, because the client id
     /// may have had the prefix before the tenant existed.
-    pub(crate) fn publishing_tenant(&self, client_id: &str, topic: &Topic) -> Option<TenantId> {
+    pub(crate) fn tenant_of_publisher(&self, client_id: &str, topic: &Topic) -> Option<TenantId> {
         let tenant = self.registry.tenants.of_client(client_id)?;
         if tenant.namespace().contains(topic) { Some(tenant.id) } else { None }
     }
 
     /// The hash of the user whose limits apply to a message that has no publishing session: a delayed or recovered message, or one sent
     /// over HTTP.
-    pub(super) fn named_user(&self, message: &Message) -> u64 {
-        let Some(by) = self.named_client(message.published_by.as_deref()) else { return ANONYMOUS };
-        let tenant = self.publishing_tenant(&by.client_id, &message.topic);
+    pub(super) fn hash_of_recorded_user(&self, message: &Message) -> u64 {
+        let Some(by) = self.recorded_client(message.published_by.as_deref()) else { return ANONYMOUS };
+        let tenant = self.tenant_of_publisher(&by.client_id, &message.topic);
         in_tenant(user(self.cluster.seed, by.user.as_bytes()), tenant)
     }
 
@@ -113,7 +113,7 @@ impl Broker {
         let client_id = &by.client_id;
         let name = by.user.as_str();
         let is_removed = added.is_some() && added != self.registry.users.get(name).map(|user| user.added);
-        let tenant = self.publishing_tenant(client_id, topic);
+        let tenant = self.tenant_of_publisher(client_id, topic);
         let refusal = self.registry.refusal(
             client_id.as_str(),
             name,

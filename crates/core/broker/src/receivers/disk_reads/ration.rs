@@ -87,7 +87,7 @@ impl Ration<'_> {
         else {
             return Some(wanted);
         };
-        let held = session.outbound.active_inflight() + ahead(&session.outbound);
+        let held = session.outbound.active_inflight_count() + ahead(&session.outbound);
         (held <= copies / 2).then(|| wanted.min(copies - held))
     }
 }

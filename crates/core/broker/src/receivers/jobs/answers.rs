@@ -216,8 +216,11 @@ impl WorkQueues<'_> {
         effects: &mut Effects,
     ) -> u32 {
         let session_ended = loss == WorkerLoss::Session;
-        let has_jobs =
-            self.receivers.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
+        let has_jobs = self
+            .receivers
+            .sessions
+            .get(worker)
+            .is_some_and(|session| session.outbound.inflight_totals().jobs > 0);
         let moves_all = session_ended || mutant!(self.cluster.mutants, OpenJobMoved);
         let mut lost = Vec::from_iter(
             self.open_jobs(worker, ALL_IDS).filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),

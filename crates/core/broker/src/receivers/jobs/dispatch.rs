@@ -108,7 +108,7 @@ impl WorkQueues<'_> {
             return;
         }
         let Some(session) =
-            self.receivers.sessions.get(worker).filter(|session| !session.outbound.nothing_waits())
+            self.receivers.sessions.get(worker).filter(|session| !session.outbound.has_nothing_waiting())
         else {
             return;
         };
@@ -186,8 +186,8 @@ impl WorkQueues<'_> {
             (delivery.qos, queue.rules.deadline(now).filter(|_| delivery.qos == QoS::AtLeastOnce));
         self.store.messages.add_references(delivery.handle, delivery.size, 1);
         let begun = self.receivers.sessions.change(worker.slot, |session| {
-            let packet_id = session.outbound.free_packet_id();
-            session.outbound.begin(delivery, None, connection, now, effects);
+            let packet_id = session.outbound.next_unused_packet_id();
+            session.outbound.begin_handshake(delivery, None, connection, now, effects);
             packet_id
         });
         if let Some(packet_id) = begun {

@@ -45,8 +45,11 @@ impl WorkQueues<'_> {
     /// Starts the timeouts of the QoS 2 jobs for which a reconnected worker still owes a PUBCOMP from an earlier connection. If the worker
     /// is offline, stops them instead, because it may still return and process the jobs.
     pub(crate) fn time_resumed_jobs(&mut self, worker: SessionSlot, is_connected: bool) {
-        let session =
-            self.receivers.sessions.get(worker).filter(|session| session.outbound.held().resumed > 0);
+        let session = self
+            .receivers
+            .sessions
+            .get(worker)
+            .filter(|session| session.outbound.inflight_totals().resumed > 0);
         let Some(session) = session else { return };
         let resumed =
             self.open_jobs(worker, ALL_IDS).filter(|(_, open)| session.outbound.is_resumed(open.packet_id));

@@ -42,7 +42,7 @@ impl WorkQueues<'_> {
                 return;
             };
             let jobs = self.receivers.sessions.change(worker, |session| {
-                session.unpumped |= !session.outbound.owed().is_empty();
+                session.unpumped |= !session.outbound.pending_resends().is_empty();
                 session.outbound.make_jobs_of(group)
             });
             for (packet_id, qos, job) in jobs.unwrap_or_default() {

@@ -82,19 +82,19 @@ impl Receivers {
         };
         let [here_at_qos1, here_at_qos2] = queue.indexes.open_counts(slot);
         let here = here_at_qos1 + here_at_qos2;
-        if session.outbound.active_inflight() > here {
+        if session.outbound.active_inflight_count() > here {
             let counts = self.collectors.queues_of(slot).map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =
                 counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);
             worker.other_jobs = worker.other_jobs.and(Some([
-                session.outbound.held().jobs_at_qos1.saturating_sub(here_at_qos1),
+                session.outbound.inflight_totals().jobs_at_qos1.saturating_sub(here_at_qos1),
                 at_qos2 - here_at_qos2,
             ]));
             if cluster.has(Capability::WindowPerQueue) && !mutant!(cluster.mutants, SecondQueueStarves) {
                 worker.elsewhere = at_qos1 + at_qos2 - here;
             }
             if cluster.has(Capability::StuckWorkersClosed) && !mutant!(cluster.mutants, StuckWorkerKept) {
-                worker.timed_out = session.outbound.held().jobs_at_qos1.saturating_sub(at_qos1);
+                worker.timed_out = session.outbound.inflight_totals().jobs_at_qos1.saturating_sub(at_qos1);
             }
             if worker.timed_out > 0
                 && cluster.has(Capability::WindowPerQueue)

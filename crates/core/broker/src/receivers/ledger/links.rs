@@ -44,7 +44,7 @@ impl Ledger<'_> {
 
     /// Messages in flight count too. A failing target keeps them there, and they may be more than the whole quota.
     pub(crate) fn size_with_sent(&self, slot: SessionSlot) -> Amount {
-        let held = self.receivers.sessions.get(slot).map(|side| side.outbound.held());
+        let held = self.receivers.sessions.get(slot).map(|side| side.outbound.inflight_totals());
         let held =
             held.map_or_else(Amount::default, |held| Amount { messages: held.messages, bytes: held.bytes });
         self.size(QueueName::Session(slot)).plus(held)

@@ -105,7 +105,7 @@ impl Inbound {
         before.is_none()
     }
 
-    fn free(&mut self, packet_id: PacketId) -> Option<KnownMessage> {
+    fn free_packet_id(&mut self, packet_id: PacketId) -> Option<KnownMessage> {
         let held = self.unreleased.remove(&packet_id)?;
         self.digest ^= element(packet_id, held);
         Some(held)
@@ -115,18 +115,18 @@ impl Inbound {
     /// their PUBRELs still succeed.
     pub(crate) fn forget_contents(&mut self) {
         let unknown = KnownMessage { content: Some(FORGOTTEN), ..KnownMessage::default() };
-        for packet_id in core::mem::take(self).iter() {
+        for packet_id in core::mem::take(self).held_packet_ids() {
             self.hold(packet_id, unknown);
         }
     }
 
     /// The content of the message that holds this identifier, unless it was forgotten.
-    pub(crate) fn held_content(&self, packet_id: PacketId) -> Option<NonZeroU64> {
+    pub(crate) fn held_content_hash(&self, packet_id: PacketId) -> Option<NonZeroU64> {
         self.unreleased.get(&packet_id)?.content.filter(|content| *content != FORGOTTEN)
     }
 
     /// The content of the last message with this identifier, if it is still known.
-    pub(crate) fn content_under(&self, packet_id: PacketId) -> Option<NonZeroU64> {
+    pub(crate) fn last_content_hash(&self, packet_id: PacketId) -> Option<NonZeroU64> {
         match self.unreleased.get(&packet_id) {
             Some(held) => held.content,
             None => self.deduplication()?.released.get(&packet_id)?.content,
@@ -134,7 +134,7 @@ impl Inbound {
     }
 
     /// The message that waits for PUBREL, if this PUBLISH is its duplicate.
-    pub(crate) fn original_of(&self, arriving: Arriving) -> Option<KnownMessage> {
+    pub(crate) fn find_original(&self, arriving: Arriving) -> Option<KnownMessage> {
         let Arriving { packet_id, content, dup, is_standard_first, .. } = arriving;
         let held = *self.unreleased.get(&packet_id)?;
         let is_given_up = self.deduplication().is_some_and(|client| {
@@ -146,7 +146,7 @@ impl Inbound {
     }
 
     /// Records a packet that is not a resend with DUP. If its identifier is held, the client breaks [MQTT-2.2.1-3] or [MQTT-3.3.1-1].
-    pub(crate) fn check_for_misuse(&mut self, packet_id: PacketId) {
+    pub(crate) fn note_reuse_of_held_id(&mut self, packet_id: PacketId) {
         if self.holds(packet_id)
             && let Some(deduplication) = &mut self.deduplication
         {
@@ -155,7 +155,7 @@ impl Inbound {
     }
 
     /// Decides whether a QoS 2 PUBLISH is a new message or a duplicate, and updates the deduplication state.
-    pub(crate) fn recognise(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
+    pub(crate) fn recognise_duplicate(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
         let Arriving {
             packet_id,
             content,
@@ -172,9 +172,9 @@ impl Inbound {
         if is_standard_first && let Some(deduplication) = &mut self.deduplication {
             deduplication.count.note_density();
         }
-        let original = self.original_of(arriving);
+        let original = self.find_original(arriving);
         if is_standard_first && !(dup && original.is_some()) {
-            self.check_for_misuse(packet_id);
+            self.note_reuse_of_held_id(packet_id);
         }
         if let Some(held) = original {
             let answered =
@@ -196,7 +196,11 @@ impl Inbound {
         }
         let now = self.deduplication.as_mut().map_or(0, |deduplication| deduplication.choose(packet_id, dup));
         let message = KnownMessage { content: Some(content), begun: now, answered: now };
-        if self.free(packet_id).is_some() { Recognised::Replacing(message) } else { Recognised::New(message) }
+        if self.free_packet_id(packet_id).is_some() {
+            Recognised::Replacing(message)
+        } else {
+            Recognised::New(message)
+        }
     }
 
     /// Frees an identifier at PUBREL. Returns false if it was not held. `connected` is the log index of the connection's CONNECT.
@@ -210,7 +214,7 @@ impl Inbound {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.release(packet_id, connected, faults);
         }
-        let held = self.free(packet_id);
+        let held = self.free_packet_id(packet_id);
         if let Some(deduplication) = &mut self.deduplication {
             deduplication.release(packet_id, held, mutant!(mutants, FreeWithoutOrder), faults);
         }
@@ -237,7 +241,7 @@ impl Inbound {
     }
 
     /// Restores the deduplication state from a row.
-    pub(crate) fn restore(
+    pub(crate) fn restore_deduplication(
         &mut self,
         repetitions: Option<Box<Repetitions>>,
         deduplication: Option<Deduplication>,
@@ -251,11 +255,11 @@ impl Inbound {
         u16::try_from(self.unreleased.len()).unwrap_or(u16::MAX)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = PacketId> {
-        self.messages().map(|(packet_id, _)| packet_id)
+    pub(crate) fn held_packet_ids(&self) -> impl Iterator<Item = PacketId> {
+        self.held_messages().map(|(packet_id, _)| packet_id)
     }
 
-    pub(crate) fn messages(&self) -> impl Iterator<Item = (PacketId, KnownMessage)> {
+    pub(crate) fn held_messages(&self) -> impl Iterator<Item = (PacketId, KnownMessage)> {
         self.unreleased.iter().map(|(packet_id, message)| (*packet_id, *message))
     }
 
@@ -265,7 +269,7 @@ impl Inbound {
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let mut digest = self.deduplication_digest();
-        for (packet_id, message) in self.messages() {
+        for (packet_id, message) in self.held_messages() {
             digest ^= element(packet_id, message);
         }
         digest
@@ -282,7 +286,7 @@ impl Inbound {
 
 /// Hashes the parts of a message that a client must not change in a resend. The expiry interval may change, and a topic alias is already
 /// resolved. `seed` is the hash seed of the replicated state, which clients do not know.
-pub(crate) fn content(seed: u64, message: &Message) -> NonZeroU64 {
+pub(crate) fn content_hash(seed: u64, message: &Message) -> NonZeroU64 {
     let Message { topic, qos: _, retain, message_expiry: _, properties, payload, published_by: _, id: _ } =
         message;
     let mut hasher = SipHasher13::new_with_keys(seed, u64::from(*retain));

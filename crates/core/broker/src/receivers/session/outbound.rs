@@ -131,7 +131,7 @@ impl Outbound {
         }
     }
 
-    pub(crate) fn restored(
+    pub(crate) fn from_rows(
         window: u16,
         next_packet_id: PacketId,
         next_sequence: u64,
@@ -142,7 +142,7 @@ impl Outbound {
         let mut outbound =
             Self { next_packet_id, next_sequence, queue, replays: replays.into(), ..Self::new(window) };
         for (packet_id, message) in inflight {
-            outbound.put(packet_id, message);
+            outbound.insert_inflight(packet_id, message);
         }
         outbound
     }
@@ -155,7 +155,7 @@ impl Outbound {
 
     /// Sends the message if the window has a free slot and no other message waits. Otherwise queues it. QoS 0 messages
     /// are always queued here.
-    pub(crate) fn deliver(
+    pub(crate) fn send_or_queue(
         &mut self,
         delivery: Delivery,
         to: Option<ConnectionId>,
@@ -163,8 +163,8 @@ impl Outbound {
         effects: &mut Effects,
     ) {
         match to {
-            Some(to) if delivery.qos > QoS::AtMostOnce && self.sends_at_once() => {
-                self.begin(delivery, None, to, now, effects)
+            Some(to) if delivery.qos > QoS::AtMostOnce && self.can_send_at_once() => {
+                self.begin_handshake(delivery, None, to, now, effects)
             }
             Some(_) | None => self.queue.push(self.next_position(), QueueItem::Message(delivery)),
         }
@@ -180,7 +180,7 @@ impl Outbound {
     }
 
     /// Whether the first replay (of retained or stream messages) can be sent now, because no queued item comes before it.
-    pub(crate) fn replay_is_due(&self) -> bool {
+    pub(crate) fn is_replay_due(&self) -> bool {
         self.replays.is_due(self.front_position())
     }
 
@@ -190,7 +190,7 @@ impl Outbound {
     }
 
     /// Removes an expired message from the queue.
-    pub(crate) fn expire(&mut self, position: u64) -> Option<QueueItem> {
+    pub(crate) fn remove_expired(&mut self, position: u64) -> Option<QueueItem> {
         self.queue.remove(position)
     }
 
@@ -200,7 +200,7 @@ impl Outbound {
     }
 
     /// The number of PUBRELs that a new connection gets at once.
-    pub(crate) fn pending_pubrels(&self) -> u32 {
+    pub(crate) fn pending_pubrel_count(&self) -> u32 {
         let mut count = 0;
         for message in self.sent.inflight.values() {
             count += u32::from(message.step == Inflight::AwaitingPubComp);
@@ -210,7 +210,7 @@ impl Outbound {
 
     /// Resends the unacknowledged messages on a new connection, as far as its window allows. The previous connection
     /// must be detached first.
-    pub(crate) fn resume(
+    pub(crate) fn resend_unacknowledged(
         &mut self,
         terms: WindowTerms,
         to: ConnectionId,
@@ -231,7 +231,7 @@ impl Outbound {
             (u64::from(terms.window) + u64::from(self.window_limits.for_resumed)).saturating_sub(released);
         let mut at_qos2 = self.window_limits.at_qos2.map_or(u16::MAX, NonZeroU16::get);
         for (_, packet_id) in order {
-            let taken = self.take(packet_id);
+            let taken = self.remove_inflight(packet_id);
             let Some(mut message) = self.faults.expect(taken, FaultKind::Identifier) else {
                 continue;
             };
@@ -244,27 +244,29 @@ impl Outbound {
                     if free_slots > 0 && at_qos2 > 0 {
                         free_slots -= 1;
                         at_qos2 -= u16::from(delivery.qos == QoS::ExactlyOnce);
-                        effects.send(to, || self.publish(packet_id, message.sequence, delivery, true, now));
+                        effects.send(to, || {
+                            self.publish_packet(packet_id, message.sequence, delivery, true, now)
+                        });
                     } else {
                         message.owed = true;
                     }
                 }
             }
-            self.put(packet_id, message);
+            self.insert_inflight(packet_id, message);
         }
     }
 
     /// Resets the per-connection state after a disconnect. `resume` decides again which resends have to wait for the
     /// next connection's window.
-    pub(crate) fn detach(&mut self) {
+    pub(crate) fn reset_after_disconnect(&mut self) {
         while let Some((_, packet_id)) = self.sent.owed.first_key_value() {
             let packet_id = *packet_id;
-            let Some(message) = self.take(packet_id) else {
+            let Some(message) = self.remove_inflight(packet_id) else {
                 self.faults.count(FaultKind::Identifier);
                 self.sent.owed.pop_first();
                 continue;
             };
-            self.put(packet_id, InflightMessage { owed: false, ..message });
+            self.insert_inflight(packet_id, InflightMessage { owed: false, ..message });
         }
         self.replays.set_writing(false);
         self.window_limits = WindowLimits::default();
@@ -278,14 +280,14 @@ impl Outbound {
     }
 
     /// Records that the connection has written the last batch of QoS 0 messages, so that the next batch can be sent.
-    pub(crate) fn replayed(&mut self) {
+    pub(crate) fn note_batch_written(&mut self) {
         self.replays.set_writing(false);
     }
 
     /// Whether the next message has to wait until the connection has written the previous batch of QoS 0 messages.
     pub(crate) fn awaits_writing(&self) -> bool {
         let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
-        self.replays.is_writing() && (is_qos0 || self.replay_is_due())
+        self.replays.is_writing() && (is_qos0 || self.is_replay_due())
     }
 
     /// Whether QoS 0 messages are queued. New QoS 0 messages must then be queued too, to keep their order.
@@ -319,7 +321,7 @@ impl Outbound {
         self.sent.inflight.get(&packet_id).map(|message| message.sequence)
     }
 
-    pub(crate) fn owed(&self) -> &BTreeMap<u64, PacketId> {
+    pub(crate) fn pending_resends(&self) -> &BTreeMap<u64, PacketId> {
         &self.sent.owed
     }
 
@@ -382,12 +384,12 @@ impl Outbound {
                 || (self.sent.held.bytes >= SEARCH_WINDOW_BYTES && self.sent.inflight.len() > 1))
     }
 
-    pub(crate) fn held(&self) -> HeldMessages {
+    pub(crate) fn inflight_totals(&self) -> HeldMessages {
         self.sent.held
     }
 
     /// The QoS at which a message is delivered. For a link it is at least 1, because a link acknowledges every message.
-    pub(crate) fn qos(&self, published: QoS, granted: QoS) -> QoS {
+    pub(crate) fn delivery_qos(&self, published: QoS, granted: QoS) -> QoS {
         published.min(granted).max(if self.is_link { QoS::AtLeastOnce } else { QoS::AtMostOnce })
     }
 
@@ -398,7 +400,7 @@ impl Outbound {
     }
 
     /// Sends a message for the first time: chooses an identifier, sends PUBLISH with DUP 0.
-    pub(crate) fn begin(
+    pub(crate) fn begin_handshake(
         &mut self,
         delivery: Delivery,
         from: Option<GroupSource>,
@@ -406,10 +408,10 @@ impl Outbound {
         now: Timestamp,
         effects: &mut Effects,
     ) {
-        let packet_id = self.free_packet_id();
-        self.next_packet_id = following(packet_id);
+        let packet_id = self.next_unused_packet_id();
+        self.next_packet_id = packet_id_after(packet_id);
         self.free_first(packet_id, delivery.qos);
-        effects.send(to, || self.publish(packet_id, self.next_sequence, &delivery, false, now));
+        effects.send(to, || self.publish_packet(packet_id, self.next_sequence, &delivery, false, now));
         let message = InflightMessage {
             sequence: self.next_sequence,
             owed: false,
@@ -421,21 +423,21 @@ impl Outbound {
             },
         };
         self.next_sequence += 1;
-        self.put(packet_id, message);
+        self.insert_inflight(packet_id, message);
     }
 
     /// The next packet identifier that is not in use. One is always free: the window cannot exceed the number of identifiers, and no new
     /// message is sent while resends are pending.
-    pub(crate) fn free_packet_id(&self) -> PacketId {
+    pub(crate) fn next_unused_packet_id(&self) -> PacketId {
         let mut chosen = self.next_packet_id;
         while self.sent.inflight.contains_key(&chosen) {
-            chosen = following(chosen);
+            chosen = packet_id_after(chosen);
         }
         chosen
     }
 
     /// The packet that sends a message in flight. Its identifier may have to be cleared at the client first (`outbound/freeing.rs`).
-    fn publish(
+    fn publish_packet(
         &self,
         packet_id: PacketId,
         sequence: u64,
@@ -472,7 +474,7 @@ impl Outbound {
         }
     }
 
-    fn put(&mut self, packet_id: PacketId, message: InflightMessage) {
+    fn insert_inflight(&mut self, packet_id: PacketId, message: InflightMessage) {
         self.sent.digest ^= message.element(packet_id);
         if message.owed {
             self.sent.owed.insert(message.sequence, packet_id);
@@ -482,7 +484,7 @@ impl Outbound {
         self.faults.require(other.is_none(), FaultKind::Identifier);
     }
 
-    fn take(&mut self, packet_id: PacketId) -> Option<InflightMessage> {
+    fn remove_inflight(&mut self, packet_id: PacketId) -> Option<InflightMessage> {
         let message = self.sent.inflight.remove(&packet_id)?;
         self.sent.held.remove(&message);
         self.sent.digest ^= message.element(packet_id);
@@ -494,7 +496,7 @@ impl Outbound {
 }
 
 /// The identifier after this one; 1 after 65,535.
-fn following(packet_id: PacketId) -> PacketId {
+fn packet_id_after(packet_id: PacketId) -> PacketId {
     let next = packet_id.get().checked_add(1).and_then(PacketId::new);
     next.unwrap_or(PacketId::MIN)
 }

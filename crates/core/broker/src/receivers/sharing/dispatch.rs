@@ -55,7 +55,7 @@ impl SharedGroups<'_> {
             let subscription = session.filters.get(&filter)?;
             let from = GroupSource { group: id, qos: delivery.qos, retain: delivery.retain };
             let delivery = delivery.for_consumer(subscription);
-            session.outbound.begin(delivery, Some(from), to, now, effects);
+            session.outbound.begin_handshake(delivery, Some(from), to, now, effects);
             Some(())
         });
         self.counts.faults.expect(begun.flatten(), FaultKind::Subscription);

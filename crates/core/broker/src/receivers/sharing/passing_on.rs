@@ -146,7 +146,7 @@ impl SharedGroups<'_> {
         let Some(subscription) = session.filters.get(&filter) else { return false };
         let delivery = Delivery { passed_on: true, ..delivery.clone().for_consumer(subscription) };
         let to = self.cluster.live(session);
-        if (to.is_none() || !session.outbound.sends_at_once())
+        if (to.is_none() || !session.outbound.can_send_at_once())
             && self.ledger().spills(QueueName::Session(slot))
         {
             let handle = self.queues().copy_for_backlogs(delivery.handle, delivery.size, effects);

@@ -33,6 +33,6 @@ impl Receivers {
         others
             .take(LOOKED_AT)
             .filter_map(|slot| self.sessions.get(slot))
-            .any(|other| other.session_expiry > 0 || !other.outbound.is_closed())
+            .any(|other| other.session_expiry > 0 || !other.outbound.is_winding_down())
     }
 }

@@ -70,13 +70,13 @@ impl WorkQueue {
         // A session normally limits its open QoS 2 handshakes according to the client's speed. A window that an operator has set for the
         // work queue (`one_in_doubt` is false) replaces that limit.
         let load = match (worker.other_jobs, self.indexes.open_counts(worker.slot)) {
-            _ if session.outbound.is_closed() => None,
+            _ if session.outbound.is_winding_down() => None,
             (Some(other), here) => {
                 let (jobs, at_qos2) = (here.iter().chain(&other).sum(), here[1] + other[1]);
-                session.outbound.takes_job(jobs, at_qos2, self.rules.one_in_doubt).then_some(jobs)
+                session.outbound.can_take_job(jobs, at_qos2, self.rules.one_in_doubt).then_some(jobs)
             }
-            (None, _) if self.rules.one_in_doubt => session.outbound.load(),
-            (None, _) => session.outbound.load_for_job(),
+            (None, _) if self.rules.one_in_doubt => session.outbound.load_if_ready(),
+            (None, _) => session.outbound.load_if_ready_for_job(),
         };
         load.filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !is_at_qos2_limit())
     }

@@ -89,7 +89,7 @@ impl Outbound {
 
     /// Removes a message from the window and frees its identifier, whichever acknowledgement it waits for.
     pub(crate) fn discard(&mut self, packet_id: PacketId) -> AckOutcome {
-        match self.take(packet_id) {
+        match self.remove_inflight(packet_id) {
             Some(message) => AckOutcome::Done(message.step.handle()),
             None => AckOutcome::Unknown,
         }
@@ -98,7 +98,7 @@ impl Outbound {
     /// Removes a message from the window that the node did not send, because the ACL or the client's token now denies it. A message from a
     /// shared subscription has to return to its group.
     pub(crate) fn withheld(&mut self, packet_id: PacketId) -> Option<Released> {
-        let InflightMessage { from, step, .. } = self.take(packet_id)?;
+        let InflightMessage { from, step, .. } = self.remove_inflight(packet_id)?;
         Some(match (step, from) {
             (Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery), Some(from)) => {
                 Released::Back(from.group, delivery.for_group(from))
@@ -123,13 +123,13 @@ impl Outbound {
         let returnable = self.sent.inflight.iter().filter(|(_, message)| message.is_returnable());
         let due: Vec<_> = (1..=max).zip(returnable.map(|(packet_id, _)| *packet_id)).collect();
         for (_, packet_id) in &due {
-            match self.take(*packet_id) {
+            match self.remove_inflight(*packet_id) {
                 Some(InflightMessage {
                     from: Some(from), step: Inflight::AwaitingPubAck(delivery), ..
                 }) if groups.has_consumers(from.group) => {
                     groups.put_back(from.group, delivery.for_group(from));
                 }
-                Some(message) => self.put(*packet_id, InflightMessage { from: None, ..message }),
+                Some(message) => self.insert_inflight(*packet_id, InflightMessage { from: None, ..message }),
                 None => self.faults.count(FaultKind::Identifier),
             }
         }
@@ -147,7 +147,7 @@ impl Outbound {
             .filter(|(_, message)| message.from.is_some_and(|from| from.group == group));
         let mut jobs = Vec::new();
         for packet_id in Vec::from_iter(of_group.map(|(packet_id, _)| *packet_id)) {
-            let Some(mut message) = self.take(packet_id) else { continue };
+            let Some(mut message) = self.remove_inflight(packet_id) else { continue };
             let stays = !(message.owed && message.is_returnable());
             if let (Some(from), Inflight::AwaitingPubAck(sent) | Inflight::AwaitingPubRec(sent)) =
                 (message.from.take(), &mut message.step)
@@ -156,7 +156,7 @@ impl Outbound {
                 sent.mark = Mark::Attempt(1);
             }
             if stays {
-                self.put(packet_id, message);
+                self.insert_inflight(packet_id, message);
             }
         }
         jobs
@@ -166,7 +166,7 @@ impl Outbound {
     pub(crate) fn drop_jobs_at_qos1(&mut self) -> Vec<MessageHandle> {
         let jobs = self.sent.inflight.iter().filter(|(_, message)| message.is_job_at_qos1());
         let jobs = Vec::from_iter(jobs.map(|(packet_id, _)| *packet_id));
-        jobs.into_iter().filter_map(|packet_id| self.take(packet_id)?.step.handle()).collect()
+        jobs.into_iter().filter_map(|packet_id| self.remove_inflight(packet_id)?.step.handle()).collect()
     }
 
     /// Whether the message with this identifier is a job from a work queue.
@@ -183,7 +183,7 @@ impl Outbound {
             return Some(Released::Message(item.handle()));
         }
         let packet_id = *self.sent.inflight.first_key_value()?.0;
-        let InflightMessage { from, step, .. } = self.take(packet_id)?;
+        let InflightMessage { from, step, .. } = self.remove_inflight(packet_id)?;
         Some(match (step, from) {
             (Inflight::AwaitingPubAck(delivery), Some(from)) => {
                 Released::Back(from.group, delivery.for_group(from))

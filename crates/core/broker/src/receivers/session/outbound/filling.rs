@@ -27,7 +27,7 @@ enum Progress {
 
 impl Outbound {
     /// Sends messages until the window is full. Returns true if the log entry's work budget ran out first.
-    pub(crate) fn pump(
+    pub(crate) fn fill_window(
         &mut self,
         to: ConnectionId,
         subscriber: &Subscriber<'_>,
@@ -59,7 +59,7 @@ impl Outbound {
         if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
             return self.resend(*packet_id, to, context);
         }
-        if self.replay_is_due() {
+        if self.is_replay_due() {
             return match self.continue_replay(to, subscriber, context, batch) {
                 ReplayPause::Over => Progress::GoOn,
                 ReplayPause::Waits => Progress::Done,
@@ -70,7 +70,7 @@ impl Outbound {
         if self.has_free_slot() {
             match pulls.next(self.queue.front().map(QueueItem::handle), context) {
                 PullOutcome::Message(delivery, from) => {
-                    self.begin(delivery, Some(from), to, context.now, context.effects);
+                    self.begin_handshake(delivery, Some(from), to, context.now, context.effects);
                     return Progress::GoOn;
                 }
                 PullOutcome::OutOfWork => return Progress::OutOfWork,
@@ -87,19 +87,19 @@ impl Outbound {
         if !self.has_free_slot() {
             return Progress::Done;
         }
-        let taken = self.take(packet_id);
+        let taken = self.remove_inflight(packet_id);
         let Some(message) = self.faults.expect(taken, FaultKind::Identifier) else { return Progress::Done };
         match &message.step {
             Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
-                context
-                    .effects
-                    .send(to, || self.publish(packet_id, message.sequence, delivery, true, context.now));
+                context.effects.send(to, || {
+                    self.publish_packet(packet_id, message.sequence, delivery, true, context.now)
+                });
             }
             Inflight::AwaitingPubComp => {
                 context.effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
             }
         }
-        self.put(packet_id, InflightMessage { owed: false, ..message });
+        self.insert_inflight(packet_id, InflightMessage { owed: false, ..message });
         Progress::GoOn
     }
 
@@ -142,7 +142,7 @@ impl Outbound {
             batch.send(to, delivery, context);
             context.messages.release(handle, context.effects);
         } else {
-            self.begin(delivery, None, to, context.now, context.effects);
+            self.begin_handshake(delivery, None, to, context.now, context.effects);
         }
         Progress::GoOn
     }

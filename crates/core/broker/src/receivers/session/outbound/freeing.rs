@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, QoS};
 
 use crate::receivers::session::inflight::Inflight;
-use crate::receivers::session::outbound::{Outbound, following};
+use crate::receivers::session::outbound::{Outbound, packet_id_after};
 use crate::values::connection_id::ConnectionId;
 use crate::values::digest::DigestHasher;
 use crate::values::effect::effects::Effects;
@@ -148,15 +148,15 @@ impl Outbound {
             PacketId::new(self.next_packet_id.get().wrapping_add(distance)).unwrap_or(PacketId::MIN);
         let mut moved = Vec::new();
         for old in waiting.into_iter().filter(|old| Some(*old) != probe) {
-            let Some(message) = self.take(old) else { continue };
+            let Some(message) = self.remove_inflight(old) else { continue };
             let mut new = old;
             // Only QoS 2 messages need a new identifier, because clients never drop a QoS 1 message as a duplicate.
             if matches!(message.step, Inflight::AwaitingPubRec(_)) {
-                new = self.free_packet_id();
-                self.next_packet_id = following(new);
+                new = self.next_unused_packet_id();
+                self.next_packet_id = packet_id_after(new);
                 moved.push((old, new));
             }
-            self.put(new, message);
+            self.insert_inflight(new, message);
             if let Some((to, packet)) = to.zip(self.first_publish(new, now)) {
                 effects.push(send(to, packet));
             }
@@ -177,7 +177,7 @@ impl Outbound {
 
     fn first_publish(&self, packet_id: PacketId, now: Timestamp) -> Option<ServerPacket> {
         let message = self.sent.inflight.get(&packet_id).filter(|message| !message.owed)?;
-        Some(self.publish(packet_id, message.sequence, message.step.delivery()?, false, now))
+        Some(self.publish_packet(packet_id, message.sequence, message.step.delivery()?, false, now))
     }
 
     /// Hashes the progress of clearing the client's packet identifiers after a restore. Adds nothing if that never started, so that older

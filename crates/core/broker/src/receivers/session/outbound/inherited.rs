@@ -13,7 +13,7 @@ impl Outbound {
 
     /// Adds an imported handshake to the window, after the messages that are already in flight.
     pub(crate) fn inherit(&mut self, packet_id: PacketId, step: Inflight) {
-        self.put(
+        self.insert_inflight(
             packet_id,
             InflightMessage {
                 sequence: self.next_sequence,

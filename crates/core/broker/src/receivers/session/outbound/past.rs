@@ -39,7 +39,7 @@ impl Outbound {
     /// anything else comes first.
     pub(crate) fn due_reading(&self) -> Option<(&TopicFilter, &Reading)> {
         let (filter, replay) = self.replays.iter().next()?;
-        Some((filter, replay.reading.as_deref().filter(|_| self.replay_is_due())?))
+        Some((filter, replay.reading.as_deref().filter(|_| self.is_replay_due())?))
     }
 
     /// The number of stream messages that have been read from disk and wait for the send window. Only the subscription that is next to be
@@ -71,7 +71,7 @@ impl Outbound {
         batch: &mut Qos0Batch,
     ) -> ReplayPause {
         let StreamReader { filter, subscription, namespace } = reader;
-        let qos = self.qos(QoS::ExactlyOnce, subscription.options.qos);
+        let qos = self.delivery_qos(QoS::ExactlyOnce, subscription.options.qos);
         while let Some(next) = reading.ahead.front() {
             let size = if let HistoryItem::Message(delivery) = next { delivery.size } else { 0 };
             if !(if qos == QoS::AtMostOnce { batch.fits(size) } else { self.has_free_slot() }) {
@@ -103,7 +103,7 @@ impl Outbound {
                 batch.send(to, delivery, context);
                 context.messages.release(handle, context.effects);
             } else {
-                self.begin(delivery, None, to, context.now, context.effects);
+                self.begin_handshake(delivery, None, to, context.now, context.effects);
             }
         }
         if reading.is_over() { ReplayPause::Over } else { ReplayPause::Waits }

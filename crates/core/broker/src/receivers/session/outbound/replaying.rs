@@ -57,7 +57,7 @@ impl Outbound {
 
     /// Whether retained messages are next to be sent.
     pub(crate) fn replays_retained(&self) -> bool {
-        self.replay_is_due() && self.replays.iter().next().is_some_and(|(_, first)| first.reading.is_none())
+        self.is_replay_due() && self.replays.iter().next().is_some_and(|(_, first)| first.reading.is_none())
     }
 
     /// Schedules a replay of the retained messages that match a filter, after the queued items. It replaces the filter's earlier replay.
@@ -69,7 +69,7 @@ impl Outbound {
     /// Like [`replay`](Self::replay), but ahead of a queue that has only QoS 1 and 2: live QoS 0 does not wait for those either. A link
     /// gets nothing at QoS 0.
     pub(crate) fn replay_at_qos0(&mut self, filter: TopicFilter, below: u64) {
-        let passes_queue = !self.is_link && !self.nothing_waits() && !self.holds_qos0();
+        let passes_queue = !self.is_link && !self.has_nothing_waiting() && !self.holds_qos0();
         self.replay_at(if passes_queue { 0 } else { self.next_position() }, filter, below);
     }
 
@@ -130,7 +130,7 @@ impl Outbound {
         batch: &mut Qos0Batch,
     ) -> bool {
         let identifiers = subscription.identifier.iter().map(|id| id.get());
-        let qos = self.qos(retained.qos, subscription.options.qos);
+        let qos = self.delivery_qos(retained.qos, subscription.options.qos);
         let delivery = Delivery {
             link_time: self.link_time(context.now),
             ..retained.delivery(qos, identifiers.collect())
@@ -147,7 +147,7 @@ impl Outbound {
                     return false;
                 }
                 context.messages.add_references(delivery.handle, delivery.size, 1);
-                self.begin(delivery, None, to, context.now, context.effects);
+                self.begin_handshake(delivery, None, to, context.now, context.effects);
             }
         }
         context.work.replayed += 1;

@@ -76,7 +76,7 @@ impl WindowTerms {
             receive_maximum,
             notes_resumed,
             follows_reader,
-            byte_units: tenant.and_then(byte_units),
+            byte_units: tenant.and_then(byte_limit_in_units),
         }
     }
 
@@ -94,7 +94,7 @@ impl WindowTerms {
 
 /// The limit on one session's unacknowledged bytes: an equal share of its tenant's storage quota, in units of `SMALLEST_WINDOW_BYTES`. `None` if the
 /// tenant has no such quota.
-fn byte_units(tenant: &Tenant) -> Option<NonZeroU16> {
+fn byte_limit_in_units(tenant: &Tenant) -> Option<NonZeroU16> {
     let share = tenant.quota(Quota::StoredBytes)? / tenant.quota(Quota::Sessions).unwrap_or(1).max(1);
     NonZeroU16::new(u16::try_from(share / SMALLEST_WINDOW_BYTES).unwrap_or(u16::MAX).max(1))
 }
@@ -153,8 +153,9 @@ impl Outbound {
             free = free.min(u64::from(max.get()).saturating_sub(self.sent.held.at_qos2));
         }
         if let Some(max) = self.window_limits.answer_window {
-            let open =
-                self.active_inflight().saturating_sub(length(self.sent.owed.len()) + self.sent.held.jobs);
+            let open = self
+                .active_inflight_count()
+                .saturating_sub(length(self.sent.owed.len()) + self.sent.held.jobs);
             free = free.min(u64::from(max.get()).saturating_sub(open));
         }
         free
@@ -175,31 +176,31 @@ impl Outbound {
         self.free_slots() > 0 && !self.is_full_of_bytes() && self.free_bytes() != Some(0)
     }
 
-    pub(crate) fn nothing_waits(&self) -> bool {
+    pub(crate) fn has_nothing_waiting(&self) -> bool {
         self.queue.is_empty() && self.replays.is_empty() && self.sent.owed.is_empty()
     }
 
     /// Whether a new message would be sent at once, if a client is connected.
-    pub(crate) fn sends_at_once(&self) -> bool {
-        self.nothing_waits() && self.has_free_slot()
+    pub(crate) fn can_send_at_once(&self) -> bool {
+        self.has_nothing_waiting() && self.has_free_slot()
     }
 
     /// How many of `count` new messages of this size would have to wait.
-    pub(crate) fn would_wait(&self, count: u64, size: u32) -> u64 {
+    pub(crate) fn count_that_would_wait(&self, count: u64, size: u32) -> u64 {
         let by_bytes = self.free_bytes().map_or(u64::MAX, |free| free.div_ceil(size.max(1).into()));
-        if self.sends_at_once() { count.saturating_sub(self.free_slots().min(by_bytes)) } else { count }
+        if self.can_send_at_once() { count.saturating_sub(self.free_slots().min(by_bytes)) } else { count }
     }
 
     /// The number of messages that the client is working on. `None` if it cannot be sent another message now.
-    pub(crate) fn load(&self) -> Option<u64> {
-        if self.sends_at_once() { Some(self.active_inflight()) } else { None }
+    pub(crate) fn load_if_ready(&self) -> Option<u64> {
+        if self.can_send_at_once() { Some(self.active_inflight_count()) } else { None }
     }
 
     /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `load_if_ready`, the adaptive QoS 2
     /// limit and the byte limits do not apply.
-    pub(crate) fn load_for_job(&self) -> Option<u64> {
-        if self.nothing_waits() && self.free_slots_for_jobs() > 0 {
-            Some(self.active_inflight())
+    pub(crate) fn load_if_ready_for_job(&self) -> Option<u64> {
+        if self.has_nothing_waiting() && self.free_slots_for_jobs() > 0 {
+            Some(self.active_inflight_count())
         } else {
             None
         }
@@ -207,9 +208,9 @@ impl Outbound {
 
     /// Whether a worker can be sent another job. It has `jobs` open jobs, of which `at_qos2` use QoS 2. While other messages wait for the
     /// worker, jobs may use only half of each limit.
-    pub(crate) fn takes_job(&self, jobs: u64, at_qos2: u64, follows_reader: bool) -> bool {
+    pub(crate) fn can_take_job(&self, jobs: u64, at_qos2: u64, follows_reader: bool) -> bool {
         let max_at_qos2 = self.window_limits.at_qos2.map_or(u64::MAX, |max| max.get().into());
-        let is_below = if self.nothing_waits() {
+        let is_below = if self.has_nothing_waiting() {
             !follows_reader || at_qos2 < max_at_qos2
         } else {
             self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < max_at_qos2 / 2
@@ -218,12 +219,12 @@ impl Outbound {
     }
 
     /// The number of messages in flight, without the handshakes whose PUBREC arrived on an earlier connection.
-    pub(crate) fn active_inflight(&self) -> u64 {
+    pub(crate) fn active_inflight_count(&self) -> u64 {
         length(self.sent.inflight.len()) - self.sent.held.resumed
     }
 
     /// Whether the connection's node stops. The client then gets no further job.
-    pub(crate) fn is_closed(&self) -> bool {
+    pub(crate) fn is_winding_down(&self) -> bool {
         self.window_limits.closed_to.is_some()
     }
 
@@ -232,7 +233,7 @@ impl Outbound {
     pub(crate) fn is_wound_down(&self) -> bool {
         match self.window_limits.closed_to {
             None => false,
-            Some(ClosedTo::All) => self.active_inflight() <= length(self.sent.owed.len()),
+            Some(ClosedTo::All) => self.active_inflight_count() <= length(self.sent.owed.len()),
             Some(ClosedTo::Jobs) => self.sent.held.jobs == 0,
         }
     }
@@ -245,14 +246,14 @@ impl Outbound {
 
     /// Sets the limit on open QoS 2 handshakes, which the client's node has derived from the client's speed. Returns true if the limit has
     /// risen.
-    pub(crate) fn follow_reader(&mut self, max: NonZeroU16) -> bool {
+    pub(crate) fn set_qos2_limit(&mut self, max: NonZeroU16) -> bool {
         let Some(before) = self.window_limits.at_qos2 else { return false };
         self.window_limits.at_qos2 = Some(max);
         before < max
     }
 
     /// Sets the answer window that the client's node has reported, unless the window of this connection is fixed.
-    pub(crate) fn follow_answers(&mut self, reported: u16) {
+    pub(crate) fn set_answer_window(&mut self, reported: u16) {
         let is_limit = self.window_limits.at_qos2.is_some() && reported < u16::MAX;
         self.window_limits.answer_window = if is_limit { NonZeroU16::new(reported) } else { None };
     }
