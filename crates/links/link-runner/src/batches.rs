@@ -214,7 +214,7 @@ impl Carrier<'_> {
                     }
                     let steps = records.iter().map(|record| self.step_aside(record)).collect();
                     relay::relay_all(self.session, progress, steps).await?;
-                    self.batches.moved();
+                    self.batches.note_move_committed();
                 }
                 BatchStep::Commit { until, refused } => {
                     if self.commit(target, until, &refused).await? > 0 && is_wide && self.batches.is_calm() {
@@ -255,7 +255,7 @@ impl Carrier<'_> {
 
     fn step_aside(&self, record: &Record) -> RelayStep {
         let mut step = side_queue::move_aside(record, self.session.date(), self.batches.rest_after_move());
-        if self.batches.is_only_slow(record) {
+        if self.batches.is_moved_for_slowness(record) {
             step.sink = RelaySink::SlowSideQueue(record.delivery.time);
         }
         step
@@ -365,12 +365,12 @@ impl Carrier<'_> {
         }
         self.repair(target).await?;
         let began = Instant::now();
-        let has_side_queue = self.batches.has_room_aside() || self.runner.progress.is_side_queue();
+        let has_side_queue = self.batches.has_free_side_queue() || self.runner.progress.is_side_queue();
         target.set_tenants_can_wait(has_side_queue && self.has_lossless_moves());
         let count = records.len().min(target.most_at_once());
         let Some(outcome) = self.write(target, records, count).await? else {
             self.batches.set_time(self.runner.progress.age());
-            self.batches.leave_request(count, began.elapsed());
+            self.batches.abandon_slow_request(count, began.elapsed());
             self.is_broken = true;
             target.leave(&records[..count]).await;
             return Ok(());
@@ -412,7 +412,7 @@ impl Carrier<'_> {
                 return Ok(Some(outcome));
             }
             self.batches.set_time(progress.age());
-            let has_news = match self.batches.watch_request(count, began.elapsed()) {
+            let has_news = match self.batches.advice_for_open_request(count, began.elapsed()) {
                 Watch::Leave if T::CAN_LEAVE => return Ok(None),
                 Watch::Look(after) => self.look_for_others(after).await?,
                 Watch::Leave | Watch::Wait => false,
@@ -436,7 +436,7 @@ impl Carrier<'_> {
         let records = self.session.look_ahead(after, GLANCE).await;
         // The window may have moved on meanwhile. Only messages that are still behind it are hidden.
         if !records.is_empty() || self.session.view()?.last_position == view.last_position {
-            self.batches.see_behind(&records, last);
+            self.batches.note_records_behind_window(&records, last);
         }
         Ok(!records.is_empty())
     }

@@ -150,7 +150,7 @@ impl Batches {
         largest_batch: usize,
     ) -> Self {
         match std::mem::take(&mut history.has_seen_success) {
-            true => history.search.end_round_beside_success(),
+            true => history.search.end_round_after_other_tenant_succeeded(),
             false => history.search.end_round(),
         }
         if stored.is_some() {
@@ -207,7 +207,7 @@ impl Batches {
             State::Staged
         } else if position <= self.marks.skipped && !record.is_only_context() {
             State::AtFault(Refusal::skipped())
-        } else if self.tenants.waits(&record) {
+        } else if self.tenants.must_follow_side_queue(&record) {
             State::Moving
         } else {
             State::Fresh
@@ -223,18 +223,19 @@ impl Batches {
     /// The position after which a `Doubt` step wants records.
     #[must_use]
     pub fn wanted_after(&self) -> u64 {
-        self.history.search.cursor().max(self.newest)
+        self.history.search.round_position().max(self.newest)
     }
 
     /// Answers a `Doubt` step with records that are still in the link's queue, under the positions that they will get.
     pub fn look_ahead(&mut self, mut records: Vec<Record>) {
         let last = records.last().map(Record::position);
-        if let Some(record) = records.iter().rfind(|record| self.tenants.waits(record)) {
+        if let Some(record) = records.iter().rfind(|record| self.tenants.must_follow_side_queue(record)) {
             self.history.last_to_move = self.history.last_to_move.max(record.position());
         }
-        records.retain(|record| !self.was_taken_ahead(record) && !self.tenants.waits(record));
+        records
+            .retain(|record| !self.was_taken_ahead(record) && !self.tenants.must_follow_side_queue(record));
         if let Some(last) = last.filter(|_| records.is_empty()) {
-            self.history.search.pass(last);
+            self.history.search.move_past(last);
         }
         self.ahead = records.into_iter().map(|record| Pending { record, state: State::Fresh }).collect();
     }
@@ -257,14 +258,14 @@ impl Batches {
     /// of `Commit` with [`committed`](Self::committed), before any other call.
     pub fn next_step(&mut self) -> BatchStep {
         let step = self.next_in_order();
-        self.spare_other_tenants(&step).unwrap_or(step)
+        self.shorten_wait_for_other_tenants(&step).unwrap_or(step)
     }
 
     fn next_in_order(&mut self) -> BatchStep {
         if let Some(step) = self.due.take().or_else(|| self.postponement.take()) {
             return step;
         }
-        if let Some(step) = self.next_move() {
+        if let Some(step) = self.next_move_step() {
             return step;
         }
         let settled =
@@ -292,11 +293,11 @@ impl Batches {
         if settled().next().is_some() {
             return BatchStep::Commit { until: self.done_until(), refused };
         }
-        self.spare_others_the_slow();
-        if let Some(step) = self.next_move() {
+        self.move_slowest_tenant();
+        if let Some(step) = self.next_move_step() {
             return step;
         }
-        match self.history.search.explain() {
+        match self.history.search.stall_reason() {
             Some(why) if self.history.search.is_round_over() => BatchStep::Fail(why),
             doubt => match self.choose() {
                 batch if !batch.is_empty() => BatchStep::Stage(batch),
@@ -331,13 +332,13 @@ impl Batches {
         if self.newest < self.history.until {
             return Vec::new();
         }
-        let (done, cursor, limit) = (self.done_until(), self.history.search.cursor(), self.limit());
+        let (done, cursor, limit) = (self.done_until(), self.history.search.round_position(), self.limit());
         let end = Some(self.history.until).filter(|end| *end > done).unwrap_or(u64::MAX);
         for (is_ahead, list) in [(false, &self.pending), (true, &self.ahead)] {
             let first = list.partition_point(|pending| pending.record.position() <= cursor);
             let fresh = (first..list.len()).filter(|place| list[*place].state == State::Fresh);
             self.sent.extend(fresh.take(limit).take_while(|place| list[*place].record.position() <= end));
-            let count = self.of_one_tenant(self.sent.iter().map(|place| &list[*place].record));
+            let count = self.allowed_batch_length(self.sent.iter().map(|place| &list[*place].record));
             self.sent.truncate(count);
             let batch = Vec::from_iter(self.sent.iter().map(|place| list[*place].record.clone()));
             if let Some(last) = batch.last() {
@@ -396,7 +397,7 @@ impl Batches {
         let done = self.done_until();
         self.history.after = done;
         self.history.pace.busy_until(self.history.patience.now);
-        self.history.search.forget(|first| first <= done);
+        self.history.search.restart_round_if_gone(|first| first <= done);
         // Expiry behind a batch that is being repeated does not end its repetitions.
         if self.history.until <= done || self.is_ordered {
             self.history.advance();
@@ -424,8 +425,8 @@ impl Batches {
     pub fn no_later_message(&mut self) {
         // If nobody waits behind the rejected records, they stay, and another tenant's success can still show that they are at fault.
         self.history.trouble.is_harmless = self.history.last_to_move <= self.newest;
-        if self.history.search.guess().is_none() {
-            self.due = self.history.search.explain().map(BatchStep::Fail);
+        if self.history.search.blame_only_suspect().is_none() {
+            self.due = self.history.search.stall_reason().map(BatchStep::Fail);
         }
     }
 

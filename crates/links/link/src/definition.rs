@@ -191,11 +191,13 @@ impl LinkDefinition {
     pub fn new_option(&self) -> Option<(String, u16)> {
         let is_local = self.to.starts_with("local:");
         let since = |name: &str| match name {
-            "derive_keys" | "skip_columns" | "pass_deletions" => Some(Capability::KeysAcrossLinks.since()),
-            "order" => Some(Capability::TenantIsolation.since()),
-            "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.since()),
-            "decode" | "linger" => Some(Capability::LinkNotes.since()),
-            _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),
+            "derive_keys" | "skip_columns" | "pass_deletions" => {
+                Some(Capability::KeysAcrossLinks.first_version())
+            }
+            "order" => Some(Capability::TenantIsolation.first_version()),
+            "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.first_version()),
+            "decode" | "linger" => Some(Capability::LinkNotes.first_version()),
+            _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.first_version()),
         };
         self.fields()
             .keys()

@@ -70,19 +70,19 @@ struct Round {
 }
 
 impl Search {
-    /// Records the rejection of a single message. Returns a refusal if that was its last try. Otherwise [`step`](Self::step) must follow.
-    pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
+    /// Records the rejection of a single message. Returns a refusal if that was its last try. Otherwise [`count_failed_step`](Self::count_failed_step) must follow.
+    pub(crate) fn note_rejection(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
         if self.has_last_try(position) || mutant!(self.mutants, BlamedAtFirstFailure) {
             return Some(rejection.into_refusal());
         }
         self.round.first.get_or_insert((position, rejection));
         self.round.messages += 1;
-        self.pass(position);
+        self.move_past(position);
         None
     }
 
     /// Moves a running round past this position.
-    pub(crate) fn pass(&mut self, position: u64) {
+    pub(crate) fn move_past(&mut self, position: u64) {
         if self.round.first.is_some() {
             self.round.cursor = self.round.cursor.max(position);
             self.mark.tried = self.mark.tried.max(position);
@@ -90,8 +90,8 @@ impl Search {
     }
 
     /// Counts a try that has left a suspect, and moves on to the next part of the round.
-    pub(crate) fn step(&mut self) {
-        let share = self.share_of_suspects();
+    pub(crate) fn count_failed_step(&mut self) {
+        let share = self.suspects_per_round();
         let SearchMark { tried, again, .. } = &mut self.mark;
         let Round { cursor, steps, .. } = &mut self.round;
         if *steps == 0 && again.is_empty() {
@@ -106,7 +106,7 @@ impl Search {
 
     /// Records a success. Earlier suspects get their last tries. Later ones are no suspects any more, since the target has changed.
     /// Only a few keep the last tries that they have earned.
-    pub(crate) fn succeeded(&mut self, position: u64) {
+    pub(crate) fn note_success(&mut self, position: u64) {
         let position = if self.proven <= position + FEW { position.max(self.proven) } else { position };
         *self = Self {
             mark: SearchMark {
@@ -122,7 +122,7 @@ impl Search {
 
     /// Makes the suspect at `position` wait for a second success, unless it has seen two. `open` has the positions of the open messages.
     /// `has_later` says whether a message after a position can give that success.
-    pub(crate) fn ask_second_success(
+    pub(crate) fn require_second_success(
         &mut self,
         position: u64,
         hint: Hint,
@@ -142,14 +142,14 @@ impl Search {
     }
 
     /// Begins the round anew if its first suspect is among the messages that `is_gone` names.
-    pub(crate) fn forget(&mut self, is_gone: impl FnOnce(u64) -> bool) {
+    pub(crate) fn restart_round_if_gone(&mut self, is_gone: impl FnOnce(u64) -> bool) {
         if self.round.first.as_ref().is_some_and(|(first, _)| is_gone(*first)) {
             self.round = Round::default();
         }
     }
 
     /// The next message to try is the first open one after this position.
-    pub(crate) fn cursor(&self) -> u64 {
+    pub(crate) fn round_position(&self) -> u64 {
         self.round.cursor
     }
 
@@ -158,7 +158,7 @@ impl Search {
         position <= self.mark.tried
     }
 
-    pub(crate) fn tried(&self) -> u64 {
+    pub(crate) fn last_suspect_position(&self) -> u64 {
         self.mark.tried
     }
 
@@ -179,15 +179,15 @@ impl Search {
         }
     }
 
-    fn share_of_suspects(&self) -> usize {
+    fn suspects_per_round(&self) -> usize {
         (self.round_length() / 4).clamp(1, MOST_AGAIN)
     }
 
     /// Called when no later message is at hand. If [its hint](Hint::Message) allows that, the only suspect gets its last tries anyway, and
     /// is returned.
-    pub(crate) fn guess(&mut self) -> Option<(u64, Rejection)> {
+    pub(crate) fn blame_only_suspect(&mut self) -> Option<(u64, Rejection)> {
         self.has_run_out |= !self.is_round_over();
-        if self.round.steps <= self.share_of_suspects() {
+        if self.round.steps <= self.suspects_per_round() {
             self.mark.again = 0..0;
         }
         let (position, rejection) = self.round.first.clone()?;
@@ -203,7 +203,7 @@ impl Search {
 
     /// Ends the round like [`end_round`](Self::end_round), in a side queue whose link has meanwhile carried another tenant's message. That
     /// counts as a later success, unless the error points at an outage, or at this tenant's own URL.
-    pub(crate) fn end_round_beside_success(&mut self) {
+    pub(crate) fn end_round_after_other_tenant_succeeded(&mut self) {
         let counts = self.round.first.as_ref().is_some_and(|(_, rejection)| match rejection.hint {
             Hint::Open | Hint::Message => !rejection.says_later,
             Hint::Target => rejection.place.is_none(),
@@ -211,7 +211,7 @@ impl Search {
         });
         self.end_round();
         if counts {
-            self.succeeded(self.mark.tried + 1);
+            self.note_success(self.mark.tried + 1);
         }
     }
 
@@ -225,7 +225,7 @@ impl Search {
     }
 
     /// Describes why the link is stalled. `None` if no message has failed in this round.
-    pub(crate) fn explain(&self) -> Option<Stall> {
+    pub(crate) fn stall_reason(&self) -> Option<Stall> {
         let (position, Rejection { answer, .. }) = self.round.first.clone()?;
         Some(match self.round.messages {
             1 => Stall::OneSuspect { answer, position },

@@ -82,7 +82,7 @@ impl SessionInspector for AdminService {
                 }
                 // Delayed messages need a recent cluster version, which a new cluster activates only a moment after it begins to serve.
                 Passage::Delay => match node.ask(GetNode {}).await {
-                    Ok(status) if status.cluster_version < Capability::Collectors.since().into() => {
+                    Ok(status) if status.cluster_version < Capability::Collectors.first_version().into() => {
                         return Err("it has no delayed messages yet".to_owned());
                     }
                     asked => asked.map(drop),

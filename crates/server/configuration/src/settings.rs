@@ -120,10 +120,10 @@ pub fn check_known(settings: &Settings, cluster_version: u16) -> Result<(), Stri
     ) {
         (Some((setting, _)), _) => (setting.key, setting.since),
         (None, WhenQueueFull::Keep) if !Capability::Backlogs.is_in(cluster_version) => {
-            ("when_queue_full=keep", Capability::Backlogs.since())
+            ("when_queue_full=keep", Capability::Backlogs.first_version())
         }
         (None, WhenQueueFull::DropOldest) if !Capability::Backlogs.is_in(cluster_version) => {
-            ("when_queue_full=drop-oldest", Capability::Backlogs.since())
+            ("when_queue_full=drop-oldest", Capability::Backlogs.first_version())
         }
         (None, _) => return Ok(()),
     };

@@ -26,7 +26,7 @@ struct StreamFigures {
 impl StreamFigures {
     fn of(stream: &MessageStream) -> Self {
         Self {
-            messages: stream.items.messages(),
+            messages: stream.items.message_count(),
             bytes: stream.bytes(),
             oldest: stream.first_time(),
             appended: stream.count(1..stream.positions().end),

@@ -65,8 +65,9 @@ impl BacklogHistory {
                 continue;
             }
             let searched = self.searched.lock().clone();
-            let (all, longest) =
-                replica.inspect(move |broker| (broker.ledger().usage(), holdings(broker, &searched))).await;
+            let (all, longest) = replica
+                .inspect(move |broker| (broker.ledger().budget_usage(), holdings(broker, &searched)))
+                .await;
             let (at, mut trends) = (self.began.elapsed(), self.trends.lock());
             trends.used.add(at, all.used);
             let mut before = std::mem::take(&mut trends.queues);
@@ -117,7 +118,7 @@ impl BacklogHistory {
         searched: &[QueueName],
     ) -> (Backlog, Vec<LongQueue>) {
         let (all, longest, messages, budget_disk) = replica.read(|broker| {
-            let all = broker.ledger().usage();
+            let all = broker.ledger().budget_usage();
             let disk = all.basis.map(|basis| BudgetDisk {
                 node: super::admin::node_name(members, basis.node.0),
                 room_bytes: basis.disk,
@@ -295,7 +296,7 @@ mod tests {
     /// The seconds until a queue of 1,000 messages of 92 bytes is full, and until the budget stops it. It grows by 10 messages a second.
     fn seconds(messages: u64, bytes: u64, room: Option<u64>) -> [Option<u64>; 2] {
         let queue = Holding {
-            owner: Owner::Receiver(Receiver::of_link("db")),
+            owner: Owner::Receiver(Receiver::from_suffixed_name("db")),
             messages: 1000,
             bytes: 92_000,
             on_disk: 0,

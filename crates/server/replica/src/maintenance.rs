@@ -96,7 +96,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 
 fn sizes(formed: &Formed) -> (Statistics, u64) {
     let broker = &formed.applier.lock().broker;
-    (broker.statistics(), broker.ledger().collected_bytes())
+    (broker.statistics(), broker.ledger().disk_bytes_outside_queues())
 }
 
 impl Maintenance {

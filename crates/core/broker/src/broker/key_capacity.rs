@@ -16,9 +16,8 @@ impl Broker {
     /// The memory that idempotency keys may use, in bytes.
     pub(crate) fn key_table_capacity(&self) -> u64 {
         match self.cluster.settings.idempotency_key_memory {
-            0 => {
-                (self.store.budget.smallest_memory().unwrap_or(0) / MEMORY_DIVISOR).max(MIN_DEFAULT_CAPACITY)
-            }
+            0 => (self.store.budget.smallest_memory_limit().unwrap_or(0) / MEMORY_DIVISOR)
+                .max(MIN_DEFAULT_CAPACITY),
             set => set,
         }
         .min(MAX_CAPACITY)

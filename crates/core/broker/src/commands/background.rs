@@ -136,7 +136,7 @@ impl Broker {
             .chain(
                 self.store
                     .delayed
-                    .after(None, &self.cluster.calendar)
+                    .in_due_order_after(None, &self.cluster.calendar)
                     .next()
                     .map(|first| first.due_time(&self.cluster.calendar))
                     .filter(|due| *due > self.cluster.time),

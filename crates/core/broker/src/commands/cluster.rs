@@ -97,7 +97,7 @@ impl Configure {
         // Reset the settings that the current cluster version lacks, because its storage format cannot hold them. Those of
         // `Capability::Policies` are always kept, because release 0.3.0 accepts them at any cluster version.
         self.settings =
-            self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.since()));
+            self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.first_version()));
         let queues = self.settings.queue_qos0_messages;
         if queues != broker.cluster.settings.queue_qos0_messages {
             effects.push(Effect::Route(RouteChange::QueuesQos0(queues)));

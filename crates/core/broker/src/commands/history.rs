@@ -45,7 +45,7 @@ impl History {
         let is_new = |item: &Delivery| {
             item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
         };
-        let stream = broker.receivers.collectors.stream_with(found.backlog);
+        let stream = broker.receivers.collectors.stream_by_backlog_id(found.backlog);
         if stream
             .zip(broker.receivers.sessions.get(found.session))
             .is_some_and(|(stream, session)| !broker.rights().may_read_stream(session.client(), &stream.name))
@@ -60,7 +60,7 @@ impl History {
             );
         }
         let reports_missed = !mutant!(broker.cluster.mutants, MissedUnreported);
-        let stream = broker.receivers.collectors.stream_with(found.backlog);
+        let stream = broker.receivers.collectors.stream_by_backlog_id(found.backlog);
         let count = |positions: Range<u64>| {
             stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
         };

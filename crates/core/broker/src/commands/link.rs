@@ -75,7 +75,7 @@ pub enum LinkChange {
     /// does not have yet become dead letters.
     Skip(u64),
     /// Adds a stream or a work queue, or replaces its rules. Both are stored as links, so `ChangeLink::name` must be the internal name that
-    /// [`link`](crate::receivers::collectors::CollectorKind::link) builds.
+    /// [`link_name`](crate::receivers::collectors::CollectorKind::link_name) builds.
     Collect(CollectorRules),
     /// Retries or removes jobs of a work queue, from cluster version 5 on. The queue stores the request number, so that the proposer can
     /// see that the change was applied.
@@ -108,7 +108,7 @@ impl LinkChange {
 impl ChangeLink {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         if let LinkChange::Collect(rules) = &self.change
-            && !rules.fit_tenant_of(&self.name, &broker.registry.tenants)
+            && !rules.are_allowed_for(&self.name, &broker.registry.tenants)
         {
             return;
         }
@@ -119,7 +119,7 @@ impl ChangeLink {
         let Some(slot) = slot else { return };
         broker.receivers.collectors.rosters.clear();
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        broker.stop_side_queues(&self.name, effects);
+        broker.stop_side_queue_runners(&self.name, effects);
         let (index, before) = (broker.cluster.index, broker.receivers.current_epoch(slot));
         broker.receivers.sessions.change(slot, |session| {
             let Some(link) = &mut session.link else { return };
@@ -148,7 +148,8 @@ impl ChangeLink {
             }
             LinkChange::Collect(rules) => {
                 let receiver = broker.receivers.sessions.get(slot).map(Session::receiver);
-                let Some(receiver) = receiver.filter(|receiver| receiver.kind == rules.kind().receiver())
+                let Some(receiver) =
+                    receiver.filter(|receiver| receiver.kind == rules.kind().receiver_kind())
                 else {
                     return;
                 };
@@ -259,7 +260,7 @@ impl Broker {
         if let Some(id) = link_client_id(name) {
             self.registry.delete_annotation(AnnotationKind::MadeSessionRule.of(id.as_str()));
         }
-        for tenant in self.tenants_aside(name) {
+        for tenant in self.tenants_with_side_queue(name) {
             self.remove_link(&side_queue_name(name, &tenant), effects);
         }
         self.remove_link(name, effects);

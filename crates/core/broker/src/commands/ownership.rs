@@ -202,7 +202,7 @@ impl Broker {
                 session.outbound.fill_window(to, &subscriber, &mut pulls, &mut context)
             });
             positions[1] = session.outbound.next_sequence() + 1;
-            session.settle_cursors(&self.receivers.collectors);
+            session.reread_dropped_stream_messages(&self.receivers.collectors);
             (session.outbound.holds_qos0(), session.outbound.replays_retained())
         });
         let (holds_qos0, replays_retained) = pumped.unwrap_or_default();

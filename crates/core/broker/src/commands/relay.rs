@@ -227,7 +227,7 @@ impl RelaySink {
     ) -> Result<(), Limit> {
         let outcome = match self {
             Self::Subscribers => broker.publish_from_link(slot, messages, source, effects),
-            Self::DeadLetters => broker.keep_dead_letters(slot, messages, source, effects),
+            Self::DeadLetters => broker.store_dead_letters(slot, messages, source, effects),
             Self::Link(date) => {
                 let time = broker.cluster.calendar.first_time_of(date);
                 broker.retry_dead_letters(slot, messages, time, source, effects)
@@ -236,7 +236,7 @@ impl RelaySink {
                 let is_only_slow = matches!(self, Self::SlowSideQueue(_));
                 let time = broker.cluster.calendar.first_time_of(date);
                 return messages.into_iter().try_for_each(|message| {
-                    broker.move_aside(slot, message, time, source, is_only_slow, effects)
+                    broker.move_to_side_queue(slot, message, time, source, is_only_slow, effects)
                 });
             }
         };

@@ -23,7 +23,7 @@ impl Broker {
         self.work_queues().invalidate_rosters();
         // Each queue has its own work budget, so that a busy queue starves neither other queues nor other background work.
         let share = self.cluster.settings.work_per_entry.max(1).saturating_mul(JOBS_PER_UNIT);
-        let due = self.receivers.collectors.due(self.cluster.time);
+        let due = self.receivers.collectors.due_slots(self.cluster.time);
         let mut order = self.receivers.in_serving_order(self.receivers.queues_with_work().chain(due));
         let (mut left, mut next) = (BTreeMap::new(), order.first().copied());
         // Handle the timeouts of all queues first, because a timeout in one queue changes its worker's capacity for the others.

@@ -48,7 +48,7 @@ pub(super) fn forecast(
         }
     };
     if touched.is_everybody || bans_client_id || bans_address {
-        each_row(source, |all, first| page(all.numbered_from(first)), &mut count);
+        each_row(source, |all, first| page(all.iter_from_number(first)), &mut count);
     } else {
         for name in &touched.users {
             each_row(source, |all, first| page(all.published_by(Some(name), first)), &mut count);

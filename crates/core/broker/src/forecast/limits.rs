@@ -111,17 +111,17 @@ impl NewLimits {
             settings: intent.settings.as_ref().unwrap_or(broker.settings()).clone(),
             rules: broker.receivers.queue_rules.with(broker.index(), intent.queue_rules.iter().cloned()),
             quotas,
-            needed_budget: broker.ledger().usage().used
+            needed_budget: broker.ledger().budget_usage().used
                 + broker.ledger().largest(1).first().map_or(0, |largest| largest.weight() / LEFT_FOR_OTHERS),
         })
     }
 
     fn loss(&self, broker: &Broker, name: QueueName) -> Option<MessageLoss> {
-        let (old, new) = (broker.ledger(), broker.ledger().with(&self.settings));
+        let (old, new) = (broker.ledger(), broker.ledger().with_settings(&self.settings));
         if old.session(name).is_some_and(|session| session.ending) {
             return None;
         }
-        let messages = Some(old.size(name).messages).filter(|messages| *messages > 0)?;
+        let messages = Some(old.size_of(name).messages).filter(|messages| *messages > 0)?;
         let old_quota = old.tenant_of(name).and_then(|id| old.stored_quota(id));
         let new_quota = old.tenant_of(name).and_then(|id| self.quotas.get(&id).copied()).unwrap_or(old_quota);
         let before = self.overflow(old, &broker.receivers.queue_rules, old_quota, name);
@@ -130,7 +130,9 @@ impl NewLimits {
         let grows =
             |before: Amount, after: Amount| after.messages > before.messages || after.bytes > before.bytes;
         let loss = |cause, messages| Some(MessageLoss::new(old.holding(name)?.owner, cause, messages));
-        if over_budget && new.usage().budget != old.usage().budget || over_quota && new_quota != old_quota {
+        if over_budget && new.budget_usage().budget != old.budget_usage().budget
+            || over_quota && new_quota != old_quota
+        {
             loss(Cause::OverBudget, messages).map(MessageLoss::at_most)
         } else if over_budget
             || over_quota
@@ -169,7 +171,7 @@ impl NewLimits {
                 .map(|excess| excess.by)
                 .unwrap_or_default(),
             QueueName::Session(_) | QueueName::Group(_) => {
-                above(ledger.size(name), (limits.messages, limits.bytes))
+                above(ledger.size_of(name), (limits.messages, limits.bytes))
             }
         };
         let user = ledger.session(name).filter(|session| session.user != ANONYMOUS).map(|session| {
@@ -185,7 +187,10 @@ impl NewLimits {
                 .tenant_of(name)
                 .zip(quota)
                 .map_or(0, |(id, quota)| ledger.tenant_size(id).weight().saturating_sub(quota)),
-            budget: ledger.usage().budget.map_or(0, |budget| self.needed_budget.saturating_sub(budget)),
+            budget: ledger
+                .budget_usage()
+                .budget
+                .map_or(0, |budget| self.needed_budget.saturating_sub(budget)),
         }
     }
 }

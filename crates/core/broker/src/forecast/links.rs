@@ -123,16 +123,19 @@ pub(super) fn dead_letter_overflow(
     } else {
         (messages + added.messages).saturating_sub(limits.messages)
     };
-    Some((MessageLoss::new(Receiver::of_link(&name), Cause::OverLimit, beyond).at_most(), limits.when_full))
+    Some((
+        MessageLoss::new(Receiver::from_suffixed_name(&name), Cause::OverLimit, beyond).at_most(),
+        limits.when_full,
+    ))
 }
 
 fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLoss> {
-    let (view, receiver) = (broker.inspect().link(name)?, Receiver::of_link(name));
+    let (view, receiver) = (broker.inspect().link(name)?, Receiver::from_suffixed_name(name));
     let (stream, queue) =
         (broker.receivers.collectors.stream(view.slot), broker.receivers.collectors.queue(view.slot));
-    let in_doubt = |queue: &WorkQueue| queue.list(JobList::InDoubt).map_or(0, Backlog::messages);
+    let in_doubt = |queue: &WorkQueue| queue.list(JobList::InDoubt).map_or(0, Backlog::message_count);
     let all = held_by(broker, &view)
-        + stream.map_or(0, |stream| stream.items.messages())
+        + stream.map_or(0, |stream| stream.items.message_count())
         + queue.map_or(0, |queue| queue.jobs() + queue.kept() + in_doubt(queue));
     let (cause, messages) = match change {
         LinkChange::Remove if receiver.kind == ReceiverKind::DeadLetters => (Cause::Deleted, all),
@@ -186,7 +189,7 @@ fn soon(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLoss>
     let stream = broker.receivers.collectors.stream(broker.inspect().link(name)?.slot)?;
     let [now, tomorrow] =
         [0, 86_400].map(|seconds| trimmed(stream, rules, broker.time().plus_seconds(seconds)));
-    Some(MessageLoss::new(Receiver::of_link(name), Cause::Shortened, tomorrow.saturating_sub(now)))
+    Some(MessageLoss::new(Receiver::from_suffixed_name(name), Cause::Shortened, tomorrow.saturating_sub(now)))
 }
 
 /// How many more of its present messages a stream has lost at `time` under these rules than under its own.
@@ -196,7 +199,7 @@ fn trimmed(stream: &MessageStream, rules: &StreamRules, time: Timestamp) -> u64 
         while stream.next_deadline().is_some_and(|at| at <= time) {
             stream.shorten();
         }
-        stream.items.messages()
+        stream.items.message_count()
     });
     before.saturating_sub(after)
 }

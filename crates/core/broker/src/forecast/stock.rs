@@ -76,7 +76,7 @@ impl Stock {
             };
             let Ok(filter) = request.filter.try_into() else { continue };
             let place = Place::Stream { name: request.name.into(), filter };
-            if let Some(stream) = broker.receivers.collectors.stream_with(reading.backlog) {
+            if let Some(stream) = broker.receivers.collectors.stream_by_backlog_id(reading.backlog) {
                 stock.add(&place, &stream.items, &reading.unread);
             }
             stock.parts.push((place, Items::InMemory(reading.buffered().cloned().collect())));

@@ -35,8 +35,9 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
     });
     let added = source.read(|broker| {
         let names = intent.tenants.iter().map(|edit| &edit.name);
-        let is_successor =
-            |name: &str| broker.registry.tenants.named(name).is_none() && broker.was_tenant(name);
+        let is_successor = |name: &str| {
+            broker.registry.tenants.named(name).is_none() && broker.remembers_removed_tenant(name)
+        };
         BTreeSet::from_iter(names.filter(|name| is_successor(name)).cloned())
     });
     if removed.is_empty() && added.is_empty() {
@@ -53,7 +54,7 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
         for slot in source.read(|broker| unread_queues(broker, link)) {
             for loss in left_in_queue(source, slot, &names) {
                 unread.messages += loss.messages;
-                unread.bytes += source.read(|broker| broker.ledger().size(QueueName::Session(slot)).bytes);
+                unread.bytes += source.read(|broker| broker.ledger().size_of(QueueName::Session(slot)).bytes);
                 found(loss);
             }
         }

@@ -55,7 +55,7 @@ impl Broker {
         }
         let replaced = delay
             .key_hash(self.cluster.seed)
-            .and_then(|key| self.store.delayed.get(self.store.delayed.with_key(key)?));
+            .and_then(|key| self.store.delayed.get(self.store.delayed.find_by_key(key)?));
         if !self.cluster.has(Capability::DelayedCharged) || mutant!(self.cluster.mutants, DelayedUnowned) {
             let has_row = replaced.is_some() || self.store.delayed.len() < MAX_DELAYED;
             return (has_row && self.queues().trim_streams_to_fit(u64::from(size) + ITEM_BYTES))
@@ -72,7 +72,7 @@ impl Broker {
         {
             return Err(limit);
         }
-        let owner_weight = self.store.delayed.of_user(&owner.user).weight();
+        let owner_weight = self.store.delayed.size_of_user(&owner.user).weight();
         let mut limit = Limit::BacklogBudget;
         for _ in 0..MAX_EVICTIONS {
             let Some(excess) = self.ledger().delayed_excess(user, &owner, size, replaced) else {
@@ -110,7 +110,7 @@ impl Broker {
                 ..self.delayed_owner(name, &delay.topic)
             })
         });
-        key.and_then(|key| self.store.delayed.with_key(key))
+        key.and_then(|key| self.store.delayed.find_by_key(key))
             .into_iter()
             .for_each(|number| _ = self.forget_delayed(number));
         let saved_at = message.saved_at();
@@ -129,8 +129,8 @@ impl Broker {
                 delay.due(sent).max(saved_at).filter(|due| *due < self.cluster.date());
         }
         let handle = self.store.messages.allocate_handle().in_backlog();
-        self.store.budget.add(u64::from(size) + ITEM_BYTES);
-        self.store.delayed.put(DelayedMessage {
+        self.store.budget.add_queued_bytes(u64::from(size) + ITEM_BYTES);
+        self.store.delayed.insert(DelayedMessage {
             number: handle.number(),
             due,
             is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
@@ -172,7 +172,7 @@ impl Broker {
         self.store
             .delayed
             .delete(number)
-            .inspect(|delayed| self.store.budget.free(delayed.amount()))
+            .inspect(|delayed| self.store.budget.subtract_dropped(delayed.amount()))
             .is_some()
     }
 }

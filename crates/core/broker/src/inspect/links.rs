@@ -84,7 +84,9 @@ impl Inspector<'_> {
         let undelivered = |reason| session.undelivered.as_ref().map_or(0, |counts| counts.of(reason));
         let (mut unread, mut missed) = (0, undelivered(Undelivered::Deleted));
         for reading in outbound.replays().iter().filter_map(|(_, replay)| replay.reading.as_deref()) {
-            let Some(stream) = self.receivers.collectors.stream_with(reading.backlog) else { continue };
+            let Some(stream) = self.receivers.collectors.stream_by_backlog_id(reading.backlog) else {
+                continue;
+            };
             let kept = stream.positions().start.max(reading.unread.start).min(reading.unread.end);
             unread += length(reading.ahead.len()) + stream.count(kept..reading.unread.end);
             missed += if reading.last == 0 { stream.count(reading.unread.start..kept) } else { 0 };

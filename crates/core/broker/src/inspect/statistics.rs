@@ -78,7 +78,7 @@ impl Broker {
             sessions: length(self.receivers.sessions.len()),
             connected: length(self.receivers.sessions.indexes().attached()),
             ending: length(self.receivers.sessions.indexes().ending()),
-            queued_messages: totals.queued + group_messages + self.receivers.collectors.jobs(),
+            queued_messages: totals.queued + group_messages + self.receivers.collectors.job_count(),
             queued_bytes: totals.queued_bytes + group_bytes,
             waiting: self.receivers.waiting(),
             inflight: totals.inflight,

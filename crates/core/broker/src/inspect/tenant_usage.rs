@@ -64,7 +64,7 @@ impl Broker {
             subscriptions: sessions.counts(id).subscriptions,
             stored_messages: stored.messages,
             stored_bytes: stored.weight(),
-            delayed_messages: self.store.delayed.tenants().of(id).messages,
+            delayed_messages: self.store.delayed.tenant_totals().of(id).messages,
             retained_messages: retained.messages,
             retained_bytes: retained.bytes,
             streams: collectors(ReceiverKind::Stream),

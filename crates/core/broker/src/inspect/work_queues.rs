@@ -121,7 +121,7 @@ impl Inspector<'_> {
 
     /// Adds to what a scan has found in the keys of `queue` all that takes no scan.
     fn view_after(self, scan: &WorkScan, queue: &WorkQueue) -> Option<WorkView> {
-        let link = self.link(&CollectorKind::Queue.link(&queue.name))?;
+        let link = self.link(&CollectorKind::Queue.link_name(&queue.name))?;
         let workers = self.receivers.workers(self.cluster, self.rights, queue);
         let named = workers.iter().take(MAX_LISTED_WORKERS).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
@@ -146,7 +146,7 @@ impl Inspector<'_> {
                 .or((workers.is_empty() && self.is_overdue(queue, oldest)).then_some(Stall::NoWorker)),
             dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter)) + queue.ever_kept(),
             kept: queue.kept(),
-            in_doubt: queue.list(JobList::InDoubt).map_or(0, Backlog::messages),
+            in_doubt: queue.list(JobList::InDoubt).map_or(0, Backlog::message_count),
             dropped: link.overflowed,
             expired: link.expired,
             worker_count: length(workers.len()),

@@ -46,7 +46,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 .any(|request| (request.queue, request.backlog) == (name, backlog.id))
             && has_ended != broker.ledger().longest().any(|other| other == name);
         require(
-            backlog.messages() > 0 && ascend && end <= backlog.end && has_unique_id && is_indexed,
+            backlog.message_count() > 0 && ascend && end <= backlog.end && has_unique_id && is_indexed,
             INVARIANT.id,
             || format!("{name:?} has {:?} in memory, and {backlog:?}", queue.positions()),
         )?;

@@ -16,7 +16,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     let of_sessions = sessions.iter().filter_map(|(_, session)| session.login.tenant);
     let of_users = registry.users.after("").filter_map(|user| user.tenant);
     let of_tokens = registry.tokens().filter_map(|token| token.tenant);
-    let of_timers = broker.store.delayed.tenants().largest_tenants();
+    let of_timers = broker.store.delayed.tenant_totals().largest_tenants();
     for id in of_sessions.chain(of_users).chain(of_tokens).chain(of_timers) {
         require(registry.tenants.get(id).is_some(), INVARIANT.id, || {
             format!("{id:?} has left something behind")

@@ -31,7 +31,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             receivers.sessions.indexes().tenants(),
             receivers.groups.tenants(),
             &receivers.groups.copies,
-            store.delayed.tenants(),
+            store.delayed.tenant_totals(),
             &store.retained.tenants,
             &store.tenant_quotas,
             Quota::ALL.map(|quota| registry.tenants.sum_of(quota)),
@@ -52,14 +52,14 @@ fn sum(broker: &Broker, tenant: &Tenant) -> TenantUse {
         all.subscriptions += if session.link.is_none() { length(session.filters.len()) } else { 0 };
         all.streams += u64::from(session.kind() == ReceiverKind::Stream);
         all.queues += u64::from(session.kind() == ReceiverKind::WorkQueue);
-        stored = stored.plus(broker.ledger().size(QueueName::Session(slot)));
+        stored = stored.plus(broker.ledger().size_of(QueueName::Session(slot)));
     }
     for (_, group) in receivers.groups.iter() {
         if !group.abandoned && registry.tenants.of_share(&group.filter) == id {
             stored = stored.plus(group.size());
         }
     }
-    for delayed in store.delayed.after(None, &cluster.calendar) {
+    for delayed in store.delayed.in_due_order_after(None, &cluster.calendar) {
         if delayed.by.as_ref().is_some_and(|by| by.tenant == id) {
             all.delayed_messages += 1;
             stored = stored.plus(Amount { messages: 1, bytes: delayed.size.into() });

@@ -2,7 +2,7 @@
 //!
 //! Behaviour that differs between clients, links, streams and other receivers is an exhaustive `match` on
 //! [`ReceiverKind`](crate::values::receiver::ReceiverKind), so a new kind does not compile until it is handled everywhere. The kind is not
-//! stored on disk: [`Receiver::of_link`] derives it from the name when a receiver is added or loaded.
+//! stored on disk: [`Receiver::from_suffixed_name`] derives it from the name when a receiver is added or loaded.
 
 pub(crate) mod collector_filters;
 mod side_queues;
@@ -136,7 +136,7 @@ impl Receivers {
 
     /// Enters the session of a link, stream or work queue under its stored name.
     pub(crate) fn add_link_name(&mut self, name: Utf8String, slot: SessionSlot) {
-        if Receiver::of_link(name.as_str()).kind.has_runner() {
+        if Receiver::from_suffixed_name(name.as_str()).kind.has_runner() {
             self.links_with_runner.insert(name.clone());
         }
         self.links.insert(name, slot);
@@ -215,7 +215,7 @@ impl Receivers {
 
     /// The names of all streams or of all work queues, in ascending order.
     pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
-        let suffix = kind.receiver().suffix();
+        let suffix = kind.receiver_kind().suffix();
         self.links.keys().filter_map(move |name| name.as_str().strip_suffix(suffix))
     }
 
@@ -248,7 +248,7 @@ impl Receivers {
     }
 
     pub(crate) fn collector_slot(&self, kind: CollectorKind, name: &str) -> Option<SessionSlot> {
-        self.links.get(kind.link(name).as_bytes()).copied()
+        self.links.get(kind.link_name(name).as_bytes()).copied()
     }
 
     /// Whether a shared subscription has an offline member, whose session keeps the subscription alive.

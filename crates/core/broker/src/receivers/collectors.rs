@@ -103,13 +103,13 @@ impl CollectorKind {
     /// The name of the internal link that feeds the stream or work queue `name`. The result contains a `/`, so it cannot collide with a
     /// link that an operator has named.
     #[must_use]
-    pub fn link(self, name: &str) -> String {
-        self.receiver().link(name)
+    pub fn link_name(self, name: &str) -> String {
+        self.receiver_kind().name_with_suffix(name)
     }
 
     /// The corresponding kind of receiver.
     #[must_use]
-    pub fn receiver(self) -> ReceiverKind {
+    pub fn receiver_kind(self) -> ReceiverKind {
         match self {
             Self::Stream => ReceiverKind::Stream,
             Self::Queue => ReceiverKind::WorkQueue,
@@ -151,11 +151,11 @@ impl Collector {
     }
 
     /// The in-memory jobs of a work queue that are already sorted into a queue per ordering key. A stream has none.
-    pub fn jobs(&self) -> impl Iterator<Item = &Delivery> {
+    pub fn jobs_in_memory(&self) -> impl Iterator<Item = &Delivery> {
         self.key_queues().flat_map(|key_queue| &key_queue.jobs)
     }
 
-    pub(crate) fn on_disk(&self) -> Amount {
+    pub(crate) fn size_on_disk(&self) -> Amount {
         match self {
             Self::Stream(stream) => stream.size(),
             Self::Queue(queue) => queue.on_disk(),
@@ -171,7 +171,7 @@ impl Collector {
 impl CollectorRules {
     /// Whether all filters and the dead-letter topic are inside a tenant's namespace.
     #[must_use]
-    pub fn stay_in(&self, namespace: Namespace<'_>) -> bool {
+    pub fn are_inside(&self, namespace: Namespace<'_>) -> bool {
         let dead_letters = match self {
             Self::Stream(_) => None,
             Self::Queue(rules) => rules.dead_letters.as_ref(),
@@ -182,11 +182,11 @@ impl CollectorRules {
 
     /// Whether these rules are allowed for `name`. A name of the form `TENANT:NAME` requires that the tenant exists, is not being removed,
     /// and owns all topics in the rules.
-    pub(crate) fn fit_tenant_of(&self, name: &str, tenants: &Tenants) -> bool {
+    pub(crate) fn are_allowed_for(&self, name: &str, tenants: &Tenants) -> bool {
         !name.contains(':')
             || tenants
                 .of_name(name)
-                .is_some_and(|tenant| tenants.is_live(tenant.id) && self.stay_in(tenant.namespace()))
+                .is_some_and(|tenant| tenants.is_live(tenant.id) && self.are_inside(tenant.namespace()))
     }
 
     /// Whether these rules are for a stream or for a work queue.
@@ -242,7 +242,7 @@ impl Collectors {
     }
 
     /// Finds a stream by the id under which its messages are stored on disk.
-    pub(crate) fn stream_with(&self, items: BacklogId) -> Option<&MessageStream> {
+    pub(crate) fn stream_by_backlog_id(&self, items: BacklogId) -> Option<&MessageStream> {
         self.stream(*self.index.streams.get(&items)?)
     }
 
@@ -261,7 +261,7 @@ impl Collectors {
     /// Borrows a stream or work queue mutably, and marks it as changed for the next checkpoint.
     pub(crate) fn get_mut(&mut self, slot: SessionSlot) -> Option<&mut Collector> {
         if self.index.borrowed.is_none_or(|(last, _)| last != slot) {
-            self.catch_up();
+            self.update_index();
             self.index.lend(slot, Summary::of(self.get(slot)?));
         }
         let collector = self.by_slot.get_mut(&slot)?;
@@ -281,7 +281,7 @@ impl Collectors {
     }
 
     pub(crate) fn remove(&mut self, slot: SessionSlot) -> Option<Arc<Collector>> {
-        self.catch_up();
+        self.update_index();
         let collector = self.by_slot.remove(&slot)?;
         self.index.update(slot, [Summary::of(&collector), Summary::default()]);
         self.index.workers.retain(|(_, queue)| *queue != slot);
@@ -289,7 +289,7 @@ impl Collectors {
     }
 
     /// Brings the index up to date with the collector that `get_mut` has last lent out.
-    fn catch_up(&mut self) {
+    fn update_index(&mut self) {
         if let Some((slot, before)) = self.index.borrowed.take() {
             self.index.update(slot, [before, self.get(slot).map(Summary::of).unwrap_or_default()]);
         }
@@ -312,7 +312,7 @@ impl Collectors {
     }
 
     /// The collectors whose deadline has come, in no order.
-    pub(crate) fn due(&self, now: Timestamp) -> impl Iterator<Item = SessionSlot> {
+    pub(crate) fn due_slots(&self, now: Timestamp) -> impl Iterator<Item = SessionSlot> {
         let (first, others) = self.deadlines();
         let is_due = move |(at, _): &(Timestamp, _)| *at <= now;
         first.filter(is_due).into_iter().chain(others.take_while(is_due)).map(|(_, slot)| slot)
@@ -324,7 +324,10 @@ impl Collectors {
     }
 
     /// The work queues from which a worker has jobs, and perhaps some from which it had, by slot.
-    pub(crate) fn queues_of(&self, worker: SessionSlot) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
+    pub(crate) fn queues_of_worker(
+        &self,
+        worker: SessionSlot,
+    ) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
         let all = self.index.workers.range((worker, SessionSlot(0))..=(worker, SessionSlot(u32::MAX)));
         all.filter_map(|(_, slot)| Some((*slot, self.queue(*slot)?)))
     }
@@ -339,9 +342,9 @@ impl Collectors {
     }
 
     /// Checks an invariant: the index says what a new one would.
-    pub(crate) fn is_indexed(&self) -> bool {
+    pub(crate) fn is_index_consistent(&self) -> bool {
         let mut kept = self.clone();
-        kept.catch_up();
+        kept.update_index();
         let mut rebuilt = Self::default();
         for (slot, collector) in self.iter() {
             rebuilt.restore(slot, Arc::clone(collector));
@@ -355,7 +358,7 @@ impl Collectors {
             && workers.is_superset(&new.workers)
     }
 
-    pub(crate) fn changed(&self) -> usize {
+    pub(crate) fn changed_count(&self) -> usize {
         self.changed.len()
     }
 
@@ -368,13 +371,13 @@ impl Collectors {
     }
 
     /// The on-disk size of all streams and work queues, except new jobs that are not yet sorted by key.
-    pub(crate) fn on_disk(&self) -> Amount {
+    pub(crate) fn size_on_disk(&self) -> Amount {
         self.sums().on_disk
     }
 
     /// The number of jobs in all work queues, including failed jobs that are kept, but not new jobs that are yet to be sorted by ordering
     /// key.
-    pub(crate) fn jobs(&self) -> u64 {
+    pub(crate) fn job_count(&self) -> u64 {
         self.sums().jobs
     }
 
@@ -404,7 +407,7 @@ impl Session {
     /// Makes up for stream messages that this session's queue has dropped. A cursor tracks the stream position reached while a stream's
     /// messages wait in the queue, and is removed once they have all left. If any were dropped, the session rereads the stream from that
     /// position, once for each of its filters on that stream.
-    pub(crate) fn settle_cursors(&mut self, collectors: &Collectors) {
+    pub(crate) fn reread_dropped_stream_messages(&mut self, collectors: &Collectors) {
         if self.outbound.cursors.0.is_empty() {
             return;
         }
@@ -426,7 +429,7 @@ impl Session {
             Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
         self.outbound.cursors.0 = cursors.into();
         for cursor in with_loss {
-            let Some(stream) = collectors.stream_with(cursor.stream) else {
+            let Some(stream) = collectors.stream_by_backlog_id(cursor.stream) else {
                 continue;
             };
             let prefix = format!("{STREAM_PREFIX}{}/", stream.name);

@@ -47,7 +47,7 @@ impl<'a> Ledger<'a> {
 
     /// Returns a ledger that evaluates the same state against `settings` instead of the cluster's settings.
     #[must_use]
-    pub fn with(self, settings: &'a Settings) -> Self {
+    pub fn with_settings(self, settings: &'a Settings) -> Self {
         Self { settings, ..self }
     }
 
@@ -63,7 +63,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// The total size charged to a receiver: its queue, plus any stream contents, jobs, or messages that consumers have returned.
-    pub(crate) fn size(&self, name: QueueName) -> Amount {
+    pub(crate) fn size_of(&self, name: QueueName) -> Amount {
         let queued = self.receivers.queue(name).map(Queue::size).unwrap_or_default();
         let slot = match name {
             QueueName::Session(slot) => slot,
@@ -90,7 +90,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// The total size of the in-memory parts of all session and shared-subscription queues.
-    pub(crate) fn in_memory(&self) -> Amount {
+    pub(crate) fn queues_in_memory(&self) -> Amount {
         let sessions = self.receivers.sessions.indexes().totals();
         let groups = self.receivers.groups.on_disk();
         let (group_messages, group_bytes) = self.receivers.groups.waiting();
@@ -101,15 +101,15 @@ impl<'a> Ledger<'a> {
     }
 
     /// The total size of the on-disk parts of all session and shared-subscription queues.
-    pub(crate) fn on_disk(&self) -> Amount {
+    pub(crate) fn queues_on_disk(&self) -> Amount {
         let sessions = self.receivers.sessions.indexes().totals().on_disk;
         let groups = self.receivers.groups.on_disk();
         Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
     }
 
     /// The on-disk size of all queues, streams, work queues and delayed messages. A message is counted once for each of its owners.
-    pub(crate) fn in_backlogs(&self) -> Amount {
-        self.on_disk().plus(self.receivers.collectors.on_disk()).plus(self.store.delayed.size())
+    pub(crate) fn total_on_disk(&self) -> Amount {
+        self.queues_on_disk().plus(self.receivers.collectors.size_on_disk()).plus(self.store.delayed.size())
     }
 
     fn key_queues_in_memory(&self) -> Amount {
@@ -123,7 +123,7 @@ impl<'a> Ledger<'a> {
 
     /// The bytes that ended sessions and shared subscriptions still hold in memory. Background work releases them gradually. They are not
     /// charged to the budget, so that they cause no eviction in the meantime.
-    fn ended_bytes(&self) -> u64 {
+    fn bytes_of_ended_queues(&self) -> u64 {
         let Receivers { sessions, groups, .. } = self.receivers;
         if self.cluster.has(Capability::EndedQueuesFree) && !mutant!(self.cluster.mutants, EndedQueuesCounted)
         {
@@ -146,13 +146,14 @@ impl<'a> Ledger<'a> {
 
     /// The size of the disk budget, and how much of it is used.
     #[must_use]
-    pub fn usage(&self) -> BacklogUse {
-        let in_memory = self.in_memory().plus(self.key_queues_in_memory());
+    pub fn budget_usage(&self) -> BacklogUse {
+        let in_memory = self.queues_in_memory().plus(self.key_queues_in_memory());
 
         // The exact usage is unknown, so take the lower of two overestimates, for memory and for disk. A sum over queues counts a shared
         // message several times, and the store's totals lag behind removals.
-        let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
-            + self.in_backlogs().weight().min(self.store.budget.estimate());
+        let used =
+            in_memory.bytes.saturating_sub(self.bytes_of_ended_queues()).min(self.store.messages.bytes())
+                + self.total_on_disk().weight().min(self.store.budget.estimated_bytes());
         let configured = self.settings.backlog_budget;
         let percent = u64::from(self.settings.backlog_disk_percent).min(100);
         let share_of_disk = |basis: BudgetBasis| basis.disk / 100 * percent;
@@ -162,13 +163,13 @@ impl<'a> Ledger<'a> {
             None if configured < u64::MAX => Some(configured),
             None => None,
         };
-        BacklogUse { used, budget, basis, messages_on_disk: self.on_disk().messages }
+        BacklogUse { used, budget, basis, messages_on_disk: self.queues_on_disk().messages }
     }
 
     /// The on-disk bytes of all streams, delayed messages, per-key job queues and failed jobs. A shared message is counted once for each of
     /// its owners.
     #[must_use]
-    pub fn collected_bytes(&self) -> u64 {
-        self.receivers.collectors.on_disk().plus(self.store.delayed.size()).weight()
+    pub fn disk_bytes_outside_queues(&self) -> u64 {
+        self.receivers.collectors.size_on_disk().plus(self.store.delayed.size()).weight()
     }
 }

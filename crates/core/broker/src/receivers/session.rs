@@ -233,8 +233,9 @@ impl Session {
     /// Makes this the internal session of a link (a bridge to another system), a stream or a work queue, instead of an MQTT client's.
     pub(crate) fn set_link(&mut self, link: Box<Link>) {
         self.link = Some(link);
-        self.linked =
-            Some(Box::new(Receiver::of_link(link_name(self.client_id.as_str()).unwrap_or_default())));
+        self.linked = Some(Box::new(Receiver::from_suffixed_name(
+            link_name(self.client_id.as_str()).unwrap_or_default(),
+        )));
         self.outbound.is_link = true;
     }
 

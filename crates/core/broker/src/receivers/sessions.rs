@@ -38,7 +38,7 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::effect::effects::Effects;
 use crate::values::faults::{FaultKind, Faults};
 use crate::values::message::MessageHandle;
-use crate::values::receiver::{SessionSlot, makes_worker};
+use crate::values::receiver::{SessionSlot, may_be_worker_filter};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::Timestamp;
 
@@ -361,7 +361,7 @@ impl Sessions {
     ) -> Option<Subscription> {
         let entry = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
         let entry = self.faults.expect(entry, FaultKind::Session)?;
-        entry.may_be_worker |= makes_worker(filter);
+        entry.may_be_worker |= may_be_worker_filter(filter);
         // Add the session to the shared subscription with its current connection and load. If the new filter changes how it is ranked,
         // `change` below updates it in all its groups.
         if filter.is_shared() && !entry.session.ending {
@@ -528,7 +528,7 @@ impl Sessions {
         let expiries: BTreeSet<_> = session.outbound.queue().expiries().collect();
         let is_scheduled = reschedule(&mut self.expiries, slot, None, first(&expiries));
         self.faults.require(is_scheduled, FaultKind::Index);
-        let may_be_worker = session.filters.iter().any(|(filter, _)| makes_worker(filter));
+        let may_be_worker = session.filters.iter().any(|(filter, _)| may_be_worker_filter(filter));
         self.slots[slot.index()] = Some(Slot {
             session,
             element,

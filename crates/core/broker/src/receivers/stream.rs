@@ -97,7 +97,7 @@ impl MessageStream {
     /// The range of positions from the oldest stored message to the end of the stream.
     #[must_use]
     pub fn positions(&self) -> Range<u64> {
-        self.items.first()..self.items.end
+        self.items.first_position()..self.items.end
     }
 
     /// The number of messages that the stream ever had at these positions.
@@ -138,7 +138,7 @@ impl MessageStream {
 
     /// Whether any message that arrived at `time` or later may have been deleted.
     pub(crate) fn has_lost_since(&self, time: Timestamp) -> bool {
-        self.items.first() > 1 && time <= self.first_time().unwrap_or(self.last_time)
+        self.items.first_position() > 1 && time <= self.first_time().unwrap_or(self.last_time)
     }
 
     pub(crate) fn size(&self) -> Amount {
@@ -163,7 +163,7 @@ impl MessageStream {
         self.last_time = now;
         // A stream keeps expired messages, so that its positions stay consecutive. Pass the arrival time as the expiry time instead, so
         // that the summary of each range of messages (`expires_by`) records when its last message arrived.
-        self.items.push_to(
+        self.items.push_with_run_limit(
             &Delivery { expires_at: Some(now), ..item.clone() },
             now,
             (!is_old).then_some(SHORTEST_RUN),

@@ -200,7 +200,7 @@ impl WorkQueue {
     /// The number of failed jobs that the work queue keeps.
     #[must_use]
     pub fn kept(&self) -> u64 {
-        self.failed.as_deref().map_or(0, Backlog::messages)
+        self.failed.as_deref().map_or(0, Backlog::message_count)
     }
 
     /// The number of failed jobs that the work queue has ever kept, without those whose dead letter was acknowledged later.
@@ -339,7 +339,7 @@ impl WorkQueue {
     #[must_use]
     pub fn oldest_awaiting(&self) -> Option<u64> {
         let failed = self.failed.as_ref()?;
-        self.letters.jobs.values().map(|job| job.position).find(|position| failed.has(*position))
+        self.letters.jobs.values().map(|job| job.position).find(|position| failed.contains(*position))
     }
 
     /// Whether this work queue replaces the shared subscription `share`, whose members are then its workers.

@@ -142,7 +142,7 @@ impl BrokerBuilder {
             }
             Row::Collector(slot, collector) => {
                 collector
-                    .jobs()
+                    .jobs_in_memory()
                     .for_each(|job| self.broker.store.messages.add_references(job.handle, job.size, 1));
                 self.broker.receivers.collectors.restore(slot, collector);
                 Ok(())

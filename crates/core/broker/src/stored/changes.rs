@@ -75,8 +75,8 @@ impl Broker {
             + self.store.retained.changed()
             + self.store.publish_keys.changed()
             + self.registry.changed()
-            + self.receivers.collectors.changed()
-            + self.store.delayed.changed()
+            + self.receivers.collectors.changed_count()
+            + self.store.delayed.changed_count()
             + self.receivers.notes.changed()
     }
 

@@ -87,24 +87,28 @@ impl BudgetState {
         BacklogId(self.backlogs)
     }
 
-    pub(crate) fn add(&mut self, bytes: u64) {
+    pub(crate) fn add_queued_bytes(&mut self, bytes: u64) {
         self.balance = self.balance.wrapping_add(bytes);
     }
 
     /// Subtracts dropped messages from the estimated disk usage. For messages that several queues share, `samples.rs` estimates when their
     /// bytes become free.
-    pub(crate) fn free(&mut self, dropped: Amount) {
+    pub(crate) fn subtract_dropped(&mut self, dropped: Amount) {
         self.balance = self.balance.wrapping_sub(dropped.weight());
     }
 
     /// The lowest soft memory limit of any node, in bytes. `None` if no node has reported one.
-    pub(crate) fn smallest_memory(&self) -> Option<u64> {
+    pub(crate) fn smallest_memory_limit(&self) -> Option<u64> {
         self.nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0).min()
     }
 
     /// Returns the current back-off from searching for messages to evict: in this tenant, or cluster-wide if `tenant` is `None`. Returns
     /// `None` if a search may run now.
-    pub(crate) fn pause(&self, tenant: Option<TenantId>, now: Timestamp) -> Option<SearchPause> {
+    pub(crate) fn active_search_pause(
+        &self,
+        tenant: Option<TenantId>,
+        now: Timestamp,
+    ) -> Option<SearchPause> {
         let is_active = |pause: &SearchPause| now < pause.until;
         let Some(tenant) = tenant else { return self.search_pause.filter(is_active) };
         if let Some(own) = self.tenant_pauses.get(&tenant).copied().filter(is_active) {
@@ -114,7 +118,12 @@ impl BudgetState {
         Some(SearchPause { from_weight: 0, applies_to_lossless: true, ..last })
     }
 
-    pub(crate) fn begin_pause(&mut self, tenant: Option<TenantId>, pause: SearchPause, now: Timestamp) {
+    pub(crate) fn begin_search_pause(
+        &mut self,
+        tenant: Option<TenantId>,
+        pause: SearchPause,
+        now: Timestamp,
+    ) {
         self.tenant_pauses.retain(|_, pause| now < pause.until);
         match tenant {
             Some(tenant) => _ = self.tenant_pauses.insert(tenant, pause),
@@ -123,7 +132,7 @@ impl BudgetState {
     }
 
     /// The estimated bytes of all on-disk queues: the last measurement, plus the change since then.
-    pub(crate) fn estimate(&self) -> u64 {
+    pub(crate) fn estimated_bytes(&self) -> u64 {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }
 

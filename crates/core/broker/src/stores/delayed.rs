@@ -150,7 +150,7 @@ impl DelayedMessages {
 
     /// Iterates over the messages in the order in which they are due. Starts after `position`, which is a
     /// [`due_time`](DelayedMessage::due_time) and a message number, or at the first message for `None`.
-    pub fn after<'a>(
+    pub fn in_due_order_after<'a>(
         &'a self,
         position: Option<(Timestamp, u64)>,
         calendar: &'a Calendar,
@@ -176,7 +176,7 @@ impl DelayedMessages {
     }
 
     /// The messages from the number `first` on.
-    pub(crate) fn numbered_from(&self, first: u64) -> impl Iterator<Item = &DelayedMessage> {
+    pub(crate) fn iter_from_number(&self, first: u64) -> impl Iterator<Item = &DelayedMessage> {
         self.by_number.range(first..).map(|(_, message)| message)
     }
 
@@ -196,11 +196,11 @@ impl DelayedMessages {
     }
 
     /// Finds the pending message that a publisher wants to replace or cancel with this key, and returns its number.
-    pub(crate) fn with_key(&self, key: [u64; 2]) -> Option<u64> {
+    pub(crate) fn find_by_key(&self, key: [u64; 2]) -> Option<u64> {
         self.by_key.get(&key).copied()
     }
 
-    pub(crate) fn put(&mut self, message: DelayedMessage) {
+    pub(crate) fn insert(&mut self, message: DelayedMessage) {
         let number = message.number;
         self.restore(message);
         self.changed.insert(number, self.get(number).cloned());
@@ -248,11 +248,11 @@ impl DelayedMessages {
         }
     }
 
-    pub(crate) fn tenants(&self) -> &TenantSums<u64> {
+    pub(crate) fn tenant_totals(&self) -> &TenantSums<u64> {
         &self.tenants
     }
 
-    pub(crate) fn of_user(&self, user: &str) -> Amount {
+    pub(crate) fn size_of_user(&self, user: &str) -> Amount {
         self.by_user.get(user).map(|(sum, _)| *sum).unwrap_or_default()
     }
 
@@ -276,7 +276,7 @@ impl DelayedMessages {
     }
 
     /// The number of rows that the next checkpoint must write or delete.
-    pub(crate) fn changed(&self) -> usize {
+    pub(crate) fn changed_count(&self) -> usize {
         self.changed.len()
     }
 

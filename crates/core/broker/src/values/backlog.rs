@@ -138,7 +138,7 @@ impl BacklogRun {
 impl Backlog {
     /// Builds the summary of an on-disk queue from its ranges of items. The next item will directly follow the last range.
     #[must_use]
-    pub fn of_runs(id: BacklogId, runs: Vec<BacklogRun>) -> Self {
+    pub fn from_runs(id: BacklogId, runs: Vec<BacklogRun>) -> Self {
         let messages = runs.iter().map(|run| run.count).sum();
         let bytes = runs.iter().map(|run| run.bytes).sum();
         Self {
@@ -157,7 +157,7 @@ impl Backlog {
 
     /// Creates an empty backlog. The first item added by [`push`](Self::push) gets `position`.
     pub(crate) fn new(id: BacklogId, position: u64) -> Self {
-        Self { end: position, ..Self::of_runs(id, vec![]) }
+        Self { end: position, ..Self::from_runs(id, vec![]) }
     }
 
     /// The ranges of consecutive items in this on-disk queue, ordered by position. Dropped items leave gaps between them.
@@ -168,7 +168,7 @@ impl Backlog {
 
     /// The fields that are stored. The others are derived from the runs.
     #[must_use]
-    pub fn stored(&self) -> (BacklogId, &[BacklogRun], [u64; 4], bool) {
+    pub fn stored_fields(&self) -> (BacklogId, &[BacklogRun], [u64; 4], bool) {
         let Self {
             id,
             end,
@@ -186,7 +186,7 @@ impl Backlog {
 
     /// The number of items in the backlog.
     #[must_use]
-    pub fn messages(&self) -> u64 {
+    pub fn message_count(&self) -> u64 {
         self.size.messages
     }
 
@@ -195,13 +195,13 @@ impl Backlog {
     }
 
     /// The position of the first item, or `end` if the backlog is empty.
-    pub(crate) fn first(&self) -> u64 {
+    pub(crate) fn first_position(&self) -> u64 {
         self.runs.first().map_or(self.end, |run| run.first)
     }
 
     /// Counts how many items at the front of the queue have consecutive positions, up to `max`. They can be read from disk as one range.
-    pub(crate) fn consecutive(&self, max: u64) -> u64 {
-        let first = self.first();
+    pub(crate) fn count_consecutive(&self, max: u64) -> u64 {
+        let first = self.first_position();
         let mut count = 0;
         for run in &self.runs {
             if run.first != first + count || count >= max {
@@ -214,7 +214,7 @@ impl Backlog {
 
     /// Whether the backlog may still contain a QoS 0 item.
     pub(crate) fn holds_qos0(&self) -> bool {
-        self.first() < self.qos0_below
+        self.first_position() < self.qos0_below
     }
 
     /// The earliest time at which a whole range of items has expired, and can be dropped without reading the disk. `None` if no range
@@ -226,12 +226,12 @@ impl Backlog {
     /// Appends an item to the summary of the on-disk queue, and returns its position. The summary groups items into ranges, and does not
     /// consider a range full before it reaches the count or the bytes of `shortest_run`.
     pub(crate) fn push(&mut self, delivery: &Delivery, now: Timestamp, shortest_run: Amount) -> u64 {
-        self.push_to(delivery, now, Some(shortest_run))
+        self.push_with_run_limit(delivery, now, Some(shortest_run))
     }
 
     /// Appends an item like `push`, and returns its position. If `shortest_run` is `None`, the item begins a new range in the queue's
     /// summary instead of extending the last one.
-    pub(crate) fn push_to(
+    pub(crate) fn push_with_run_limit(
         &mut self,
         delivery: &Delivery,
         now: Timestamp,
@@ -253,7 +253,7 @@ impl Backlog {
             Some(run) => {
                 let expires_by = run.expires_by.zip(delivery.expires_at).map(|(one, other)| one.max(other));
                 let longer = BacklogRun { count: run.count + 1, bytes: run.bytes + bytes, expires_by, ..run };
-                self.replace(self.runs.len() - 1, Some(longer));
+                self.replace_run(self.runs.len() - 1, Some(longer));
             }
             None => {
                 let run = BacklogRun {
@@ -282,16 +282,16 @@ impl Backlog {
     /// Records that another on-disk queue also holds the message just appended, so dropping it here may free no space. Does nothing unless
     /// the newest item is at `position`.
     pub(crate) fn mark_shared(&mut self, position: u64, size: u32) {
-        self.change_newest(position, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
+        self.change_newest_run(position, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
     }
 
     /// Marks the message just appended as reference-counted, for estimating when the disk space that queues share becomes free. Returns
     /// false if the newest item is not at `position`, or is already marked.
     pub(crate) fn mark_sample(&mut self, position: u64, sample: Sample) -> bool {
-        self.change_newest(position, |run| run.sample = Some(sample))
+        self.change_newest_run(position, |run| run.sample = Some(sample))
     }
 
-    fn change_newest(&mut self, position: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
+    fn change_newest_run(&mut self, position: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
         let Some(run) =
             self.runs.last_mut().filter(|run| run.positions().end == position + 1 && run.sample.is_none())
         else {
@@ -310,7 +310,7 @@ impl Backlog {
             run.since = run.since.max(delivery.link_time);
             self.digest ^= run.element();
         }
-        self.shorten_first(Amount { messages: 1, bytes: delivery.size.into() })
+        self.shorten_first_run(Amount { messages: 1, bytes: delivery.size.into() })
     }
 
     /// Drops enough of the oldest items to free `wanted`, but at most the first range of the queue's summary. The items are not read from
@@ -319,16 +319,16 @@ impl Backlog {
         let Some(run) = self.runs.first() else { return Removed::default() };
         let average = run.bytes.div_ceil(run.count);
         let messages = wanted.messages.max(wanted.bytes.div_ceil(average.max(1))).clamp(1, run.count);
-        self.shorten_first(Amount { messages, bytes: average.saturating_mul(messages) })
+        self.shorten_first_run(Amount { messages, bytes: average.saturating_mul(messages) })
     }
 
     /// Whether the backlog has an item at `position`.
     #[must_use]
-    pub fn has(&self, position: u64) -> bool {
-        self.run_with(position).is_some()
+    pub fn contains(&self, position: u64) -> bool {
+        self.index_of_run_with(position).is_some()
     }
 
-    fn run_with(&self, position: u64) -> Option<usize> {
+    fn index_of_run_with(&self, position: u64) -> Option<usize> {
         let at = self.runs.partition_point(|run| run.positions().end <= position);
         if self.runs.get(at)?.first <= position { Some(at) } else { None }
     }
@@ -337,7 +337,7 @@ impl Backlog {
     /// would split the summary into more than [`MAX_RUNS`] ranges. Only lists of jobs call this, and they do not track bytes shared with
     /// other queues, so those need no update.
     pub(crate) fn remove(&mut self, position: u64, size: u32) -> Option<Amount> {
-        let at = self.run_with(position)?;
+        let at = self.index_of_run_with(position)?;
         let before = self.size;
         let run = self.runs[at];
         let items_before = position - run.first;
@@ -355,7 +355,7 @@ impl Backlog {
             self.add_to_totals(&rest);
         }
         let shorter = BacklogRun { count: items_before, bytes: bytes_before, ..run };
-        self.replace(at, if items_before > 0 { Some(shorter) } else { None });
+        self.replace_run(at, if items_before > 0 { Some(shorter) } else { None });
         Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
     }
 
@@ -368,7 +368,7 @@ impl Backlog {
     /// are not reused and each gap begins a new range.
     pub(crate) fn drop_newest(&mut self) -> Removed {
         match self.runs.len().checked_sub(1) {
-            Some(last) => self.replace(last, None),
+            Some(last) => self.replace_run(last, None),
             None => Removed::default(),
         }
     }
@@ -376,27 +376,27 @@ impl Backlog {
     /// Drops one whole range of consecutive items: the newest range that begins within `positions`.
     pub(crate) fn drop_within(&mut self, positions: &Range<u64>) -> Removed {
         match self.runs.partition_point(|run| run.first < positions.end).checked_sub(1) {
-            Some(at) if self.runs[at].first >= positions.start => self.replace(at, None),
+            Some(at) if self.runs[at].first >= positions.start => self.replace_run(at, None),
             Some(_) | None => Removed::default(),
         }
     }
 
     /// Drops the range of consecutive items that expires first. The caller checks that its time has come.
-    pub(crate) fn expire(&mut self) -> Removed {
+    pub(crate) fn drop_expired_run(&mut self) -> Removed {
         match self.runs.iter().position(|run| run.expires_by.is_some() && run.expires_by == self.expires_at) {
-            Some(at) => self.replace(at, None),
+            Some(at) => self.replace_run(at, None),
             None => Removed::default(),
         }
     }
 
-    fn shorten_first(&mut self, by: Amount) -> Removed {
+    fn shorten_first_run(&mut self, by: Amount) -> Removed {
         let Some(run) = self.runs.first().copied() else { return Removed::default() };
         let first = run.first + by.messages;
         let count = run.count - by.messages;
         let bytes = run.bytes.saturating_sub(by.bytes);
         let shared = (u128::from(run.shared) * u128::from(bytes)).checked_div(run.bytes.into());
         let shared = shared.and_then(|shared| shared.try_into().ok()).unwrap_or(0);
-        self.replace(
+        self.replace_run(
             0,
             if count > 0 { Some(BacklogRun { first, count, bytes, shared, ..run }) } else { None },
         )
@@ -404,7 +404,7 @@ impl Backlog {
 
     /// Replaces the range of items at index `at` of the summary, or removes it if `new` is `None`, and updates the totals. Returns the
     /// amount by which the queue has shrunk.
-    fn replace(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
+    fn replace_run(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
         let old = self.runs[at];
         self.digest ^= old.element();
         self.size = Amount { messages: self.size.messages - old.count, bytes: self.size.bytes - old.bytes };
@@ -421,7 +421,7 @@ impl Backlog {
         {
             self.expires_at = first_expiry(&self.runs);
         }
-        let Some(new) = new else { return Removed::of(&[old]) };
+        let Some(new) = new else { return Removed::from_runs(&[old]) };
         let size = Amount {
             messages: old.count.saturating_sub(new.count),
             bytes: old.bytes.saturating_sub(new.bytes),
@@ -460,7 +460,7 @@ impl Backlog {
             expires_at: _,
             digest: _,
         } = *self;
-        Self { end, qos0_below, chain, is_pulled, unsampled, ..Self::of_runs(id, runs.clone()) }.digest()
+        Self { end, qos0_below, chain, is_pulled, unsampled, ..Self::from_runs(id, runs.clone()) }.digest()
     }
 }
 
@@ -469,7 +469,7 @@ fn first_expiry(runs: &[BacklogRun]) -> Option<Timestamp> {
 }
 
 impl Removed {
-    pub(crate) fn of(runs: &[BacklogRun]) -> Self {
+    pub(crate) fn from_runs(runs: &[BacklogRun]) -> Self {
         Self {
             size: runs.iter().map(BacklogRun::size).fold(Amount::default(), Amount::plus),
             shared: runs.iter().map(|run| run.shared).sum(),
@@ -516,7 +516,7 @@ mod tests {
         backlog.take_first(&item(1, None));
         backlog.take_first(&item(97, None));
         assert_eq!(backlog.size(), Amount { messages: 2, bytes: 100 }, "the estimate ends with its run");
-        assert_eq!((backlog.first(), backlog.digest()), (14, backlog.recompute_digest()));
+        assert_eq!((backlog.first_position(), backlog.digest()), (14, backlog.recompute_digest()));
     }
 
     #[test]
@@ -524,15 +524,15 @@ mod tests {
         let mut backlog = backlog((0..6).map(|_| item(1, None)));
         assert_eq!(backlog.drop_newest().size.messages, 2);
         assert_eq!(backlog.push(&item(1, None), Timestamp(2), SHORTEST), 16);
-        assert_eq!((backlog.messages(), backlog.consecutive(100)), (5, 4));
+        assert_eq!((backlog.message_count(), backlog.count_consecutive(100)), (5, 4));
     }
 
     #[test]
     fn range_of_queued_messages_expires_only_when_all_its_messages_have_expired() {
         let times = [Some(9), None, Some(1), Some(1), Some(5), Some(7), Some(6), Some(6), Some(8)];
         let mut backlog = backlog(times.map(|at| item(1, at)));
-        assert_eq!((backlog.expires_at(), backlog.expire().size.messages), (Some(Timestamp(7)), 4));
-        assert_eq!((backlog.expires_at(), backlog.expire().size.messages), (Some(Timestamp(8)), 1));
-        assert_eq!((backlog.expires_at(), backlog.messages()), (None, 4), "one never expires");
+        assert_eq!((backlog.expires_at(), backlog.drop_expired_run().size.messages), (Some(Timestamp(7)), 4));
+        assert_eq!((backlog.expires_at(), backlog.drop_expired_run().size.messages), (Some(Timestamp(8)), 1));
+        assert_eq!((backlog.expires_at(), backlog.message_count()), (None, 4), "one never expires");
     }
 }

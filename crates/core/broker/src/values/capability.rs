@@ -17,7 +17,7 @@ macro_rules! capabilities {
             /// The first cluster version with this capability.
             #[must_use]
             #[inline]
-            pub const fn since(self) -> u16 {
+            pub const fn first_version(self) -> u16 {
                 match self {
                     $(Self::$name => $cluster_version,)*
                 }
@@ -221,6 +221,6 @@ impl Capability {
     #[must_use]
     #[inline]
     pub const fn is_in(self, cluster_version: u16) -> bool {
-        cluster_version >= self.since()
+        cluster_version >= self.first_version()
     }
 }

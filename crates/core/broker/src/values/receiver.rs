@@ -89,7 +89,7 @@ impl ReceiverKind {
 
     /// Returns the name under which a bridge, stream or queue appears in the log and the stored state: `name` plus a suffix for its kind,
     /// as in `plant/stream`. It is unambiguous because operators cannot choose names that contain `/`.
-    pub(crate) fn link(self, name: &str) -> String {
+    pub(crate) fn name_with_suffix(self, name: &str) -> String {
         format!("{name}{}", self.suffix())
     }
 
@@ -116,7 +116,7 @@ pub struct Receiver {
 impl Receiver {
     /// Parses a stored name such as `plant/stream`, whose suffix gives the kind of receiver. A name without a known suffix is a bridge.
     #[must_use]
-    pub fn of_link(link: &str) -> Self {
+    pub fn from_suffixed_name(link: &str) -> Self {
         for kind in [
             ReceiverKind::Stream,
             ReceiverKind::WorkQueue,
@@ -134,7 +134,7 @@ impl Receiver {
     #[must_use]
     pub fn stored_name(&self) -> String {
         let prefix = if self.kind.belongs_to_clients() { "" } else { CLIENT_ID_PREFIX };
-        format!("{prefix}{}", self.kind.link(self.name.as_str()))
+        format!("{prefix}{}", self.kind.name_with_suffix(self.name.as_str()))
     }
 }
 
@@ -176,13 +176,13 @@ pub fn link_name(client_id: &str) -> Option<&str> {
 /// Returns the stored name of the queue for the messages that the target of the bridge `name` has rejected.
 #[must_use]
 pub fn dead_letter_queue_name(name: &str) -> String {
-    ReceiverKind::DeadLetters.link(name)
+    ReceiverKind::DeadLetters.name_with_suffix(name)
 }
 
 /// Returns the stored name of the queue in which a tenant's messages wait beside those of a link.
 #[must_use]
 pub fn side_queue_name(link: &str, tenant: &str) -> String {
-    ReceiverKind::SideQueue.link(&format!("{link}/{tenant}"))
+    ReceiverKind::SideQueue.name_with_suffix(&format!("{link}/{tenant}"))
 }
 
 /// Returns `$queue/NAME`, the subscription that makes a session a worker of that work queue. With `is_shared` it returns
@@ -192,6 +192,6 @@ pub(crate) fn worker_filter(name: &str, is_shared: bool) -> Option<TopicFilter> 
 }
 
 /// Whether subscribing to `filter` can make a session a worker of a work queue.
-pub(crate) fn makes_worker(filter: &TopicFilter) -> bool {
+pub(crate) fn may_be_worker_filter(filter: &TopicFilter) -> bool {
     filter.is_shared() || filter.as_bytes().starts_with(QUEUE_PREFIX.as_bytes())
 }

@@ -64,7 +64,7 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::CONFIGURE_IN_A_ROW => {
             let mut settings = settings::in_a_row(reader)?;
             reader.trailing(|reader| settings::policies(reader, &mut settings))?;
-            ClusterCommand::Configure(Configure::new(settings, Capability::Policies.since()))
+            ClusterCommand::Configure(Configure::new(settings, Capability::Policies.first_version()))
         }
         kind::UPGRADE => ClusterCommand::Upgrade(Upgrade { cluster_version: reader.u16()? }),
         kind::VOTE_DIGEST => ClusterCommand::VoteDigest(VoteDigest {

@@ -23,7 +23,7 @@ const SHARES: u8 = 2;
 const COUNTED: u64 = 1 << 53;
 
 pub(super) fn put_backlog(out: &mut Writer<'_>, backlog: &Backlog) {
-    let (id, runs, [end, qos0_below, chain, unsampled], is_pulled) = backlog.stored();
+    let (id, runs, [end, qos0_below, chain, unsampled], is_pulled) = backlog.stored_fields();
     out.u64(id.0);
     out.length(runs.len());
     for BacklogRun { first, count, bytes, since, expires_by, shared: _, sample: _ } in runs {
@@ -96,7 +96,7 @@ pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
             .ok_or_else(|| reader.malformed("a run owns more bytes than it has"))?;
         run.sample = reader.option(sample)?;
     }
-    let mut backlog = Box::new(Backlog::of_runs(id, runs));
+    let mut backlog = Box::new(Backlog::from_runs(id, runs));
     (backlog.end, backlog.qos0_below, backlog.chain) = (end, qos0_below, chain);
     (backlog.is_pulled, backlog.unsampled) = (is_pulled, unsampled);
     Ok(backlog)

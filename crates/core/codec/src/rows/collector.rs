@@ -193,7 +193,7 @@ mod tests {
         let stream = MessageStream {
             name: "s".into(),
             rules,
-            items: Backlog::of_runs(BacklogId(9), vec![]),
+            items: Backlog::from_runs(BacklogId(9), vec![]),
             last_time: Timestamp(5),
             evicted: 6,
             gaps: vec![],

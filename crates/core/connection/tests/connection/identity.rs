@@ -244,7 +244,7 @@ fn denied_message_is_returned_only_if_the_broker_knows_the_clients_permissions()
     let denied = Arc::new(Message { topic: topic("elsewhere"), ..(*message(b"1".to_vec())).clone() });
     pair.proposed.clear();
     for (packet_id, replicates) in [(1, false), (2, true), (3, true)] {
-        let cluster_version = quartet_broker::Capability::Grants.since() - u16::from(!replicates);
+        let cluster_version = quartet_broker::Capability::Grants.first_version() - u16::from(!replicates);
         pair.connection.set_facts(NodeFacts { cluster_version, ..NodeFacts::default() });
         pair.deliver_message(delivery(1, packet_id), &denied);
     }

@@ -75,7 +75,7 @@ impl Sweep {
             }
             Row::Collector(_, collector) => {
                 collector.backlogs().for_each(|backlog| self.backlog(Some(backlog)));
-                collector.jobs().for_each(|job| self.in_memory(job));
+                collector.jobs_in_memory().for_each(|job| self.in_memory(job));
             }
             Row::Delayed(message) => {
                 self.measure.live += ITEM_BYTES;
@@ -167,7 +167,7 @@ impl Sweep {
 
     fn backlog(&mut self, backlog: Option<&Backlog>) {
         let Some(backlog) = backlog else { return };
-        self.missing_items += backlog.messages();
+        self.missing_items += backlog.message_count();
         for positions in backlog.runs().iter().map(|run| run.positions()) {
             match self.positions.last_mut() {
                 Some((id, last)) if *id == backlog.id && last.end == positions.start => {

@@ -29,7 +29,9 @@ impl Waiting {
         let statistics = broker.statistics();
         Self {
             messages: statistics.waiting,
-            bytes: statistics.queued_bytes + statistics.retained_bytes + broker.ledger().collected_bytes(),
+            bytes: statistics.queued_bytes
+                + statistics.retained_bytes
+                + broker.ledger().disk_bytes_outside_queues(),
         }
     }
 

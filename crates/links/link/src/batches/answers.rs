@@ -34,8 +34,8 @@ impl Batches {
     /// Handles the target's answer to a `Stage` step. `took` is how long the target needed.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
         self.pause = Duration::ZERO;
-        self.note_trouble(&answer, took);
-        self.note_pace(&answer, took);
+        self.note_answer_for_failures(&answer, took);
+        self.note_request_duration(&answer, took);
         match answer {
             Answer::Each(dispositions) => self.each(dispositions, took),
             Answer::Whole(count, rejection) => self.whole(count, rejection, took),
@@ -64,7 +64,7 @@ impl Batches {
     }
 
     fn each(&mut self, dispositions: Vec<Disposition>, took: Duration) {
-        let (count, is_probe) = (dispositions.len(), self.history.search.cursor() > 0);
+        let (count, is_probe) = (dispositions.len(), self.history.search.round_position() > 0);
         let last_written = dispositions.iter().rposition(|disposition| *disposition == Disposition::Written);
         let positions = self.positions(count);
         let (list, history) =
@@ -76,10 +76,10 @@ impl Batches {
         let (ends_search, mut has_failed) = (is_probe && last_written.is_some(), false);
         for (nth, (disposition, place)) in dispositions.into_iter().zip(&self.sent).enumerate() {
             let Pending { record, state } = &mut list[*place];
-            history.search.pass(record.position());
+            history.search.move_past(record.position());
             *state = match disposition {
                 Disposition::Written => {
-                    history.search.succeeded(record.position());
+                    history.search.note_success(record.position());
                     history
                         .taken_ahead
                         .extend(record.message.id.filter(|_| self.is_ahead && !self.is_ordered));
@@ -92,7 +92,7 @@ impl Batches {
                 }
                 Disposition::Rejected(_) if ends_search => State::Fresh,
                 Disposition::Rejected(rejection) => {
-                    let refusal = history.search.rejected(record.position(), rejection);
+                    let refusal = history.search.note_rejection(record.position(), rejection);
                     has_failed |= refusal.is_none();
                     refusal.map_or(State::Fresh, State::AtFault)
                 }
@@ -101,7 +101,7 @@ impl Batches {
         history.next_batch();
         history.taken_ahead.drain(..history.taken_ahead.len().saturating_sub(MOST_TAKEN_AHEAD));
         if has_failed {
-            history.search.step();
+            history.search.count_failed_step();
         }
         if ends_search { self.ahead.clear() } else { history.size.passed(count, took) }
     }
@@ -195,7 +195,7 @@ impl Batches {
         // Where each time-out costs the patience, only a much quicker target is worth a larger batch.
         self.history.size.timed_out(count, self.history.has_only_batch_keys.then_some(took / 2));
         if count > 1 {
-            self.history.trouble.divide();
+            self.history.trouble.divide_failed_batch();
             self.history.next_batch();
         }
         count > 1
@@ -227,18 +227,18 @@ impl Batches {
                 .iter()
                 .filter(|pending| pending.state == State::Fresh)
                 .map(|pending| pending.record.position());
-            history
-                .search
-                .ask_second_success(position, hint, open, |proven| self.is_ordered || proven != self.newest);
+            history.search.require_second_success(position, hint, open, |proven| {
+                self.is_ordered || proven != self.newest
+            });
         }
-        match history.search.rejected(position, rejection) {
+        match history.search.note_rejection(position, rejection) {
             Some(refusal) if !self.is_ahead => {
                 history.patience.blamed(position);
                 self.pending[self.sent[0]].state = State::AtFault(refusal);
             }
             _ => {
                 self.asked = hint.wait();
-                history.search.step();
+                history.search.count_failed_step();
             }
         }
     }
@@ -248,8 +248,8 @@ impl Batches {
         self.history.advance();
         (self.history.divided, self.failed_alone) = (0, 0);
         if let Some(positions) = self.positions(1) {
-            if self.history.search.cursor() == 0 {
-                self.history.search.succeeded(*positions.start());
+            if self.history.search.round_position() == 0 {
+                self.history.search.note_success(*positions.start());
             }
             self.history.patience.succeeded(positions, std::iter::empty());
         }

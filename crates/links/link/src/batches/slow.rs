@@ -35,27 +35,27 @@ pub(super) struct Behind {
 pub enum Watch {
     /// Wait for the answer.
     Wait,
-    /// Find out whether somebody waits: add the session's records, and show those after this position to [`Batches::see_behind`].
+    /// Find out whether somebody waits: add the session's records, and show those after this position to [`Batches::note_records_behind_window`].
     Look(u64),
-    /// Others wait for a slow request. If the target allows it, call [`Batches::leave_request`].
+    /// Others wait for a slow request. If the target allows it, call [`Batches::abandon_slow_request`].
     Leave,
 }
 
 impl Batches {
     /// Says what to do about the open request, which has the first `count` records of the `Stage` step and has taken `took` so far.
     #[must_use]
-    pub fn watch_request(&self, count: usize, took: Duration) -> Watch {
+    pub fn advice_for_open_request(&self, count: usize, took: Duration) -> Watch {
         let pace = &self.history.pace;
         let now = self.history.patience.now;
         let owner = self.owner_of_request(count);
-        if pace.held_with(&owner, count, took) < pace.hold(now) || !self.may_move_slow(&owner, took) {
+        if pace.held_with(&owner, count, took) < pace.hold(now) || !self.may_move_for_slowness(&owner, took) {
             return Watch::Wait;
         }
         let may_leave = match owner {
             Owner::Nobody => false,
             // Only a request that is rolled back can be sent again in parts.
             Owner::Several => self.is_ordered && took >= HOLD && pace.may_divide(took, now),
-            Owner::Tenant(_) if !self.holds_up_others(&owner, self.time_of(&owner, took)) => {
+            Owner::Tenant(_) if !self.holds_up_others(&owner, self.expected_request_time(&owner, took)) => {
                 return Watch::Look(self.history.behind.seen.max(self.newest));
             }
             // Lines get another key in the side queue, so they must have their answer here.
@@ -66,17 +66,17 @@ impl Batches {
 
     /// Answers `Watch::Leave`, in place of [`staged`](Self::staged). A target with transactions must roll the request back. Any other must
     /// pass it on to the side queue, which awaits its answer and does not send it again.
-    pub fn leave_request(&mut self, count: usize, took: Duration) {
+    pub fn abandon_slow_request(&mut self, count: usize, took: Duration) {
         let owner = self.owner_of_request(count);
         self.history.pace.busy_until(self.history.patience.now);
         self.pause = Duration::ZERO;
         self.is_partly_sent = false;
-        self.give_way(&owner, self.time_of(&owner, took));
+        self.move_tenant_or_divide_batches(&owner, self.expected_request_time(&owner, took));
     }
 
     /// Answers `Watch::Look` with the next records in the link's queue, under the positions that they will get. Without any, the messages
     /// up to the position `last` count as those of other tenants.
-    pub fn see_behind(&mut self, records: &[Record], last: u64) {
+    pub fn note_records_behind_window(&mut self, records: &[Record], last: u64) {
         let behind = &mut self.history.behind;
         behind.owners.retain(|_, position| *position > self.newest);
         for record in records {
@@ -90,7 +90,7 @@ impl Batches {
 
     /// Whether the tenant of a record moves for being slow, and not for a failure.
     #[must_use]
-    pub fn is_only_slow(&self, record: &Record) -> bool {
+    pub fn is_moved_for_slowness(&self, record: &Record) -> bool {
         record.tenant().is_some_and(|tenant| self.history.pace.is_aside(tenant))
     }
 
@@ -100,7 +100,7 @@ impl Batches {
         self.tenants.most > 0
     }
 
-    pub(super) fn note_pace(&mut self, answer: &Answer, took: Duration) {
+    pub(super) fn note_request_duration(&mut self, answer: &Answer, took: Duration) {
         if !self.has_side_queues() {
             return;
         }
@@ -122,7 +122,7 @@ impl Batches {
 
     /// Moves the slowest of those who hold up others. Call this only when all that is written is committed, or the side queue could
     /// overtake it.
-    pub(super) fn spare_others_the_slow(&mut self) {
+    pub(super) fn move_slowest_tenant(&mut self) {
         if !self.has_side_queues() {
             return;
         }
@@ -134,41 +134,42 @@ impl Batches {
             return;
         }
         let pace = &self.history.pace;
-        let holders = pace.holders(now).filter(|owner| self.may_move_slow(owner, Duration::ZERO));
-        let mut holders = Vec::from_iter(holders.map(|owner| (self.time_of(owner, Duration::ZERO), owner)));
+        let holders = pace.holders(now).filter(|owner| self.may_move_for_slowness(owner, Duration::ZERO));
+        let mut holders =
+            Vec::from_iter(holders.map(|owner| (self.expected_request_time(owner, Duration::ZERO), owner)));
         holders.sort_unstable();
         let slowest = holders.into_iter().rev().find(|(took, owner)| match owner {
             Owner::Nobody => false,
             Owner::Several => pace.may_divide(*took, now),
-            Owner::Tenant(name) => self.fresh().any(|record| record.tenant() == Some(name)),
+            Owner::Tenant(name) => self.fresh_records().any(|record| record.tenant() == Some(name)),
         });
         if let Some((took, owner)) = slowest
             && (*owner == Owner::Several || self.holds_up_others(owner, took))
         {
-            self.give_way(&owner.clone(), took);
+            self.move_tenant_or_divide_batches(&owner.clone(), took);
         }
     }
 
-    fn give_way(&mut self, owner: &Owner, took: Duration) {
+    fn move_tenant_or_divide_batches(&mut self, owner: &Owner, took: Duration) {
         let now = self.history.patience.now;
         self.history.next_batch();
         if let Owner::Tenant(name) = owner {
             self.history.pace.moved(name, took, now);
-            self.move_records_of(name.clone());
+            self.mark_records_for_move(name.clone());
         } else {
             self.history.pace.divide(took, now);
         }
     }
 
     /// While something fails, the rules of `tenants.rs` decide.
-    fn may_move_slow(&self, owner: &Owner, took: Duration) -> bool {
+    fn may_move_for_slowness(&self, owner: &Owner, took: Duration) -> bool {
         let pace = &self.history.pace;
-        let has_room = self.has_room_aside() && pace.aside() < MOST_SLOW.min(self.tenants.most / 2);
+        let has_room = self.has_free_side_queue() && pace.aside() < MOST_SLOW.min(self.tenants.most / 2);
         has_room
             && !self.tenants.moves_may_drop
             && self.is_calm()
-            && self.history.trouble.is_over()
-            && pace.may_guess(owner, self.time_of(owner, took))
+            && self.history.trouble.has_no_failure()
+            && pace.may_guess(owner, self.expected_request_time(owner, took))
     }
 
     /// Whether somebody waits whose requests may take much less than `took`.
@@ -181,15 +182,15 @@ impl Batches {
         };
         behind.hidden > self.newest
             || behind.owners.iter().any(|(owner, position)| *position > self.newest && counts(owner))
-            || self.fresh().any(|record| counts(&Owner::of(record)))
+            || self.fresh_records().any(|record| counts(&Owner::of(record)))
     }
 
     /// How long a request of `owner` takes, if the open one has taken `took`.
-    fn time_of(&self, owner: &Owner, took: Duration) -> Duration {
+    fn expected_request_time(&self, owner: &Owner, took: Duration) -> Duration {
         self.history.pace.usual(owner, self.history.patience.now).unwrap_or_default().max(took)
     }
 
-    fn fresh(&self) -> impl Iterator<Item = &Record> {
+    fn fresh_records(&self) -> impl Iterator<Item = &Record> {
         self.pending.iter().filter(|pending| pending.state == State::Fresh).map(|pending| &pending.record)
     }
 

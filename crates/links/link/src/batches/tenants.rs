@@ -57,20 +57,20 @@ impl Tenants {
         record.tenant().is_some_and(|name| self.with_side_queue.contains(name))
     }
 
-    pub(super) fn waits(&self, record: &Record) -> bool {
+    pub(super) fn must_follow_side_queue(&self, record: &Record) -> bool {
         !self.waiting.is_empty() && record.tenant().is_some_and(|name| self.waiting.contains(name))
     }
 }
 
 impl Trouble {
     /// Divides the batch that has last failed, if it has the records of several tenants.
-    pub(super) fn divide(&mut self) {
+    pub(super) fn divide_failed_batch(&mut self) {
         if let Some((Owner::Several, last)) = self.suspect {
             self.divided = self.divided.max(last);
         }
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn has_no_failure(&self) -> bool {
         self.since.is_none()
     }
 }
@@ -94,12 +94,15 @@ impl Batches {
 
     /// Whether a further tenant can move to its side queue.
     #[must_use]
-    pub fn has_room_aside(&self) -> bool {
+    pub fn has_free_side_queue(&self) -> bool {
         self.tenants.waiting.len() < self.tenants.most
     }
 
     /// How many of these records may form a batch.
-    pub(super) fn of_one_tenant<'a>(&self, mut records: impl ExactSizeIterator<Item = &'a Record>) -> usize {
+    pub(super) fn allowed_batch_length<'a>(
+        &self,
+        mut records: impl ExactSizeIterator<Item = &'a Record>,
+    ) -> usize {
         let count = records.len();
         let is_dividing = self.history.pace.is_dividing(self.history.patience.now);
         match records.next() {
@@ -117,7 +120,7 @@ impl Batches {
     }
 
     /// Reports that the records of the `MoveAside` step are committed to the log.
-    pub fn moved(&mut self) {
+    pub fn note_move_committed(&mut self) {
         self.tenants.asked = Duration::ZERO;
         for pending in self.pending.iter_mut().filter(|pending| pending.state == State::Moving) {
             pending.state = State::Moved;
@@ -127,7 +130,7 @@ impl Batches {
         }
     }
 
-    pub(super) fn next_move(&self) -> Option<BatchStep> {
+    pub(super) fn next_move_step(&self) -> Option<BatchStep> {
         if self.tenants.waiting.is_empty() {
             return None;
         }
@@ -136,7 +139,7 @@ impl Batches {
         if records.is_empty() { None } else { Some(BatchStep::MoveAside(records)) }
     }
 
-    pub(super) fn note_trouble(&mut self, answer: &Answer, took: Duration) {
+    pub(super) fn note_answer_for_failures(&mut self, answer: &Answer, took: Duration) {
         if self.tenants.most == 0 {
             return;
         }
@@ -172,7 +175,7 @@ impl Batches {
 
     /// If `step` would hold up the other tenants for too long, returns a shorter wait in its place. After that wait the failing tenant's
     /// records move, or the batch is divided by tenant.
-    pub(super) fn spare_other_tenants(&mut self, step: &BatchStep) -> Option<BatchStep> {
+    pub(super) fn shorten_wait_for_other_tenants(&mut self, step: &BatchStep) -> Option<BatchStep> {
         let (pause, why): (_, &dyn Display) = match step {
             BatchStep::Postpone(pause, why) => (*pause, why),
             BatchStep::Fail(stall) => (self.wait(), stall),
@@ -186,7 +189,7 @@ impl Batches {
             return None;
         }
         let left = (since? + HOLD * (1 << moves.min(DOUBLINGS))).saturating_sub(self.history.patience.now);
-        if is_harmless || may_have_arrived || pause < left || !self.has_room_aside() {
+        if is_harmless || may_have_arrived || pause < left || !self.has_free_side_queue() {
             return None;
         }
         let first = || {
@@ -200,10 +203,10 @@ impl Batches {
         let owner = if is_search { None } else { suspect.as_ref().map(|(owner, _)| owner.clone()) };
         match owner.or_else(first)? {
             Owner::Nobody => return None,
-            Owner::Several => self.history.trouble.divide(),
+            Owner::Several => self.history.trouble.divide_failed_batch(),
             Owner::Tenant(name) => {
                 self.tenants.asked = asked.saturating_sub(left);
-                self.move_tenant(name);
+                self.move_failing_tenant(name);
             }
         }
         self.history.search.end_round();
@@ -211,7 +214,7 @@ impl Batches {
         Some(BatchStep::Postpone(left, why.to_string()))
     }
 
-    pub(super) fn move_records_of(&mut self, name: String) {
+    pub(super) fn mark_records_for_move(&mut self, name: String) {
         for pending in &mut self.pending {
             if pending.state == State::Fresh && pending.record.tenant() == Some(&name) {
                 pending.state = State::Moving;
@@ -223,8 +226,8 @@ impl Batches {
         self.tenants.waiting.insert(name);
     }
 
-    fn move_tenant(&mut self, name: String) {
-        self.move_records_of(name);
+    fn move_failing_tenant(&mut self, name: String) {
+        self.mark_records_for_move(name);
         self.history.patience.end_run();
         let Trouble { moves, divided, .. } = self.history.trouble;
         self.history.trouble = Trouble { moves: moves + 1, divided, ..Trouble::default() };

@@ -51,7 +51,7 @@ impl BridgeHistory {
     /// The position up to which the search for a good message has come.
     #[must_use]
     pub fn searched(&self) -> u64 {
-        self.search.tried()
+        self.search.last_suspect_position()
     }
 
     /// Sets the time at which a connection begins, measured from the runner's start.
@@ -81,9 +81,9 @@ impl BridgeHistory {
     }
 
     fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        let refusal = self.search.rejected(position, rejection);
+        let refusal = self.search.note_rejection(position, rejection);
         if refusal.is_none() {
-            self.search.step();
+            self.search.count_failed_step();
         }
         refusal
     }
@@ -178,7 +178,8 @@ impl Outgoing {
                 output.dead_letters.push((record, Refusal::skipped()));
             } else if let Some((_, refusal)) = self.history.at_fault.take_if(|(at, _)| *at == position) {
                 output.dead_letters.push((record, refusal));
-            } else if position <= self.history.search.cursor() && !self.history.search.has_last_try(position)
+            } else if position <= self.history.search.round_position()
+                && !self.history.search.has_last_try(position)
             {
                 self.suspects.insert(position, record);
                 self.is_moving = false;
@@ -253,7 +254,7 @@ impl Outgoing {
     /// Ends the handshake of a message that the broker will not get.
     pub(super) fn leave_out(&mut self, record: &Record, reason: ReasonCode, output: &mut BridgeOutput) {
         let packet_id = record.delivery.packet_id;
-        self.history.search.forget(|first| first == record.position());
+        self.history.search.restart_round_if_gone(|first| first == record.position());
         self.is_moving |= reason.is_error() && self.suspects.is_empty();
         // The broker may hold this identifier since an earlier connection. Only PUBREL frees it.
         if record.delivery.dup && record.message.qos.min(self.connack.maximum_qos) == QoS::ExactlyOnce {
@@ -321,7 +322,7 @@ impl Outgoing {
 
     fn succeeded(&mut self, position: u64) {
         (self.received, self.is_moving) = (self.received.max(position), true);
-        self.history.search.succeeded(position);
+        self.history.search.note_success(position);
         self.put_back();
     }
 
@@ -333,9 +334,9 @@ impl Outgoing {
     /// Called when no new message has arrived after a rejection. Makes the only rejected message a dead letter if its error allows that;
     /// otherwise returns why the link is stalled.
     pub(super) fn no_later_message(&mut self, output: &mut BridgeOutput) -> Option<Stall> {
-        let (position, refusal) = match self.history.search.guess() {
+        let (position, refusal) = match self.history.search.blame_only_suspect() {
             Some((position, rejection)) => (position, rejection.into_refusal()),
-            None if let Some(why) = self.history.search.explain() => return Some(why),
+            None if let Some(why) = self.history.search.stall_reason() => return Some(why),
             None => {
                 self.try_again();
                 return None;

@@ -175,7 +175,7 @@ impl Link {
                         self.good.remove(&record.position());
                     }
                     self.allow_tries(true);
-                    batches.moved();
+                    batches.note_move_committed();
                 }
                 BatchStep::DeadLetter(records) => {
                     records

@@ -127,16 +127,16 @@ impl Link {
         while open_for < took {
             self.now = began + open_for;
             batches.set_time(self.now);
-            match batches.watch_request(count, open_for) {
+            match batches.advice_for_open_request(count, open_for) {
                 Watch::Leave if target.kind != Kind::Kafka => {
-                    batches.leave_request(count, open_for);
+                    batches.abandon_slow_request(count, open_for);
                     return true;
                 }
                 Watch::Look(after) => {
                     let records =
                         Vec::from_iter(self.queue.range(after + 1..).map(|(_, record)| record.clone()));
                     if let Some(last) = records.last() {
-                        batches.see_behind(&records, last.position());
+                        batches.note_records_behind_window(&records, last.position());
                     }
                 }
                 Watch::Leave | Watch::Wait => {}
@@ -235,7 +235,7 @@ impl Link {
                     if count < usize::MAX {
                         return Ok(true);
                     }
-                    batches.moved();
+                    batches.note_move_committed();
                 }
                 BatchStep::DeadLetter(records)
                     if records.iter().all(|(record, _)| target.refuses(record)) =>
@@ -520,11 +520,15 @@ fn slow_tenant_moves_only_where_a_move_drops_nothing() {
         assert!(matches!(batches.next_step(), BatchStep::Stage(_)));
         let took = Duration::from_secs(10);
         batches.set_time(took);
-        assert_eq!(batches.watch_request(1, took), if may_drop { Watch::Wait } else { Watch::Leave });
+        assert_eq!(
+            batches.advice_for_open_request(1, took),
+            if may_drop { Watch::Wait } else { Watch::Leave }
+        );
         if !may_drop {
-            batches.leave_request(1, took);
+            batches.abandon_slow_request(1, took);
             assert!(
-                batches.is_only_slow(&of_tenant("acme", 1)) && !batches.is_only_slow(&of_tenant("bolt", 2))
+                batches.is_moved_for_slowness(&of_tenant("acme", 1))
+                    && !batches.is_moved_for_slowness(&of_tenant("bolt", 2))
             );
         }
     }
@@ -547,7 +551,7 @@ fn busy_tenant_returns_only_if_its_side_queue_keeps_up() {
                 has_returned = matches!(batches.next_step(), BatchStep::Stage(records) if records[0].position() == u64::from(position));
                 break;
             }
-            batches.moved();
+            batches.note_move_committed();
             assert!(matches!(batches.next_step(), BatchStep::Commit { .. }));
             batches.committed();
         }

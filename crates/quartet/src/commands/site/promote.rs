@@ -81,7 +81,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         let is_known = members
             .iter()
             .flat_map(|member| &member.status)
-            .all(|node| node.newest_cluster_version >= Capability::RankedForks.since().into());
+            .all(|node| node.newest_cluster_version >= Capability::RankedForks.first_version().into());
         match without.is_empty() || !is_known {
             true => ask_leader(target, PromoteSite { name: name.clone() }).await?,
             false => {

@@ -56,7 +56,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let is_current = member
         .status
         .as_ref()
-        .is_ok_and(|node| node.cluster_version >= Capability::RankedForks.since().into());
+        .is_ok_and(|node| node.cluster_version >= Capability::RankedForks.first_version().into());
     let most = if is_current { BATCH } else { ONE_BY_ONE };
     let mut progress = Progress::new(all, "message", "handled");
     let result = interruptible(async {

@@ -153,7 +153,7 @@ impl TakenLink {
                     continue;
                 }
                 record.tenant_since =
-                    broker.tenant_since(Some(link), &record.message.topic, record.delivery.time);
+                    broker.tenant_start_date(Some(link), &record.message.topic, record.delivery.time);
                 let tenant = record
                     .tenant()
                     .filter(|_| self.masks_ids)

@@ -84,7 +84,7 @@ impl Supervisor {
                 let version = if decodes { Some(self.context.replica.cluster_version()) } else { None };
                 let key = (link.name.clone(), link.link.changed_at, version);
                 let mut part = before.remove(&key).unwrap_or_default();
-                self.check(link, &mut part, &status);
+                self.supervise_link(link, &mut part, &status);
                 supervised.insert(key, part);
             }
             drop(before);
@@ -93,14 +93,14 @@ impl Supervisor {
     }
 
     /// Ends the link's task if it is over or has lost the link, and starts one if it is this node's turn.
-    fn check(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
+    fn supervise_link(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
         if let Some((task, taken_before)) = &mut part.task {
             // Check whether the link was taken from this node. A task that is waiting for its target would not notice.
             let is_lost =
                 link.taken_at != *taken_before && link.runner.map(|runner| runner.origin()) != status.origin;
             match task.now_or_never() {
                 None if status.serving.is_yes() && !is_lost => {
-                    if self.check_side_queues(&link, part, status) {
+                    if self.supervise_side_queues(&link, part, status) {
                         return;
                     }
                     part.gave_up_at = Some(Instant::now());
@@ -118,7 +118,7 @@ impl Supervisor {
                 let taken_before = link.taken_at;
                 let progress = self.running.begin(&link.name, LinkProgress::new(&link.name));
                 part.progress = Arc::downgrade(&progress);
-                part.task = self.start(link, progress, status).map(|task| (task, taken_before));
+                part.task = self.start_link(link, progress, status).map(|task| (task, taken_before));
             }
             Some(_) => part.waits_since = Some(since),
             None => {}
@@ -127,7 +127,7 @@ impl Supervisor {
 
     /// Keeps a task running for each side queue that has messages. Returns false if one has given up while the whole link carried
     /// nothing: another node may then do better.
-    fn check_side_queues(&mut self, link: &LinkView, part: &mut Supervised, status: &Status) -> bool {
+    fn supervise_side_queues(&mut self, link: &LinkView, part: &mut Supervised, status: &Status) -> bool {
         let used = self.context.replica.read(|broker| {
             let inspector = broker.inspect();
             let is_current = |now: LinkView| {
@@ -165,13 +165,13 @@ impl Supervisor {
         true
     }
 
-    fn start(&mut self, link: LinkView, progress: Arc<LinkProgress>, status: &Status) -> Option<Task> {
+    fn start_link(&mut self, link: LinkView, progress: Arc<LinkProgress>, status: &Status) -> Option<Task> {
         let name = link.first_name.as_str().to_owned();
         let stream = stream_name(status.cluster_id, &link);
         let context = Arc::clone(&self.context);
         let running = Arc::clone(&self.running);
         self.spawn(async move {
-            let plan = plan(&link);
+            let plan = plan_of_link(&link);
             if let Some(command) =
                 context.replica.read(|broker| sparkplug::widening(broker, &link, plan.as_ref().ok()?))
             {
@@ -201,7 +201,7 @@ impl Supervisor {
         progress: Arc<LinkProgress>,
         status: &Status,
     ) -> Option<Task> {
-        let plan = plan(&link).ok()?;
+        let plan = plan_of_link(&link).ok()?;
         let mut stream = stream_name(status.cluster_id, &link);
         // A webhook stores no position, and must see the same keys as before the move.
         if !matches!(plan.target, TargetPlan::Http(_)) {
@@ -228,7 +228,7 @@ impl Supervisor {
     }
 }
 
-fn plan(link: &LinkView) -> Result<LinkPlan, DefinitionError> {
+fn plan_of_link(link: &LinkView) -> Result<LinkPlan, DefinitionError> {
     let mut plan = LinkPlan::new(&link.name, LinkDefinition::from_json(&link.link.definition)?)?;
     plan.added_as(&link.first_name, link.link.added_at, link.added_in);
     Ok(plan)

@@ -75,7 +75,11 @@ impl Service {
         change: impl Fn(Option<QueueRule>) -> Result<QueueRule, Status> + Send + Sync + 'a,
     ) -> Prepared<'a, backlog::QueueRule> {
         self.check_serving()?;
-        check_cluster_version(self.replica(), Capability::Backlogs.since(), "limits of single queues")?;
+        check_cluster_version(
+            self.replica(),
+            Capability::Backlogs.first_version(),
+            "limits of single queues",
+        )?;
         let before = self.replica().read(|broker| {
             check_link(broker, &holder).map(|()| broker.receivers().queue_rules().get(&holder))
         })?;
@@ -135,7 +139,7 @@ impl Service {
 pub(super) fn holder(kind: Holder, name: &str) -> Result<RuleHolder, Status> {
     let text = match kind {
         Holder::Link => link_client_id(name),
-        Holder::Queue => link_client_id(&CollectorKind::Queue.link(name)),
+        Holder::Queue => link_client_id(&CollectorKind::Queue.link_name(name)),
         Holder::User | Holder::Session => Utf8String::try_from(name).ok(),
     };
     let text = text.filter(|_| (1..=LONGEST_NAME).contains(&name.len())).ok_or_else(|| {
@@ -153,7 +157,7 @@ fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     match link_name(id.as_str()).filter(|name| {
         broker.inspect().link(name).is_none() && broker.receivers().queue_rules().get(holder).is_none()
     }) {
-        Some(name) => Err(match Receiver::of_link(name) {
+        Some(name) => Err(match Receiver::from_suffixed_name(name) {
             Receiver { kind: ReceiverKind::WorkQueue, name } => {
                 not_found(CollectorKind::Queue, name.as_str())
             }
@@ -238,13 +242,15 @@ fn value<T>(
 pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
     let (holder, name) = match holder {
         RuleHolder::User(name) => (Holder::User, name.as_str().to_owned()),
-        RuleHolder::Session(id) => match link_name(id.as_str()).map(|link| (link, Receiver::of_link(link))) {
-            None => (Holder::Session, id.as_str().to_owned()),
-            Some((_, Receiver { kind: ReceiverKind::WorkQueue, name })) => {
-                (Holder::Queue, name.as_str().to_owned())
+        RuleHolder::Session(id) => {
+            match link_name(id.as_str()).map(|link| (link, Receiver::from_suffixed_name(link))) {
+                None => (Holder::Session, id.as_str().to_owned()),
+                Some((_, Receiver { kind: ReceiverKind::WorkQueue, name })) => {
+                    (Holder::Queue, name.as_str().to_owned())
+                }
+                Some((link, _)) => (Holder::Link, link.to_owned()),
             }
-            Some((link, _)) => (Holder::Link, link.to_owned()),
-        },
+        }
     };
     let amount = |most: u64, text: String| if most == u64::MAX { UNLIMITED.to_owned() } else { text };
     let age = |seconds: u32| {

@@ -39,9 +39,9 @@ impl Service {
         name: &str,
         plan: impl FnOnce(&Broker) -> Result<LinkChange, Status>,
     ) -> Prepared<'_, ()> {
-        let (replica, link) = (self.replica(), kind.link(name));
+        let (replica, link) = (self.replica(), kind.link_name(name));
         self.check_serving()?;
-        check_cluster_version(replica, Capability::Collectors.since(), "streams and work queues")?;
+        check_cluster_version(replica, Capability::Collectors.first_version(), "streams and work queues")?;
         let (read_at, before, change) =
             replica.read(|broker| (broker.index(), broker.inspect().link(&link), plan(broker)));
         if let (Ok(LinkChange::Collect(rules)), Some((tenant, _))) = (&change, Namespace::split_name(name)) {
@@ -93,7 +93,7 @@ pub(super) fn check_name(name: &str, rules: &CollectorRules) -> Result<(), Statu
     let (tenant, own) = Namespace::split_name(name).filter(|(tenant, _)| tenant.is_valid()).unzip();
     quartet_link::check_name(word, own.unwrap_or(name))
         .map_err(|why| Status::invalid_argument(why.to_string()))?;
-    match tenant.filter(|tenant| !rules.stay_in(*tenant)) {
+    match tenant.filter(|tenant| !rules.are_inside(*tenant)) {
         Some(Namespace(tenant)) => Err(Status::invalid_argument(format!(
             "the {word} {name} belongs to the tenant {tenant}; let its filters and its topic of dead letters begin with {tenant}/"
         ))),
@@ -116,7 +116,9 @@ pub(super) fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Re
             "a cluster has at most {most} streams and work queues; use wildcards, or remove one"
         )));
     }
-    match link_client_id(&kind.link(name)).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {
+    match link_client_id(&kind.link_name(name))
+        .filter(|id| broker.inspect().last_connect(id.as_str()).is_some())
+    {
         Some(id) => Err(refused(format!(
             "a client has the session {id}; choose another name, or delete that session"
         ))),
@@ -128,7 +130,7 @@ pub(super) fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Re
 pub(super) fn has_rules(broker: &Broker, link: &str, rules: &CollectorRules) -> bool {
     broker
         .receivers()
-        .collector(rules.kind(), Receiver::of_link(link).name.as_str())
+        .collector(rules.kind(), Receiver::from_suffixed_name(link).name.as_str())
         .map(Collector::rules)
         .as_ref()
         == Some(rules)

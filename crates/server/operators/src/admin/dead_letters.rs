@@ -208,7 +208,7 @@ impl Prepare<SkipMessages> for Service {
         if let Some(tenant) = &tenant {
             link = self.side_queue_to_skip(&link, tenant)?;
         }
-        check_cluster_version(self.replica(), Capability::Relay.since(), "skipped messages")?;
+        check_cluster_version(self.replica(), Capability::Relay.first_version(), "skipped messages")?;
         let (count, mut here) = (count.unwrap_or(1), link.queued + link.inflight);
         let in_kafka =
             if here == 0 { self.perform(GetLink { name: name.clone() }).await?.stands_at } else { None };
@@ -216,7 +216,7 @@ impl Prepare<SkipMessages> for Service {
             Some(KafkaPlace { topic, partition, offset, waiting }) => {
                 check_cluster_version(
                     self.replica(),
-                    Capability::LinkNotes.since(),
+                    Capability::LinkNotes.first_version(),
                     "skipped records of Kafka",
                 )?;
                 here = waiting;

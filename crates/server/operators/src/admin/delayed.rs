@@ -42,7 +42,9 @@ impl Perform<ListDelayed> for Service {
         let calendar = replica.read(|broker| broker.calendar().clone());
         in_turn(move || {
             let rows = |broker: &Broker| {
-                Vec::from_iter(broker.delayed().after(place, &calendar).take(AT_ONCE + 1).cloned())
+                Vec::from_iter(
+                    broker.delayed().in_due_order_after(place, &calendar).take(AT_ONCE + 1).cloned(),
+                )
             };
             let ((total, rows), began) =
                 (replica.read(|broker| (broker.delayed().len() as u64, rows(broker))), Instant::now());

@@ -126,7 +126,7 @@ impl Prepare<PurgeJobs> for Service {
         let seen = self.see(&name)?;
         Ok(Draft::new(Vec::new(), intent(&name, [change.clone()]), async move {
             let removed = |broker: &Broker| {
-                let session = link_client_id(&CollectorKind::Queue.link(&name))
+                let session = link_client_id(&CollectorKind::Queue.link_name(&name))
                     .and_then(|id| broker.inspect().session(id.as_str()));
                 session.map_or(0, |session| session.undelivered.of(Undelivered::Removed))
             };
@@ -153,21 +153,23 @@ impl Service {
     /// Reads the work queue's current version for `change_jobs`, which succeeds only if no operator has changed the queue since.
     fn see(&self, name: &str) -> Result<Seen, Status> {
         self.check_serving()?;
-        check_cluster_version(self.replica(), Capability::CommonGates.since(), "changes of jobs")?;
+        check_cluster_version(self.replica(), Capability::CommonGates.first_version(), "changes of jobs")?;
         self.of_queue(name, |_| ())?;
         Ok(self
             .replica()
-            .read(|broker| (broker.index(), broker.inspect().link(&CollectorKind::Queue.link(name)))))
+            .read(|broker| (broker.index(), broker.inspect().link(&CollectorKind::Queue.link_name(name)))))
     }
 
     async fn change_jobs(&self, name: &str, (read_at, link): Seen, change: JobChange) -> Result<(), Status> {
         let change = LinkChange::Jobs(rand::random::<u64>().max(1), change);
-        commit(self.replica(), &CollectorKind::Queue.link(name), read_at, link.as_ref(), change).await
+        commit(self.replica(), &CollectorKind::Queue.link_name(name), read_at, link.as_ref(), change).await
     }
 
     /// Returns the end position of the queue's list of failed or in-doubt jobs, and the number of jobs in that list.
     fn extent(&self, name: &str, list: JobList) -> Result<(u64, u64), Status> {
-        self.of_queue(name, |queue| queue.list(list).map_or((0, 0), |listed| (listed.end, listed.messages())))
+        self.of_queue(name, |queue| {
+            queue.list(list).map_or((0, 0), |listed| (listed.end, listed.message_count()))
+        })
     }
 
     /// Deletes all in-doubt jobs of a queue. If there are none it proposes nothing, because the cluster may be too old to know the command.
@@ -283,7 +285,7 @@ impl Service {
             seen = self.see(name)?;
         }
         let left = self.of_queue(name, |queue| {
-            let is_there = |id: &&JobId| matches!(**id, JobId::Listed(list, place) if queue.list(list).is_some_and(|listed| listed.has(place)));
+            let is_there = |id: &&JobId| matches!(**id, JobId::Listed(list, place) if queue.list(list).is_some_and(|listed| listed.contains(place)));
             ids.iter().filter(is_there).count()
         })?;
         if left > 0 {
@@ -296,8 +298,9 @@ impl Service {
 }
 
 fn intent(queue: &str, changes: impl IntoIterator<Item = JobChange>) -> Intent {
-    let links =
-        changes.into_iter().map(|change| (CollectorKind::Queue.link(queue), LinkChange::Jobs(0, change)));
+    let links = changes
+        .into_iter()
+        .map(|change| (CollectorKind::Queue.link_name(queue), LinkChange::Jobs(0, change)));
     Intent { links: links.collect(), ..Intent::default() }
 }
 

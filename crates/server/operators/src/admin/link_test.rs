@@ -49,7 +49,7 @@ impl Perform<TestLink> for Service {
             let slot = link.as_ref().map(|link| link.slot);
             record.tenant_since = self
                 .replica()
-                .read(|broker| broker.tenant_since(slot, &record.message.topic, record.delivery.time));
+                .read(|broker| broker.tenant_start_date(slot, &record.message.topic, record.delivery.time));
         }
         let is_wanted = |record: &Record| {
             plan.definition.from.is_some()

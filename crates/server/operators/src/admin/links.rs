@@ -175,7 +175,7 @@ fn change_from(
     (read_at, before): (LogIndex, Option<LinkView>),
 ) -> Prepared<'_, ChangedLink> {
     let (replica, name) = (&handle.replica, request.name.as_str());
-    check_cluster_version(replica, Capability::Links.since(), "links")?;
+    check_cluster_version(replica, Capability::Links.first_version(), "links")?;
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));
@@ -281,7 +281,7 @@ pub(super) async fn commit(
                 "another operator has changed it at the same time; look at it, and try again",
             ));
         }
-        match Receiver::of_link(name) {
+        match Receiver::from_suffixed_name(name) {
             Receiver { kind: kind @ (ReceiverKind::Stream | ReceiverKind::WorkQueue), name } => {
                 tracing::info!(
                     name = name.as_str(),
@@ -307,7 +307,7 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
         LinkChange::Rename(new) => view.is_none() && broker.inspect().link(new).is_some(),
         LinkChange::Jobs(request, _) => broker
             .receivers()
-            .work_queue(Receiver::of_link(name).name.as_str())
+            .work_queue(Receiver::from_suffixed_name(name).name.as_str())
             .is_some_and(|queue| queue.progress.last_request == *request),
         LinkChange::Note(note) => {
             view.is_some_and(|view| broker.receivers().notes().get(view.slot, &note.key) == Some(&note.value))

@@ -137,7 +137,7 @@ impl Service {
         mut message: Message,
         valid_until: Timestamp,
     ) -> Result<PublishOnce, Status> {
-        check_cluster_version(self.replica(), Capability::Links.since(), "messages over HTTP")?;
+        check_cluster_version(self.replica(), Capability::Links.first_version(), "messages over HTTP")?;
         self.check(&message).map_err(Status::invalid_argument)?;
         if let Some(tenancy) = publisher.tenancy() {
             let stored = tenancy.tenant.namespace().stored_topic(&message.topic);
@@ -196,7 +196,7 @@ impl Service {
             HttpPublisher::User(identity, address, tenancy) => {
                 check_cluster_version(
                     replica,
-                    Capability::UsersPublish.since(),
+                    Capability::UsersPublish.first_version(),
                     "messages of users over HTTP",
                 )?;
                 let tenant = tenancy.as_ref().map(|tenancy| &tenancy.tenant);

@@ -149,7 +149,7 @@ impl Service {
         let replica = self.replica();
         check_cluster_version(
             replica,
-            Capability::Registry.since(),
+            Capability::Registry.first_version(),
             "users, bans and tokens of the cluster",
         )?;
         let (request, valid_until) = (rand::random(), replica.time().plus_seconds(VALID_FOR));

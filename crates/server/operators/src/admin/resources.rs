@@ -213,7 +213,11 @@ impl Service {
         while !Capability::Annotations.is_in(self.replica().cluster_version()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        check_cluster_version(self.replica(), Capability::Annotations.since(), "the files of quartet apply")?;
+        check_cluster_version(
+            self.replica(),
+            Capability::Annotations.first_version(),
+            "the files of quartet apply",
+        )?;
         quartet_link::check_name("file's owner", owner)
             .map_err(|why| Status::invalid_argument(why.to_string()))
     }

@@ -148,7 +148,7 @@ fn shown(stream: &MessageStream, broker: &Broker) -> Stream {
         filters: rules.filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
         keep_seconds: Some(rules.keep).filter(|keep| *keep < u32::MAX),
         maximum_bytes: Some(rules.maximum).filter(|most| *most < u64::MAX),
-        messages: stream.items.messages(),
+        messages: stream.items.message_count(),
         bytes: stream.bytes(),
         first_position: positions.start,
         next_position: positions.end,

@@ -119,7 +119,7 @@ impl Prepare<RemoveTenant> for Service {
 
 impl Service {
     fn edit_tenant(&self, action: &'static str, edit: TenantEdit) -> Prepared<'_, ChangedTenant> {
-        check_cluster_version(self.replica(), Capability::Tenants.since(), "tenants")?;
+        check_cluster_version(self.replica(), Capability::Tenants.first_version(), "tenants")?;
         check_quotas(self.replica(), &edit)?;
         let name = edit.name.clone();
         let (before, after) = match (self.replica().read(|broker| named(broker, &name)), edit.expects) {
@@ -142,7 +142,7 @@ impl Service {
         action: &str,
         edits: Vec<TenantEdit>,
     ) -> Result<Vec<String>, Status> {
-        check_cluster_version(self.replica(), Capability::Tenants.since(), "tenants")?;
+        check_cluster_version(self.replica(), Capability::Tenants.first_version(), "tenants")?;
         let subject = Vec::from_iter(edits.iter().map(fields::in_words)).join(", ");
         let names = Vec::from_iter(edits.iter().map(|edit| edit.name.clone()));
         let new = self
@@ -186,7 +186,7 @@ pub(super) fn check_quotas(replica: &Replica, edit: &TenantEdit) -> Result<(), S
     new.try_for_each(|(quota, _)| {
         check_cluster_version(
             replica,
-            Capability::TenantIsolation.since(),
+            Capability::TenantIsolation.first_version(),
             &format!("quotas of {}", quota.name()),
         )
     })

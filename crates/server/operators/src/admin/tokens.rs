@@ -34,7 +34,11 @@ impl Perform<AddToken> for Service {
             (request.body, self.clock(), secret::generate());
         check_name("the name", &name).map_err(Status::invalid_argument)?;
         if !groups.is_empty() {
-            check_cluster_version(self.replica(), Capability::Scopes.since(), "tokens for some groups")?;
+            check_cluster_version(
+                self.replica(),
+                Capability::Scopes.first_version(),
+                "tokens for some groups",
+            )?;
             let checked = match role {
                 TokenRole::Users => {
                     check_values(&UserFields { groups: Some(groups.clone()), ..UserFields::default() })
@@ -52,7 +56,11 @@ impl Perform<AddToken> for Service {
             .map(|name| self.replica().read(|broker| tenants::referred_to(broker, &name)))
             .transpose()?;
         if !prefix.is_empty() {
-            check_cluster_version(self.replica(), Capability::Annotations.since(), "tokens with a prefix")?;
+            check_cluster_version(
+                self.replica(),
+                Capability::Annotations.first_version(),
+                "tokens with a prefix",
+            )?;
             check_name("the prefix", &prefix).map_err(Status::invalid_argument)?;
             if groups.is_empty() && tenant.is_none() {
                 return Err(Status::invalid_argument(

@@ -46,7 +46,7 @@ fn full_receiver(broker: &Broker) -> Option<Alarm> {
 
 /// Warns if the operator's links, work queues and sessions can take the part of the budget that the tenants' quotas promise.
 fn uncovered(broker: &Broker) -> Option<Alarm> {
-    let (budget, all) = (broker.ledger().usage().budget?, broker.filled_by_tenants());
+    let (budget, all) = (broker.ledger().budget_usage().budget?, broker.filled_by_tenants());
     let room = (budget - budget / (LEFT_FOR_OTHERS + 1))
         .checked_sub(broker.registry().tenants().sum_of(Quota::StoredBytes)?)?
         .saturating_sub(broker.most_aside_for_a_tenant());
@@ -68,7 +68,7 @@ fn uncovered(broker: &Broker) -> Option<Alarm> {
 
 fn unfit_quotas(broker: &Broker, connections: u64) -> Option<Alarm> {
     let (settings, tenants) = (broker.settings(), broker.registry().tenants());
-    let budget = broker.ledger().usage().budget.unwrap_or(u64::MAX);
+    let budget = broker.ledger().budget_usage().budget.unwrap_or(u64::MAX);
     let limits = [
         (Quota::Connections, connections),
         (Quota::Sessions, settings.maximum_sessions.into()),

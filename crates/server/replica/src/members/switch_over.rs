@@ -82,7 +82,7 @@ fn check_site(formed: &Formed, view: &MembershipView, site: &str) -> Result<(), 
 pub(crate) fn check_cluster_version(formed: &Formed) -> Result<(), Error> {
     Capability::Sites.is_in(formed.view.roster.read().cluster_version()).then_some(()).ok_or_else(|| {
         refused(
-            format!("sites wait for behaviour {}", Capability::Sites.since()),
+            format!("sites wait for behaviour {}", Capability::Sites.first_version()),
             "upgrade every member, then run quartet cluster upgrade",
         )
     })

@@ -90,10 +90,10 @@ impl Replica {
 
     /// Fails unless the cluster version supports removal commands. A member that does not know them could not apply the log any further.
     async fn check_removals(&self) -> Result<(), Error> {
-        if self.inspect(Broker::cluster_version).await >= Capability::Removals.since() {
+        if self.inspect(Broker::cluster_version).await >= Capability::Removals.first_version() {
             return Ok(());
         }
-        let release = release_with(Capability::Removals.since()).unwrap_or("the newest release");
+        let release = release_with(Capability::Removals.first_version()).unwrap_or("the newest release");
         Err(Error::Removal {
             what: format!("nothing can be removed yet: every member has to run {release} or newer"),
             remedy: "once they do, quartet cluster upgrade switches it on",

@@ -77,7 +77,7 @@ impl Broker {
         self.receivers.collectors.rosters.clear();
         match &*collector {
             Collector::Stream(stream) => {
-                self.queues().free(&Removed::of(stream.items.runs()));
+                self.queues().free(&Removed::from_runs(stream.items.runs()));
                 if self.cluster.has(Capability::LastingIds) {
                     self.receivers.collectors.used_positions.keep(&stream.name, stream.items.end);
                 }

@@ -25,7 +25,7 @@ pub(crate) struct Source {
 
 impl Broker {
     /// Puts a message into a side queue. `time` is when it was published.
-    pub(super) fn put_aside(
+    pub(super) fn put_in_side_queue(
         &mut self,
         side: SessionSlot,
         message: Message,
@@ -41,7 +41,7 @@ impl Broker {
 
     /// Keeps messages of the link or side queue `from` as dead letters. These wait for an operator, so only the age limit of their own
     /// queue applies. If that queue is full, its rule decides: a link that drops messages must not stop for good at the refused ones.
-    pub(crate) fn keep_dead_letters(
+    pub(crate) fn store_dead_letters(
         &mut self,
         from: SessionSlot,
         messages: Vec<Message>,
@@ -54,7 +54,8 @@ impl Broker {
         else {
             return Ok(());
         };
-        let tally = messages.first().and_then(|message| self.dead_letter_tally(from, to, message, source));
+        let tally =
+            messages.first().and_then(|message| self.notes_counting_dead_letter(from, to, message, source));
         let ledger = self.ledger();
         let now = self.cluster.time;
         let size = messages.iter().map(Message::size).fold(0, u32::saturating_add);
@@ -79,7 +80,7 @@ impl Broker {
     }
 
     /// The notes that count a dead letter for its tenant. Call this before it is queued in `letters`.
-    fn dead_letter_tally(
+    fn notes_counting_dead_letter(
         &self,
         from: SessionSlot,
         letters: SessionSlot,

@@ -20,7 +20,7 @@ impl Broker {
             link_client_id(name).is_some_and(|id| self.receivers.sessions.find(id.as_bytes()).is_none())
         };
         let is_possible = self.cluster.has(Capability::Switches)
-            && [old, new].iter().all(|name| Receiver::of_link(name).kind == ReceiverKind::Link)
+            && [old, new].iter().all(|name| Receiver::from_suffixed_name(name).kind == ReceiverKind::Link)
             && is_free(new)
             && is_free(&dead_letter_queue_name(new))
             && self.receivers.side_queues(old).all(|(tenant, ..)| is_free(&side_queue_name(new, tenant)));
@@ -36,7 +36,7 @@ impl Broker {
         {
             self.move_queue_rule(link_client_id(&letters)?, link_client_id(&new_letters)?);
         }
-        for tenant in self.tenants_aside(old) {
+        for tenant in self.tenants_with_side_queue(old) {
             self.rename_session(&side_queue_name(old, &tenant), &side_queue_name(new, &tenant), effects);
         }
         self.rename_session(old, new, effects)

@@ -35,9 +35,9 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
         if !self.registry.tenants.is_empty()
-            && let Some(side) = self.side_queue_for(slot, &message, effects)
+            && let Some(side) = self.open_side_queue_if_needed(slot, &message, effects)
         {
-            self.check_room_aside(side, &message)?;
+            self.check_side_queue_room(side, &message)?;
             return Ok(self.admit_to_side_queue(side, message, self.cluster.time));
         }
         self.admit_message(Publisher::Client(slot), Content::New(message), effects)
@@ -53,8 +53,8 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let mut sides = BTreeMap::new();
         for message in &messages {
-            if let Some(side) = self.side_queue_for(link, message, effects) {
-                self.check_room_aside(side, message)?;
+            if let Some(side) = self.open_side_queue_if_needed(link, message, effects) {
+                self.check_side_queue_room(side, message)?;
                 sides.insert(tenant_name(message).to_string(), side);
             }
         }
@@ -66,7 +66,7 @@ impl Broker {
         self.publish_all(Publisher::Link(self.receivers.link_of(link)), direct, |_| false, effects)?;
         for message in aside {
             if let Some(side) = sides.get(tenant_name(&message)) {
-                self.put_aside(*side, message, self.cluster.time, source, effects);
+                self.put_in_side_queue(*side, message, self.cluster.time, source, effects);
             }
         }
         Ok(())
@@ -74,7 +74,7 @@ impl Broker {
 
     /// Moves a message from a link's own queue to the side queue of its tenant. That frees as much as it takes, so no limit applies.
     /// Only the past of a stream is copied, and stops at the budget.
-    pub(crate) fn move_aside(
+    pub(crate) fn move_to_side_queue(
         &mut self,
         link: SessionSlot,
         message: Message,
@@ -92,7 +92,7 @@ impl Broker {
         let side = self.open_side_queue(link, tenant_name(&message), effects).ok_or(Limit::SessionQueue)?;
         let is_copy =
             self.receivers.sessions.get(link).is_some_and(|link| !link.outbound.replays().is_empty());
-        let usage = self.ledger().usage();
+        let usage = self.ledger().budget_usage();
         if is_copy && usage.budget.is_some_and(|budget| usage.used >= budget) {
             return Err(Limit::BacklogBudget);
         }
@@ -100,12 +100,12 @@ impl Broker {
             let since = if is_only_slow { Some(self.cluster.date()) } else { None };
             self.receivers.notes.update(side, &SLOW_NOTE, since.as_ref());
         }
-        self.put_aside(side, message, time, source, effects);
+        self.put_in_side_queue(side, message, time, source, effects);
         Ok(())
     }
 
     /// Opens and returns the side queue in which a message has to wait, if the session that publishes it is a link's.
-    fn side_queue_for(
+    fn open_side_queue_if_needed(
         &mut self,
         link: SessionSlot,
         message: &Message,
@@ -123,7 +123,7 @@ impl Broker {
         if has_to_wait { self.open_side_queue(link, tenant, effects) } else { None }
     }
 
-    fn check_room_aside(&mut self, side: SessionSlot, message: &Message) -> Result<(), Refusal> {
+    fn check_side_queue_room(&mut self, side: SessionSlot, message: &Message) -> Result<(), Refusal> {
         if message.qos == QoS::AtMostOnce {
             return Ok(());
         }
@@ -159,7 +159,7 @@ impl Broker {
     }
 
     /// Stops the runners of a link's side queues, as a change of the link stops its own.
-    pub(super) fn stop_side_queues(&mut self, link: &str, effects: &mut Effects) {
+    pub(super) fn stop_side_queue_runners(&mut self, link: &str, effects: &mut Effects) {
         let index = self.cluster.index;
         for slot in Vec::from_iter(self.receivers.side_queues(link).map(|(_, slot, _)| slot)) {
             self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
@@ -179,7 +179,7 @@ impl Broker {
     }
 
     /// The tenants for which a link has a side queue.
-    pub(super) fn tenants_aside(&self, link: &str) -> Vec<String> {
+    pub(super) fn tenants_with_side_queue(&self, link: &str) -> Vec<String> {
         self.receivers.side_queues(link).map(|(tenant, ..)| tenant.to_string()).collect()
     }
 }

@@ -35,7 +35,7 @@ impl Broker {
     /// Returns `None` if the message belongs to no tenant. Otherwise returns the date at which the previous tenant of that name was
     /// removed, or 0 if the link knows of no such removal before the message.
     #[must_use]
-    pub fn tenant_since(
+    pub fn tenant_start_date(
         &self,
         link: Option<SessionSlot>,
         topic: &Topic,
@@ -63,7 +63,7 @@ impl Broker {
         }
         // A link may be younger than the removal, and find such messages in a stream. Or it may have forgotten the removal.
         let has_forgotten = |slot| notes.family(slot, &REMOVAL_NOTES).count() >= MAX_REMOVED_TENANTS;
-        self.was_tenant(&tenant.name)
+        self.remembers_removed_tenant(&tenant.name)
             || self.streams_read_by(link).chain([link]).any(has_forgotten)
             || self.streams_read_by(link).any(|stream| self.may_have_missed_a_removal(stream))
     }
@@ -77,7 +77,7 @@ impl Broker {
     }
 
     /// Whether any link or stream remembers the removal of a tenant with this name.
-    pub(crate) fn was_tenant(&self, name: &str) -> bool {
+    pub(crate) fn remembers_removed_tenant(&self, name: &str) -> bool {
         let key = REMOVAL_NOTES.key(name);
         self.receivers.links.values().any(|slot| self.receivers.notes.value(*slot, &key).is_some())
     }
@@ -95,18 +95,18 @@ impl Broker {
         let filters =
             self.receivers.sessions.get(link).into_iter().flat_map(|session| session.filters.iter());
         filters.filter_map(|(filter, _)| {
-            let stream = ReceiverKind::Stream.link(StreamRequest::parse(filter.as_str())?.name);
+            let stream = ReceiverKind::Stream.name_with_suffix(StreamRequest::parse(filter.as_str())?.name);
             self.receivers.links.get(stream.as_bytes()).copied()
         })
     }
 
     /// Keeps all that links hold under these names from their new tenants. That includes what came after the removal, since it may be a
     /// copy that another link has made. Runners with such messages stop, because they have judged those while the names were free.
-    pub(crate) fn note_successors(&mut self, names: &[Box<str>], effects: &mut Effects) {
+    pub(crate) fn note_reused_tenant_names(&mut self, names: &[Box<str>], effects: &mut Effects) {
         if !self.cluster.has(Capability::Moves) || mutant!(self.cluster.mutants, SuccessorUnnoticed) {
             return;
         }
-        let names = Vec::from_iter(names.iter().filter(|name| self.was_tenant(name)));
+        let names = Vec::from_iter(names.iter().filter(|name| self.remembers_removed_tenant(name)));
         for name in &names {
             self.note_removed_tenant(name);
         }
@@ -125,7 +125,7 @@ impl Broker {
         }
         for (link, name) in stopped {
             self.take_from_owner(link, CloseReason::AdministrativeAction, effects);
-            self.stop_side_queues(&name, effects);
+            self.stop_side_queue_runners(&name, effects);
         }
     }
 

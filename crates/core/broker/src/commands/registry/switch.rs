@@ -55,8 +55,8 @@ impl Switch {
         effects: &mut Effects,
     ) -> Result<u32, Unchanged> {
         RejectReason::Missing.unless(broker.cluster.has(Capability::Switches))?;
-        RejectReason::Exists.unless(self.is_current(broker))?;
-        RejectReason::Full.unless(self.fits(broker))?;
+        RejectReason::Exists.unless(self.is_unchanged_since_read(broker))?;
+        RejectReason::Full.unless(self.fits_limits(broker))?;
         let Self {
             read_at: _,
             acl,
@@ -99,10 +99,10 @@ impl Switch {
     }
 
     /// Whether everything is still as the proposer has seen it.
-    fn is_current(&self, broker: &Broker) -> bool {
+    fn is_unchanged_since_read(&self, broker: &Broker) -> bool {
         let is_as_seen = |link: &ChangeLink| {
             broker.inspect().link(&link.name).is_none_or(|view| {
-                let messages = broker.ledger().size(QueueName::Session(view.slot)).messages
+                let messages = broker.ledger().size_of(QueueName::Session(view.slot)).messages
                     + view.inflight
                     + view.dead_letters
                     + broker.inspect().waiting_aside(&link.name);
@@ -118,7 +118,7 @@ impl Switch {
             })
     }
 
-    fn fits(&self, broker: &Broker) -> bool {
+    fn fits_limits(&self, broker: &Broker) -> bool {
         let rules =
             || broker.receivers.queue_rules.with(self.read_at, self.queue_rules.iter().cloned()).iter().len();
         let notes = self.annotations.iter().filter(|(_, text)| text.is_some()).count();

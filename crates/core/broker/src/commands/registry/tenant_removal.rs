@@ -71,7 +71,7 @@ impl Broker {
     fn delete_receiver_of(&mut self, tenant: &Tenant, effects: &mut Effects) -> Option<u32> {
         let ledger = self.ledger();
         let collector = ledger.collectors_of(tenant.id).find_map(|name| ledger.session(name));
-        if let Some(link) = collector.map(|session| session.kind().link(session.name())) {
+        if let Some(link) = collector.map(|session| session.kind().name_with_suffix(session.name())) {
             self.remove_link_with_annotations(&link, effects);
             // Removing a stream or work queue can cost as much as a whole command, so it uses up this entry's budget.
             return Some(u32::MAX);
@@ -86,7 +86,7 @@ impl Broker {
         if let Some(topic) = self.store.retained.first_of_tenant(&tenant.name) {
             self.store.messages.release(self.store.retained.remove(&topic)?, effects);
         } else {
-            let (_, number) = *self.store.delayed.tenants().largest_of(tenant.id).next()?;
+            let (_, number) = *self.store.delayed.tenant_totals().largest_of(tenant.id).next()?;
             self.forget_delayed(number);
         }
         Some(1)

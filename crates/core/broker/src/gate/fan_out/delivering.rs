@@ -238,7 +238,9 @@ impl FanOutRun<'_> {
         if !self.is_charged && self.broker.cluster.has(Capability::TenantIsolation) {
             let ledger = self.broker.ledger();
             self.is_charged = ledger.tenant_of(name).is_some_and(|tenant| {
-                ledger.over_quota(tenant, self.load(), ledger.size(name).weight() / LEFT_FOR_OTHERS).is_none()
+                ledger
+                    .over_quota(tenant, self.load(), ledger.size_of(name).weight() / LEFT_FOR_OTHERS)
+                    .is_none()
             });
         }
         // Keep the copy in memory unless the queue has to continue on disk. A copy that a very large fan-out left to background work always
@@ -267,7 +269,7 @@ impl FanOutRun<'_> {
         }
         let handle = if self.is_new {
             let handle = self.handle.in_backlog();
-            self.broker.store.budget.add(self.size.into());
+            self.broker.store.budget.add_queued_bytes(self.size.into());
             self.effects.push(match self.unstored.clone() {
                 Some(message) => Effect::Store { handle, message },
                 None => Effect::Copy { from: self.handle, to: handle },

@@ -48,7 +48,7 @@ pub(super) struct CollectorIndex {
 
 impl CollectorSums {
     pub(super) fn of(collector: &Collector) -> Self {
-        let on_disk = collector.on_disk();
+        let on_disk = collector.size_on_disk();
         let Collector::Queue(queue) = collector else { return Self { on_disk, ..Self::default() } };
         Self {
             on_disk,

@@ -41,9 +41,10 @@ impl DiskReads<'_> {
     /// The delayed messages whose delay is over, earliest first.
     pub(crate) fn due_delayed(self) -> impl Iterator<Item = DueMessage> {
         let is_early = mutant!(self.cluster.mutants, DelayIgnored);
-        let due = self.store.delayed.after(None, &self.cluster.calendar).take_while(move |delayed| {
-            delayed.due_time(&self.cluster.calendar) <= self.cluster.time || is_early
-        });
+        let due =
+            self.store.delayed.in_due_order_after(None, &self.cluster.calendar).take_while(move |delayed| {
+                delayed.due_time(&self.cluster.calendar) <= self.cluster.time || is_early
+            });
         due.map(|delayed| DueMessage { due: Due::Delayed, handle: delayed.handle(), size: delayed.size })
     }
 

@@ -63,7 +63,7 @@ impl<'a> DiskReads<'a> {
     /// stream by the id of its messages on disk.
     #[must_use]
     pub fn stream_gaps(self, items: BacklogId) -> &'a [Range<u64>] {
-        self.receivers.collectors.stream_with(items).map_or(&[], |stream| &stream.gaps)
+        self.receivers.collectors.stream_by_backlog_id(items).map_or(&[], |stream| &stream.gaps)
     }
 
     /// Builds a quick test of `filter` against the short topic hash that a stream stores with each item. The leader uses it to skip items
@@ -78,7 +78,7 @@ impl<'a> DiskReads<'a> {
     pub fn history_request(self, slot: SessionSlot) -> Option<HistoryRequest> {
         let session = self.receivers.sessions.get(slot)?;
         let (filter, reading) = session.reading_to_refill()?;
-        let stream = self.receivers.collectors.stream_with(reading.backlog);
+        let stream = self.receivers.collectors.stream_by_backlog_id(reading.backlog);
         let Range { start, end } = reading.unread;
         Some(HistoryRequest {
             session: slot,

@@ -46,10 +46,10 @@ impl<'a> DiskReads<'a> {
         let indexes = self.receivers.sessions.indexes();
         let held = indexes.totals().inflight
             + indexes.totals().read_ahead
-            + Ledger::new(self.cluster, self.receivers, self.store).in_memory().messages;
+            + Ledger::new(self.cluster, self.receivers, self.store).queues_in_memory().messages;
         // The number of messages in memory from which disk reads are limited. The setting `queued_in_memory` is added because offline
         // clients may hold that many, and making other clients wait would never free those.
-        let threshold = self.store.budget.smallest_memory().map(|mark| {
+        let threshold = self.store.budget.smallest_memory_limit().map(|mark| {
             mark / PART_OF_MEMORY / COPY_BYTES + u64::from(self.cluster.settings.queued_in_memory)
         });
         let waiting = length(indexes.needing_refill().len() + indexes.reading().len()).max(1);

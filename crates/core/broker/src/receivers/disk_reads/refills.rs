@@ -88,8 +88,8 @@ impl DiskReads<'_> {
         Some(RefillRequest {
             queue,
             backlog: backlog.id,
-            from: backlog.first(),
-            count: backlog.consecutive(max_items),
+            from: backlog.first_position(),
+            count: backlog.count_consecutive(max_items),
         })
     }
 
@@ -109,8 +109,13 @@ impl DiskReads<'_> {
     pub(crate) fn key_queue_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
         let queue = self.receivers.collectors.queue(slot)?;
         let backlog = queue.key_queues.get(queue.indexes.needing_refill.get(&id)?)?.backlog.as_ref()?;
-        let count = backlog.consecutive(queue.key_queue_length());
-        Some(RefillRequest { queue: QueueName::Session(slot), backlog: id, from: backlog.first(), count })
+        let count = backlog.count_consecutive(queue.key_queue_length());
+        Some(RefillRequest {
+            queue: QueueName::Session(slot),
+            backlog: id,
+            from: backlog.first_position(),
+            count,
+        })
     }
 }
 

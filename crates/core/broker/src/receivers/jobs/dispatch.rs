@@ -26,7 +26,7 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::message::MessageHandle;
-use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot, makes_worker};
+use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot, may_be_worker_filter};
 use crate::values::timestamp::Timestamp;
 
 /// Jobs on disk are tracked in ranges, each with one summary in memory. A range must reach this size before the next is started.
@@ -117,7 +117,7 @@ impl WorkQueues<'_> {
                 .filters
                 .beginning_with(QUEUE_PREFIX)
                 .next()
-                .is_none_or(|(filter, _)| !makes_worker(filter))
+                .is_none_or(|(filter, _)| !may_be_worker_filter(filter))
         {
             return;
         }
@@ -260,7 +260,7 @@ impl WorkQueues<'_> {
                 .get_or_insert_with(|| Box::new(Backlog::new(budget.allocate_backlog_id(), 0)));
             (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
         });
-        budget.add(ITEM_BYTES);
+        budget.add_queued_bytes(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, position, delivery });
     }
 
@@ -273,7 +273,7 @@ impl WorkQueues<'_> {
                 key_queue.backlog.iter_mut().for_each(|backlog| _ = backlog.take_first(&item));
                 key_queue.push(item);
             }
-            key_queue.backlog.take_if(|backlog| backlog.messages() == 0);
+            key_queue.backlog.take_if(|backlog| backlog.message_count() == 0);
         });
     }
 }

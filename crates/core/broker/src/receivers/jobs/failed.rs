@@ -36,7 +36,7 @@ impl WorkQueues<'_> {
         let position = failed.push(&delivery, self.cluster.time, SHORTEST_RUN);
         let kept = Some(FailedJob { position, size: delivery.size });
         queue.unanswered.extend(late.into_iter().map(|attempt| (attempt, kept)));
-        self.store.budget.add(ITEM_BYTES);
+        self.store.budget.add_queued_bytes(ITEM_BYTES);
         effects.push(Effect::Spill { backlog: failed.id, position, delivery });
         kept
     }
@@ -48,7 +48,7 @@ impl WorkQueues<'_> {
             && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(position, size))
         {
             queue.progress.done += 1;
-            self.store.budget.free(removed);
+            self.store.budget.subtract_dropped(removed);
             self.queues().count_delivered(1);
         }
     }
@@ -59,9 +59,9 @@ impl WorkQueues<'_> {
             .key_queues()
             .flat_map(|(_, key_queue)| &key_queue.jobs)
             .for_each(|job| self.store.messages.release(job.handle, effects));
-        self.store
-            .budget
-            .free(queue.on_disk().plus(queue.in_doubt.as_deref().map(Backlog::size).unwrap_or_default()));
+        self.store.budget.subtract_dropped(
+            queue.on_disk().plus(queue.in_doubt.as_deref().map(Backlog::size).unwrap_or_default()),
+        );
         self.queues().count_undelivered(
             QueueName::Session(slot),
             Undelivered::Removed,
@@ -85,7 +85,7 @@ impl WorkQueues<'_> {
                 && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(position, size))
             {
                 queue.letters.acknowledged += 1;
-                self.store.budget.free(removed);
+                self.store.budget.subtract_dropped(removed);
                 self.queues().count_undelivered(
                     QueueName::Session(slot),
                     Undelivered::DeadLetter,

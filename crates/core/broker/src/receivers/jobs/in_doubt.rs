@@ -86,12 +86,12 @@ impl WorkQueues<'_> {
         let budget = &mut self.store.budget;
         let list =
             queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(budget.allocate_backlog_id(), 1)));
-        while list.messages() >= MAX_IN_DOUBT.messages || list.size().bytes >= MAX_IN_DOUBT.bytes {
-            budget.free(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
+        while list.message_count() >= MAX_IN_DOUBT.messages || list.size().bytes >= MAX_IN_DOUBT.bytes {
+            budget.subtract_dropped(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
         }
         let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN_SECONDS));
-        let position = list.push_to(&delivery, now, is_recent.then_some(SHORTEST_RUN));
-        budget.add(ITEM_BYTES);
+        let position = list.push_with_run_limit(&delivery, now, is_recent.then_some(SHORTEST_RUN));
+        budget.add_queued_bytes(ITEM_BYTES);
         effects.push(Effect::Spill { backlog: list.id, position, delivery });
     }
 
@@ -107,7 +107,7 @@ impl WorkQueues<'_> {
             && let Some(list) =
                 self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut())
         {
-            self.store.budget.free(list.expire().size);
+            self.store.budget.subtract_dropped(list.drop_expired_run().size);
         }
     }
 
@@ -124,9 +124,9 @@ impl WorkQueues<'_> {
         let list = self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut());
         let Some(removed) = list.and_then(|list| list.remove(position, job.size)) else { return };
         if action == JobAction::Purge {
-            return self.store.budget.free(removed);
+            return self.store.budget.subtract_dropped(removed);
         }
-        self.store.budget.free(Amount { bytes: 0, ..removed });
+        self.store.budget.subtract_dropped(Amount { bytes: 0, ..removed });
         let mark = if let Mark::InDoubt(key, ..) = job.mark { Mark::Key(key) } else { job.mark };
         let job = Delivery { mark, expires_at: None, link_time: self.cluster.time, ..job };
         self.queues().count_matched(1);
@@ -137,7 +137,7 @@ impl WorkQueues<'_> {
         if let Some(list) =
             self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut())
         {
-            self.store.budget.free(list.clear());
+            self.store.budget.subtract_dropped(list.clear());
         }
     }
 }

@@ -100,10 +100,10 @@ fn change_failed(
     let Mark::Failed(key, ..) = job.mark else { return None };
     let removed = work.receivers.collectors.queue_mut(slot)?.failed.as_mut()?.remove(position, job.size)?;
     if action == JobAction::Purge {
-        work.store.budget.free(removed);
+        work.store.budget.subtract_dropped(removed);
         return Some(job);
     }
-    work.store.budget.free(Amount { bytes: 0, ..removed });
+    work.store.budget.subtract_dropped(Amount { bytes: 0, ..removed });
     let job = Delivery { mark: Mark::Key(key), link_time: work.cluster.time, ..job };
     work.queues().spill(QueueName::Session(slot), job, false, effects);
     None
@@ -152,7 +152,7 @@ fn purge_key_queue(work: &mut WorkQueues<'_>, name: KeyQueueName, effects: &mut 
     };
     let (jobs, on_disk) = work.change_key_queue(name, take_later_jobs).unwrap_or_default();
     jobs.iter().for_each(|job| work.store.messages.release(job.handle, effects));
-    work.store.budget.free(on_disk);
+    work.store.budget.subtract_dropped(on_disk);
     length(jobs.len())
         + on_disk.messages
         + u64::from(change_current(work, name, JobAction::Purge, effects).is_some())
@@ -179,6 +179,6 @@ fn purge_failed(work: &mut WorkQueues<'_>, slot: SessionSlot) -> u64 {
             Some(queue.failed.as_mut()?.clear())
         })
         .unwrap_or_default();
-    work.store.budget.free(dropped);
+    work.store.budget.subtract_dropped(dropped);
     dropped.messages
 }

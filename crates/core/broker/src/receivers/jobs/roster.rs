@@ -91,7 +91,9 @@ impl WorkQueues<'_> {
                 let names = sessions.get(*worker).into_iter().flat_map(queue_names);
                 rosters.mark_stale(
                     *worker,
-                    names.filter_map(|name| links.get(CollectorKind::Queue.link(name).as_bytes()).copied()),
+                    names.filter_map(|name| {
+                        links.get(CollectorKind::Queue.link_name(name).as_bytes()).copied()
+                    }),
                 );
             }
         }
@@ -147,7 +149,7 @@ impl Inspector<'_> {
                     && roster.choose(queue, sessions) == queue.choose_worker(&roster.workers(), sessions)
             })
         };
-        self.receivers.collectors.is_indexed()
+        self.receivers.collectors.is_index_consistent()
             && (!rosters.are_valid_for(self.cluster, self.rights.version)
                 || rosters.by_queue.iter().all(is_consistent))
     }

@@ -88,7 +88,7 @@ impl WorkQueues<'_> {
         let ((head, backlog), now) = (taken.unwrap_or_default(), self.cluster.time);
         // To stay in order, the in-memory jobs need queue positions below that of the first on-disk job. There may be too few, if members
         // have returned unacknowledged messages to the shared subscription. The surplus jobs then go straight to the per-key queues.
-        let free_positions = backlog.as_ref().map_or(length(head.len()), |backlog| backlog.first());
+        let free_positions = backlog.as_ref().map_or(length(head.len()), |backlog| backlog.first_position());
         let mut jobs = head.into_iter().map(|job| Delivery { link_time: now, ..job });
         while length(jobs.len()) > free_positions
             && let Some(job) = jobs.next()

@@ -34,8 +34,10 @@ impl Ledger<'_> {
     /// Whether `measure` is newer than the stored measurement and would change the estimated disk usage by more than 1%.
     #[must_use]
     pub fn is_corrected_by(&self, measure: BacklogMeasure) -> bool {
-        let (now, then) =
-            (self.store.budget.estimate(), BudgetState { measure, ..self.store.budget.clone() }.estimate());
+        let (now, then) = (
+            self.store.budget.estimated_bytes(),
+            BudgetState { measure, ..self.store.budget.clone() }.estimated_bytes(),
+        );
         measure.index > self.store.budget.measure.index && now.abs_diff(then) > now / 100
     }
 
@@ -71,7 +73,7 @@ impl Ledger<'_> {
     /// stored messages.
     pub(crate) fn min_basis(&self) -> u64 {
         let for_stored = || {
-            let wanted = self.usage().used.saturating_mul(PERCENT_OF_STORED);
+            let wanted = self.budget_usage().used.saturating_mul(PERCENT_OF_STORED);
             wanted.checked_div(self.settings.backlog_disk_percent.into()).unwrap_or(0)
         };
         self.budget_basis().map_or_else(for_stored, |basis| basis.disk)

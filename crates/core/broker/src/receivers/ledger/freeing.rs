@@ -64,7 +64,7 @@ impl Holders {
     /// Whether it is fair to evict the messages in `slice` from all queues that hold them. It always is if a `keep` queue needs the space.
     /// Otherwise the `drop-newest` queues must be of similar size, or the largest size divided by the number of queues must exceed the
     /// eviction threshold. Without this rule, each new queue would take a message from many queues to gain a single message.
-    fn allow_eviction(&self, claim: Claim, slice: &Slice) -> bool {
+    fn is_eviction_fair(&self, claim: Claim, slice: &Slice) -> bool {
         claim.keeps
             || self.smallest.is_none_or(|smallest| smallest >= self.largest / 2)
             || self.largest / u64::from(self.count) > claim.above + slice.weight
@@ -75,8 +75,8 @@ impl Ledger<'_> {
     /// Finds evictions that really free space, given that a message stays stored until all its queues drop it. Examines up to `depth`
     /// ranges of messages per eligible receiver, from the end at which it drops, and takes at most one. Returns the evictions, best first,
     /// and the number of steps taken.
-    pub(crate) fn joint_drops(&self, claim: Claim, depth: usize) -> (Vec<JointDrop>, u64) {
-        let (candidates, mut steps) = self.candidates(claim);
+    pub(crate) fn find_evictions(&self, claim: Claim, depth: usize) -> (Vec<JointDrop>, u64) {
+        let (candidates, mut steps) = self.eviction_candidates(claim);
         let slices = |candidate: Candidate| {
             // A `drop-newest` queue never loses its older half to eviction, unless a `keep` queue needs the space.
             let mut left =
@@ -113,7 +113,7 @@ impl Ledger<'_> {
                 if let Some((bytes, all)) = slice.shared
                     && let Some(holders) = holders_by_bytes
                         .get(&bytes)
-                        .filter(|holders| holders.count == all && holders.allow_eviction(claim, &slice))
+                        .filter(|holders| holders.count == all && holders.is_eviction_fair(claim, &slice))
                 {
                     joint.entry(bytes).or_insert_with(|| {
                         drops.push((holders.depth.1, Vec::new()));
@@ -135,7 +135,7 @@ impl Ledger<'_> {
         // A short search is cheap to repeat, so evict only from the largest receivers now and spare the clearly smaller receivers.
         if steps < SHORT_SEARCH_STEPS {
             let weight =
-                |drop: &JointDrop| drop.first().map_or(0, |(largest, _)| self.size(*largest).weight());
+                |drop: &JointDrop| drop.first().map_or(0, |(largest, _)| self.size_of(*largest).weight());
             let max_weight = drops.iter().map(|(_, drop)| weight(drop)).max().unwrap_or(0);
             drops.retain(|(_, drop)| clearly_above(weight(drop)) >= max_weight);
         }
@@ -145,10 +145,10 @@ impl Ledger<'_> {
 
     /// Returns the receivers that are large enough to lose messages under the thresholds in `claim`, largest first, and the number of
     /// receivers examined.
-    fn candidates(&self, claim: Claim) -> (Vec<Candidate>, u64) {
+    fn eviction_candidates(&self, claim: Claim) -> (Vec<Candidate>, u64) {
         // The size index is sorted only to within an eighth, so scan down to 7/8 of the threshold.
         let is_about =
-            |threshold: u64| move |name: &QueueName| self.size(*name).weight() >= threshold / 8 * 7;
+            |threshold: u64| move |name: &QueueName| self.size_of(*name).weight() >= threshold / 8 * 7;
         let threshold = claim.oldest_above.min(claim.above);
         let (tenant, outside_above) = claim.tenant.unzip();
         let queues = self.longest().take_while(is_about(outside_above.unwrap_or(threshold)));
@@ -157,7 +157,7 @@ impl Ledger<'_> {
         let names = BTreeSet::from_iter(queues.chain(of_tenant).chain(self.beyond_queues(MAX_CANDIDATES)));
         let mut candidates = Vec::new();
         for name in names.iter().copied().filter(|name| self.is_evictable(*name)) {
-            let weight = self.size(name).weight();
+            let weight = self.size_of(name).weight();
             let drops_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
             let is_large_enough = match self.tenant_of(name) {
                 own if own == tenant && drops_oldest => weight > claim.oldest_above,

@@ -58,7 +58,7 @@ impl Ledger<'_> {
 
     /// Chooses another receiver to evict from when the receiver `name` has reached `limit`. Returns `None` if no receiver qualifies.
     pub(crate) fn eviction_victim(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
-        let weight = |name| self.size(name).weight();
+        let weight = |name| self.size_of(name).weight();
         let (threshold, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
         if limit == Limit::BacklogBudget {
             return self.budget_victims(self.claim_of(name)).first().map(|(loser, _)| *loser);
@@ -88,7 +88,7 @@ impl Ledger<'_> {
     pub(crate) fn claim_of(&self, name: QueueName) -> Claim {
         self.claim(
             self.tenant_of(name),
-            self.size(name).weight(),
+            self.size_of(name).weight(),
             self.limits(name).when_full == WhenQueueFull::Keep,
         )
     }
@@ -96,7 +96,7 @@ impl Ledger<'_> {
     /// Determines which receivers may lose messages in favour of an owner of `weight` bytes when the disk budget is used up. `keeps` says
     /// whether that owner has the policy `keep`.
     pub(crate) fn claim(&self, tenant: Option<TenantId>, weight: u64, keeps: bool) -> Claim {
-        let budget = keeps.then(|| self.usage().budget).flatten();
+        let budget = keeps.then(|| self.budget_usage().budget).flatten();
         let above = eviction_threshold(weight, budget);
         // The threshold for other tenants ignores `keeps`, so that a tenant cannot use that policy to evict from a smaller tenant.
         let tenant = tenant.map(|tenant| (tenant, clearly_above(self.tenant_size(tenant).weight())));
@@ -105,7 +105,7 @@ impl Ledger<'_> {
 
     /// The largest receiver that has no tenant, exceeds `threshold` bytes, and allows eviction.
     pub(crate) fn largest_above(&self, threshold: u64) -> Option<QueueName> {
-        let weight = |name: &QueueName| self.size(*name).weight();
+        let weight = |name: &QueueName| self.size_of(*name).weight();
         let may_lose = |name: &QueueName| self.tenant_of(*name).is_none() && self.is_evictable(*name);
         let queue =
             self.longest().take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold).find(may_lose);

@@ -188,7 +188,7 @@ impl Ledger<'_> {
             Some(session) => self.user_limits(&session.principal.0),
             None => (settings.maximum_user_queued_messages.into(), settings.maximum_user_queued_bytes),
         };
-        let budget = (u64::MAX, self.usage().budget.unwrap_or(u64::MAX));
+        let budget = (u64::MAX, self.budget_usage().budget.unwrap_or(u64::MAX));
         let fits = |max| load.over(Limit::SessionQueue, Amount::default(), max).is_none();
         let tenant =
             (u64::MAX, self.tenant_of(name).and_then(|tenant| self.stored_quota(tenant)).unwrap_or(u64::MAX));
@@ -199,7 +199,7 @@ impl Ledger<'_> {
     /// sessions of the same user are about to get.
     pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
         let queue = self.receivers.queue(name)?;
-        let (limits, size) = (self.limits(name), self.size(name));
+        let (limits, size) = (self.limits(name), self.size_of(name));
         let max = (limits.messages, limits.bytes);
         let own = match self.session(name) {
             Some(session) if self.settings.wait_for_room && session.kind() == ReceiverKind::Stream => {
@@ -232,7 +232,7 @@ impl Ledger<'_> {
 
     /// Whether any limit keeps out another message of the receiver's average size.
     pub(crate) fn is_full(&self, name: QueueName) -> bool {
-        let size = self.size(name);
+        let size = self.size_of(name);
         let average = u32::try_from(size.bytes / size.messages.max(1)).unwrap_or(u32::MAX);
         self.excess(name, QueueLoad::new(1, average), 0).is_some()
     }
@@ -240,7 +240,7 @@ impl Ledger<'_> {
     /// Like [`excess`](Self::excess), for a stream that holds its publishers. One with a `maximum` must be able to reach it, because only
     /// there does it delete its oldest messages. So it leaves no room for others.
     fn excess_of_stream(&self, name: QueueName, load: QueueLoad, maximum: u64) -> Option<Excess> {
-        let stored = self.size(name).weight();
+        let stored = self.size_of(name).weight();
         if stored.saturating_add(weight(load.count, load.bytes())) > maximum {
             return None;
         }
@@ -257,7 +257,7 @@ impl Ledger<'_> {
         size: u32,
         replaced: Option<u32>,
     ) -> Option<Excess> {
-        let (limits, own) = (self.delayed_limits(user), self.store.delayed.of_user(&owner.user));
+        let (limits, own) = (self.delayed_limits(user), self.store.delayed.size_of_user(&owner.user));
         let headroom = own.weight() / LEFT_FOR_OTHERS;
         if let Some(replaced) = replaced {
             // Clients reset a watchdog timer by replacing a delayed message, and a rejected reset would raise a false alarm. So only the
@@ -273,7 +273,7 @@ impl Ledger<'_> {
         let load = QueueLoad::new(1, size);
         // Each delayed message also takes a row in a bounded table in memory. As with the disk budget, an owner must leave some rows free
         // for others. All users of a tenant count as one owner.
-        let held = owner.tenant.map_or(own, |tenant| self.store.delayed.tenants().of(tenant));
+        let held = owner.tenant.map_or(own, |tenant| self.store.delayed.tenant_totals().of(tenant));
         let rows =
             Amount { messages: length(self.store.delayed.len()) + held.messages / LEFT_FOR_OTHERS, bytes: 0 };
         let max_rows = length(MAX_DELAYED) + length(MAX_DELAYED) / LEFT_FOR_OTHERS;
@@ -300,7 +300,7 @@ impl Ledger<'_> {
         // size would not all get the message.
         let (load, headroom) =
             if load.is_stored { (QueueLoad { size: 0, ..load }, headroom / 2) } else { (load, headroom) };
-        let all = self.usage();
+        let all = self.budget_usage();
         let bytes = all.used + headroom + weight(load.count, 0);
         load.over(Limit::BacklogBudget, Amount { messages: 0, bytes }, (u64::MAX, all.budget?))
     }

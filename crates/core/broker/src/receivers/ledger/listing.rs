@@ -48,13 +48,13 @@ impl Ledger<'_> {
     pub fn largest(&self, max: usize) -> Vec<Holding> {
         // The size index is only approximately sorted, so take extra candidates and sort them exactly.
         let candidates = self.longest().take(max.saturating_mul(4)).chain(self.beyond_queues(max));
-        let sizes = candidates.map(|name| (name, self.size(name))).filter(|(_, size)| size.messages > 0);
+        let sizes = candidates.map(|name| (name, self.size_of(name))).filter(|(_, size)| size.messages > 0);
         // There may be thousands of streams and work queues, so only the largest are described.
         let mut receivers = Vec::from_iter(sizes.map(|(name, size)| (Reverse(size.bytes), name)));
         receivers.sort_unstable();
         receivers.dedup();
         let delayed = self.store.delayed.largest_users().take(max).map(|user| {
-            let Amount { messages, bytes } = self.store.delayed.of_user(user);
+            let Amount { messages, bytes } = self.store.delayed.size_of_user(user);
             Holding {
                 owner: Owner::Delayed(Arc::clone(user)),
                 messages,
@@ -79,12 +79,12 @@ impl Ledger<'_> {
             }
             QueueName::Group(id) => (self.receivers.groups.get(id)?.receiver(), None),
         };
-        let Amount { messages, bytes } = self.size(name);
+        let Amount { messages, bytes } = self.size_of(name);
         let on_disk = self
             .receivers
             .queue(name)?
             .on_disk()
-            .plus(collector.map(Collector::on_disk).unwrap_or_default())
+            .plus(collector.map(Collector::size_on_disk).unwrap_or_default())
             .messages
             .min(messages);
         Some(Holding {
@@ -99,6 +99,6 @@ impl Ledger<'_> {
     /// The number of a user's delayed messages.
     #[must_use]
     pub fn delayed_of(&self, user: &str) -> u64 {
-        self.store.delayed.of_user(user).messages
+        self.store.delayed.size_of_user(user).messages
     }
 }

@@ -101,7 +101,7 @@ impl Ledger<'_> {
         newer
             .iter()
             .any(|run| run.sample.is_some() || run.shared == 0)
-            .then(|| Removed::of(newer).size.weight())
+            .then(|| Removed::from_runs(newer).size.weight())
     }
 
     fn slice_in_memory(&self, position: u64, item: &QueueItem) -> Slice {
@@ -116,7 +116,7 @@ impl Ledger<'_> {
     }
 
     fn slice_on_disk(&self, runs: &[BacklogRun], is_oldest: bool) -> Option<Slice> {
-        let (first, last, all) = (runs.first()?, runs.last()?, Removed::of(runs));
+        let (first, last, all) = (runs.first()?, runs.last()?, Removed::from_runs(runs));
         let shared = last
             .sample
             .map(|sample| (SharedBytes::OnDisk(sample.number), self.store.samples.holders(sample)));
@@ -142,7 +142,7 @@ impl Ledger<'_> {
     /// To save memory, only some of the messages that on-disk queues share get a reference count. Returns how many shared bytes apart they
     /// are, for a queue of `weight` bytes.
     pub(crate) fn sample_interval(&self, weight: u64) -> u64 {
-        let usage = self.usage();
+        let usage = self.budget_usage();
         let budget = usage.budget.unwrap_or(u64::MAX);
         let of_short = if usage.used > budget / 4 { weight / PARTS_OF_SHORT } else { u64::MAX };
         MIN_SAMPLE_BYTES.min(budget / PARTS).min(of_short).max(weight / PARTS)
@@ -151,8 +151,8 @@ impl Ledger<'_> {
     /// Whether on-disk queues share hardly any messages: their sizes add up to little more than the disk space in use. If so, eviction can
     /// assume that dropping a message from one queue frees it.
     pub(crate) fn shares_little(&self) -> bool {
-        let counted = self.in_backlogs().weight();
-        counted - counted / PARTS <= self.store.budget.estimate()
+        let counted = self.total_on_disk().weight();
+        counted - counted / PARTS <= self.store.budget.estimated_bytes()
     }
 }
 

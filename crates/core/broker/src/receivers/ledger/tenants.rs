@@ -52,9 +52,13 @@ impl Ledger<'_> {
     /// The total size of a tenant's queues, streams, work queues and delayed messages.
     pub(crate) fn tenant_size(&self, tenant: TenantId) -> Amount {
         let queues = self.receivers.sessions.indexes().tenants().queues.of(tenant);
-        let others = [self.receivers.groups.tenants().of(tenant), self.store.delayed.tenants().of(tenant)];
-        let all =
-            self.collectors_of(tenant).map(|name| self.size(name)).chain(others).fold(queues, Amount::plus);
+        let others =
+            [self.receivers.groups.tenants().of(tenant), self.store.delayed.tenant_totals().of(tenant)];
+        let all = self
+            .collectors_of(tenant)
+            .map(|name| self.size_of(name))
+            .chain(others)
+            .fold(queues, Amount::plus);
         Amount { bytes: all.bytes.saturating_sub(self.surplus_of(tenant)), ..all }
     }
 
@@ -77,8 +81,9 @@ impl Ledger<'_> {
         // Queues may share their messages, so only the largest that keeps them counts.
         let receivers = self.collectors_of(tenant).chain(self.longest_of(tenant).take(1));
         let kept =
-            receivers.filter(|name| !self.is_evictable(*name)).map(|name| self.size(name).weight()).max();
-        kept.unwrap_or(0) + self.store.delayed.tenants().of(tenant).weight() + weight(1, size.into()) > quota
+            receivers.filter(|name| !self.is_evictable(*name)).map(|name| self.size_of(name).weight()).max();
+        kept.unwrap_or(0) + self.store.delayed.tenant_totals().of(tenant).weight() + weight(1, size.into())
+            > quota
     }
 
     /// By how much `load` would exceed a tenant's quota, of which `headroom` bytes must stay free. `None` if it fits or there is no quota.
@@ -91,12 +96,12 @@ impl Ledger<'_> {
     /// The bytes of the disk budget that a tenant must leave free for others. The tenant's size is capped at the total usage, because that
     /// size counts a shared message once per queue.
     pub(super) fn tenant_headroom(&self, tenant: TenantId) -> u64 {
-        self.tenant_size(tenant).weight().min(self.usage().used) / LEFT_FOR_OTHERS
+        self.tenant_size(tenant).weight().min(self.budget_usage().used) / LEFT_FOR_OTHERS
     }
 
     /// The tenant's largest receiver that exceeds `threshold` bytes and allows eviction.
     pub(crate) fn largest_of(&self, tenant: TenantId, threshold: u64) -> Option<QueueName> {
-        let weight = |name: &QueueName| self.size(*name).weight();
+        let weight = |name: &QueueName| self.size_of(*name).weight();
         let mut queues =
             self.longest_of(tenant).take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold);
         let collectors =
@@ -111,7 +116,7 @@ impl Ledger<'_> {
         let above = claim.tenant.map_or(claim.above, |(_, outside_above)| outside_above);
         let plain = Claim { above, oldest_above: above, tenant: None, ..claim };
         let mut victims =
-            Vec::from_iter(self.largest_above(above).map(|name| (self.size(name).weight(), name, plain)));
+            Vec::from_iter(self.largest_above(above).map(|name| (self.size_of(name).weight(), name, plain)));
         let own = claim.tenant.map(|(tenant, _)| tenant);
         let others = self.tenants_above(above).into_iter().filter(|(_, tenant)| Some(*tenant) != own);
         let others = others.filter_map(|(weight, tenant)| {
@@ -149,7 +154,7 @@ impl Ledger<'_> {
         let mut compared = BTreeSet::from_iter(sessions.collectors.iter().map(|(tenant, _)| *tenant));
         compared.extend(sessions.queues.largest_tenants().take(MAX_COMPARED_TENANTS));
         compared.extend(self.receivers.groups.tenants().largest_tenants().take(MAX_COMPARED_TENANTS));
-        compared.extend(self.store.delayed.tenants().largest_tenants().take(MAX_COMPARED_TENANTS));
+        compared.extend(self.store.delayed.tenant_totals().largest_tenants().take(MAX_COMPARED_TENANTS));
         let weighed = compared.into_iter().map(|tenant| (self.tenant_size(tenant).weight(), tenant));
         let mut above = Vec::from_iter(weighed.filter(|(weight, _)| *weight > threshold));
         above.sort_by_key(|(weight, _)| Reverse(*weight));

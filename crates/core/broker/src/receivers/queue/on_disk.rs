@@ -40,14 +40,19 @@ impl Queue {
 
     /// The position of the first item, in memory or on disk. `None` if the queue is empty.
     pub(crate) fn first_position(&self) -> Option<u64> {
-        if self.content.len > 0 { Some(self.head_position) } else { self.backlog().map(Backlog::first) }
+        if self.content.len > 0 {
+            Some(self.head_position)
+        } else {
+            self.backlog().map(Backlog::first_position)
+        }
     }
 
     /// Whether items should be read from disk now, in order to have `wanted` items in memory.
     pub(crate) fn needs_refill(&self, wanted: u64) -> bool {
         self.backlog().is_some_and(|backlog| {
             self.content.len < wanted
-                && (self.content.len == 0 || backlog.first() - self.positions().end <= MAX_REFILL_GAP)
+                && (self.content.len == 0
+                    || backlog.first_position() - self.positions().end <= MAX_REFILL_GAP)
         })
     }
 
@@ -69,7 +74,7 @@ impl Queue {
     pub(crate) fn refill(&mut self, items: impl Iterator<Item = QueueItem>, samples: &mut Samples) {
         for item in items {
             let position = self.change_backlog(|backlog| {
-                let position = backlog.first();
+                let position = backlog.first_position();
                 backlog.is_pulled = false;
                 for sample in
                     item.delivery().into_iter().flat_map(|delivery| backlog.take_first(delivery).samples)
@@ -84,7 +89,7 @@ impl Queue {
 
     /// Forgets all items on disk.
     pub(crate) fn drop_backlog(&mut self) -> Option<Removed> {
-        self.take_backlog().map(|backlog| Removed::of(backlog.runs()))
+        self.take_backlog().map(|backlog| Removed::from_runs(backlog.runs()))
     }
 
     pub(crate) fn take_backlog(&mut self) -> Option<Box<Backlog>> {
@@ -104,7 +109,7 @@ impl Queue {
         let before = backlog.expires_at();
         let result = change(backlog);
         let after = backlog.expires_at();
-        self.content.backlog.take_if(|backlog| backlog.messages() == 0);
+        self.content.backlog.take_if(|backlog| backlog.message_count() == 0);
         self.record_backlog_expiry(before, after);
         Some(result)
     }

@@ -29,7 +29,7 @@ impl Receivers {
 
     /// The number of message copies that are neither delivered nor counted as undelivered.
     pub(crate) fn waiting(&self) -> u64 {
-        self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.jobs()
+        self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.job_count()
     }
 }
 

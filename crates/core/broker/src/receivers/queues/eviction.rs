@@ -114,7 +114,7 @@ impl Queues<'_> {
         }
         let (job, on_disk) = self.receivers.collectors.queue_mut(slot)?.evict(is_oldest, wanted)?;
         job.iter().for_each(|job| self.store.messages.release(job.handle, effects));
-        self.store.budget.free(on_disk);
+        self.store.budget.subtract_dropped(on_disk);
         Some(on_disk.messages + u64::from(job.is_some()))
     }
 

@@ -54,7 +54,7 @@ impl Queues<'_> {
         if ledger.frees_alone(name) {
             return self.evict_from(name, excess, effects);
         }
-        let (weight, all) = (ledger.size(name).weight(), ledger.usage());
+        let (weight, all) = (ledger.size_of(name).weight(), ledger.budget_usage());
         let with_equals = Claim { oldest_above: weight - weight / 4, ..claim };
         // `excess` includes the headroom that the queue must leave for others. The budget is full only when that is nearly used up too.
         let is_full = excess.by.bytes + all.budget.unwrap_or(0) / ADVANCE_PART > weight / LEFT_FOR_OTHERS;
@@ -89,17 +89,17 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) -> bool {
         let (now, tenant) = (self.cluster.time, claim.tenant.map(|(tenant, _)| tenant));
-        let pause = self.store.budget.pause(tenant, now);
+        let pause = self.store.budget.active_search_pause(tenant, now);
         if pause.is_some_and(|pause| {
             claim.oldest_above >= pause.from_weight && (pause.applies_to_lossless || !claim.keeps)
         }) {
             return false;
         }
-        let (mut drops, mut steps) = self.ledger().joint_drops(claim, SHALLOW_DEPTH);
+        let (mut drops, mut steps) = self.ledger().find_evictions(claim, SHALLOW_DEPTH);
         if drops.is_empty()
             && let Some(deep) = deep(self.ledger())
         {
-            (drops, steps) = self.ledger().joint_drops(deep, usize::MAX);
+            (drops, steps) = self.ledger().find_evictions(deep, usize::MAX);
         }
         if drops.is_empty() {
             if steps >= STEPS_PER_PAUSE_MILLISECOND {
@@ -109,16 +109,16 @@ impl Queues<'_> {
                         .min(pause.map_or(u64::MAX, |pause| pause.from_weight)),
                     applies_to_lossless: claim.keeps || pause.is_some_and(|pause| pause.applies_to_lossless),
                 };
-                self.store.budget.begin_pause(tenant, next, now);
+                self.store.budget.begin_search_pause(tenant, next, now);
             }
             return false;
         }
-        let before = self.ledger().usage();
+        let before = self.ledger().budget_usage();
         let wanted =
             excess.by.bytes.max((steps * BYTES_PER_STEP).min(before.budget.unwrap_or(0) / ADVANCE_PART));
         for holders in drops {
             holders.into_iter().for_each(|(name, positions)| self.drop_positions(name, &positions, effects));
-            if self.ledger().usage().used + wanted <= before.used {
+            if self.ledger().budget_usage().used + wanted <= before.used {
                 break;
             }
         }
@@ -140,7 +140,7 @@ impl Queues<'_> {
             return false;
         }
         // Other queues hold the same messages, so this queue takes no space from them. It need not leave any of the budget free.
-        let all = ledger.usage();
+        let all = ledger.budget_usage();
         if all.budget.is_some_and(|budget| all.used + u64::from(size) < budget) {
             return true;
         }
@@ -178,7 +178,7 @@ impl Queues<'_> {
                 queues
                     .receivers
                     .backlog(name)
-                    .is_some_and(|all| all.has(positions.start) || all.has(positions.end - 1))
+                    .is_some_and(|all| all.contains(positions.start) || all.contains(positions.end - 1))
             };
             while (in_memory(self) || on_disk(self)) && self.evict_from(name, run, effects) {}
             return;

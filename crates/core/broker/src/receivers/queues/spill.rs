@@ -55,7 +55,7 @@ impl Ledger<'_> {
         // The memory limit is doubled for queues with a connected consumer. Otherwise offline clients could use it up, and every burst
         // would go to disk.
         let share = u64::from(self.settings.queued_in_memory) * if is_read { 2 } else { 1 };
-        let all = self.in_memory();
+        let all = self.queues_in_memory();
         let fits_in_memory = queue.len() < self.cluster.longest_head()
             && all.messages < share
             && all.bytes < share * MESSAGE_BYTES;
@@ -92,7 +92,7 @@ impl Queues<'_> {
             QueueName::Group(id) => self.receivers.groups.change(id, |group| push(group.queue_mut(), 0)),
         };
         if let Some((backlog, position)) = pushed.flatten() {
-            self.store.budget.add(ITEM_BYTES);
+            self.store.budget.add_queued_bytes(ITEM_BYTES);
             effects.push(Effect::Spill { backlog, position, delivery });
         }
     }
@@ -106,7 +106,7 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) -> MessageHandle {
         let to = self.store.messages.allocate_handle().in_backlog();
-        self.store.budget.add(size.into());
+        self.store.budget.add_queued_bytes(size.into());
         effects.push(Effect::Copy { from, to });
         to
     }
@@ -115,8 +115,9 @@ impl Queues<'_> {
     /// them.
     pub(crate) fn free(&mut self, dropped: &Removed) {
         let released: u64 = dropped.samples.iter().map(|sample| self.store.samples.release(*sample)).sum();
-        self.store
-            .budget
-            .free(Amount { bytes: dropped.size.bytes - dropped.shared + released, ..dropped.size });
+        self.store.budget.subtract_dropped(Amount {
+            bytes: dropped.size.bytes - dropped.shared + released,
+            ..dropped.size
+        });
     }
 }

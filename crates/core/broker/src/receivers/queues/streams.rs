@@ -43,7 +43,7 @@ impl Queues<'_> {
         if is_shared {
             stream.items.mark_shared(position, item.size);
         }
-        self.store.budget.add(ITEM_BYTES);
+        self.store.budget.add_queued_bytes(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, position, delivery: item });
         // The fan-out has made room already.
         if self.cluster.settings.wait_for_room {
@@ -70,7 +70,7 @@ impl Queues<'_> {
             {
                 continue;
             }
-            let all = self.ledger().usage();
+            let all = self.ledger().budget_usage();
             let bytes = all.used.saturating_sub(all.budget.unwrap_or(u64::MAX));
             let excess = Excess { limit: Limit::BacklogBudget, by: Amount { messages: 0, bytes } };
             if bytes == 0
@@ -85,7 +85,7 @@ impl Queues<'_> {
     /// Trims streams until `bytes` more bytes fit in the disk budget, and returns whether they fit. Used only before cluster version 5.
     pub(crate) fn trim_streams_to_fit(&mut self, bytes: u64) -> bool {
         let missing = |queues: &Self| {
-            let all = queues.ledger().usage();
+            let all = queues.ledger().budget_usage();
             all.used.saturating_add(bytes).saturating_sub(all.budget.unwrap_or(u64::MAX))
         };
         for _ in 0..MAX_EVICTIONS_PER_APPEND {
@@ -111,7 +111,7 @@ impl Queues<'_> {
             return false;
         };
         if self.receivers.collectors.streams().map(|(_, stream)| stream.bytes()).sum::<u64>()
-            <= self.ledger().usage().budget.unwrap_or(u64::MAX) / RESERVED_PART
+            <= self.ledger().budget_usage().budget.unwrap_or(u64::MAX) / RESERVED_PART
         {
             return false;
         }
@@ -153,7 +153,7 @@ impl Queues<'_> {
     pub(crate) fn shorten_streams(&mut self, budget: &mut u32) {
         while *budget > 0 {
             let all = &self.receivers.collectors;
-            let due = all.due(self.cluster.time).filter(|slot| all.stream(*slot).is_some()).min();
+            let due = all.due_slots(self.cluster.time).filter(|slot| all.stream(*slot).is_some()).min();
             let Some(stream) = due.and_then(|slot| self.receivers.collectors.stream_mut(slot)) else {
                 return;
             };

@@ -161,7 +161,7 @@ impl KeyQueue {
             (_, true) => return (self.remove(1), Amount::default()),
             (None, false) => return (self.remove(in_memory - 1), Amount::default()),
         };
-        self.backlog.take_if(|backlog| backlog.messages() == 0);
+        self.backlog.take_if(|backlog| backlog.message_count() == 0);
         (None, dropped)
     }
 

@@ -91,7 +91,7 @@ impl Settings {
     /// `None` if a value is invalid.
     pub fn unpack_policies(&mut self, [first, second, third, fourth, flags]: [u64; 5]) -> Option<()> {
         let values = [first, second, third, fourth, flags & 1, flags >> 1];
-        introduced_in(Capability::Policies.since())
+        introduced_in(Capability::Policies.first_version())
             .zip(values)
             .try_for_each(|(setting, value)| (setting.set)(self, value))
     }
@@ -101,8 +101,9 @@ impl Settings {
     pub(crate) fn element(&self) -> u64 {
         let row = Setting::in_fixed_layout().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
-        let later =
-            self.changed().filter(|(setting, _)| setting.since >= Capability::NumberedSettings.since());
+        let later = self
+            .changed()
+            .filter(|(setting, _)| setting.since >= Capability::NumberedSettings.first_version());
         let later = later.flat_map(|(setting, value)| [setting.number.into(), value]);
         let words = row.chain(policies.into_iter().flatten()).chain(later);
         words.fold(DigestHasher::new(DigestKind::Settings), DigestHasher::word).finish()
@@ -118,7 +119,7 @@ mod tests {
     #[test]
     fn settings_hashes_match_release_0_3_0() {
         assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
-        let formed = Settings::of_new_clusters().for_formation(Capability::Policies.since());
+        let formed = Settings::of_new_clusters().for_formation(Capability::Policies.first_version());
         assert_eq!(formed.element(), 0x91f4_51ba_69e3_443a);
         assert_eq!(Settings { events: true, ..Settings::default() }.element(), 0x05e4_112b_d01c_ec3f);
     }

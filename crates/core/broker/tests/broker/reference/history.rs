@@ -303,7 +303,11 @@ impl History {
             let ledger = self.subject.broker.ledger();
             let owners =
                 Vec::from_iter(ledger.largest(usize::MAX).into_iter().map(|one| (one.owner, one.bytes)));
-            eprintln!("    {} of {} bytes are used: {owners:?}", ledger.usage().used, self.model.budget);
+            eprintln!(
+                "    {} of {} bytes are used: {owners:?}",
+                ledger.budget_usage().used,
+                self.model.budget
+            );
         }
         on_result(self, all.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true))))?;
         if self.tenancy.is_some() && self.subject.positions().end == self.model.last_position {

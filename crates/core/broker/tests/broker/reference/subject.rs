@@ -285,7 +285,7 @@ impl Subject {
             runs.flat_map(|(id, positions)| self.read(id, positions))
                 .map(|(_, item)| (item.handle, item.size)),
         );
-        let items: u64 = backlogs.iter().map(|backlog| backlog.messages()).sum();
+        let items: u64 = backlogs.iter().map(|backlog| backlog.message_count()).sum();
         items * ITEM_BYTES + messages.into_values().map(u64::from).sum::<u64>()
     }
 

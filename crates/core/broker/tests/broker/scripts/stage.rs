@@ -120,7 +120,7 @@ impl Stage {
                 self.finish_quietly();
                 let name = line.word(1)?;
                 if name == "backlog" {
-                    let all = self.broker.ledger().usage();
+                    let all = self.broker.ledger().budget_usage();
                     output.push(format!(
                         "{} on disk, {} bytes used of {:?}",
                         all.messages_on_disk, all.used, all.budget
@@ -130,7 +130,7 @@ impl Stage {
                 if let Some(name) = name.strip_prefix("$queue/") {
                     let queue = self.broker.receivers().work_queue(name).ok_or("no such queue")?;
                     let [failed, in_doubt] = [JobList::Failed, JobList::InDoubt]
-                        .map(|list| queue.list(list).map_or(0, Backlog::messages));
+                        .map(|list| queue.list(list).map_or(0, Backlog::message_count));
                     let counts =
                         format!("{name}: {} done, {failed} failed, {in_doubt} in doubt", queue.progress.done);
                     let warnings = self.broker.receivers().queue_warnings(name).into_iter();

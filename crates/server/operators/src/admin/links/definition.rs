@@ -30,7 +30,7 @@ pub(in crate::admin) fn checked_plan(
         check_cluster_version(replica, since, &format!("links with the option {option}"))?;
     }
     if plan.reads_tenant() {
-        check_cluster_version(replica, Capability::Tenants.since(), "links with fields of tenants")?;
+        check_cluster_version(replica, Capability::Tenants.first_version(), "links with fields of tenants")?;
     }
     let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
     plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());

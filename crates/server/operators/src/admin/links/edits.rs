@@ -76,7 +76,7 @@ impl Prepare<RenameLink> for Service {
                 "the link's name is also its {option}; first set that with quartet link change {name} {option}"
             )));
         }
-        check_cluster_version(self.replica(), Capability::Switches.since(), "renamed links")?;
+        check_cluster_version(self.replica(), Capability::Switches.first_version(), "renamed links")?;
         quartet_link::check_name("link", &to).map_err(|why| Status::invalid_argument(why.to_string()))?;
         self.replica().read(|broker| match broker.inspect().link(&to) {
             Some(_) => Err(refused(format!("there is a link {to}; choose another name"))),

@@ -23,7 +23,7 @@ pub(super) struct NodeSource {
 impl NodeSource {
     /// A stored message as its link would see it.
     fn record(&self, link: SessionSlot, position: u64, date: Timestamp, message: Message) -> Record {
-        let tenant_since = self.read(|broker| broker.tenant_since(Some(link), &message.topic, date));
+        let tenant_since = self.read(|broker| broker.tenant_start_date(Some(link), &message.topic, date));
         Record { tenant_since, ..Record::outside(position, date, message) }
     }
 
@@ -50,7 +50,10 @@ impl NodeSource {
             return None;
         }
         // Some of them may get the same topic, have QoS 0 already, or have no value for the column.
-        Some(MessageLoss { is_exact: false, ..MessageLoss::new(Receiver::of_link(link), cause, waiting) })
+        Some(MessageLoss {
+            is_exact: false,
+            ..MessageLoss::new(Receiver::from_suffixed_name(link), cause, waiting)
+        })
     }
 
     /// The name and the stored bytes of the first tenant whose quota is lowered below them.

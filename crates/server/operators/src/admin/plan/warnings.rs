@@ -55,7 +55,7 @@ fn of_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {
     if broker.ledger().full_receiver_without_tenant().is_some() {
         return None;
     }
-    let receiver = broker.ledger().with(after).full_receiver_without_tenant()?;
+    let receiver = broker.ledger().with_settings(after).full_receiver_without_tenant()?;
     Some(format!(
         "{} has no room, so its publishers are refused or held from now on; see quartet backlog show",
         owner_in_words(&Owner::Receiver(receiver))
@@ -74,7 +74,7 @@ fn of_stream_that_will_hold(broker: &Broker, after: &Settings) -> Option<String>
 
 fn of_links(replica: &Replica, intent: &Intent) -> Vec<String> {
     let redefined = Vec::from_iter(intent.links.iter().filter(|(name, change)| {
-        Receiver::of_link(name).kind == ReceiverKind::Link
+        Receiver::from_suffixed_name(name).kind == ReceiverKind::Link
             && matches!(change, LinkChange::Define { .. } | LinkChange::Remove)
     }));
     if redefined.is_empty() {
@@ -126,7 +126,7 @@ fn holdings(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<S
     if *change != LinkChange::Remove {
         return None;
     }
-    let Receiver { kind, name } = Receiver::of_link(stored_name);
+    let Receiver { kind, name } = Receiver::from_suffixed_name(stored_name);
     let (what, counts) = if kind == ReceiverKind::Link {
         let view = broker.inspect().link(stored_name)?;
         let waiting = view.queued + view.inflight + broker.inspect().waiting_aside(stored_name);
@@ -151,7 +151,7 @@ fn holdings(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<S
 /// Names the filters that a stream or a work queue loses.
 fn of_collector(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
     let LinkChange::Collect(rules) = change else { return None };
-    let name = Receiver::of_link(stored_name).name;
+    let name = Receiver::from_suffixed_name(stored_name).name;
     let before = broker.receivers().collector(rules.kind(), name.as_str()).map(Collector::rules)?;
     let gone = dropped_filters(before.filters(), rules.filters());
     let text = dropped_in_words("filters", &gone, "their later messages are not collected")?;
@@ -162,7 +162,7 @@ fn of_collector(broker: &Broker, stored_name: &str, change: &LinkChange) -> Opti
 fn of_work_queues(replica: &Replica, intent: &Intent) -> Vec<String> {
     let mut changed = ChangedQueues::new();
     for (stored_name, change) in &intent.links {
-        let Receiver { kind, name } = Receiver::of_link(stored_name);
+        let Receiver { kind, name } = Receiver::from_suffixed_name(stored_name);
         if let LinkChange::Collect(CollectorRules::Queue(rules)) = change {
             changed.insert(name.to_string(), Some(rules));
         } else if kind == ReceiverKind::WorkQueue && *change == LinkChange::Remove {

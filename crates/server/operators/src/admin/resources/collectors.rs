@@ -46,7 +46,7 @@ impl ResourceKind for CollectorKind {
     }
 
     fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
-        Some(AnnotationKind::MadeLink.of(&self.link(name)))
+        Some(AnnotationKind::MadeLink.of(&self.link_name(name)))
     }
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
@@ -61,7 +61,7 @@ impl ResourceKind for CollectorKind {
                 .replica
                 .read(|broker| collectors::check_dead_letters(broker, rules, &together.intent.tenants))?;
         }
-        together.intent.links.push((self.link(name), change));
+        together.intent.links.push((self.link_name(name), change));
         let name = name.to_owned();
         together.audited.extend(match (self, before, after) {
             (Self::Stream, _, Value::Null) => audit_of(&RemoveStream { name, force: false }),

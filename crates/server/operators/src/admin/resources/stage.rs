@@ -28,7 +28,7 @@ pub(super) fn name_of(Run { owner, number }: &Run) -> Box<str> {
 
 impl Perform<StageUsers> for Service {
     async fn perform(&self, StageUsers { run, users }: StageUsers) -> Result<Attempt, Status> {
-        check_cluster_version(self.replica(), Capability::Switches.since(), "staged users")?;
+        check_cluster_version(self.replica(), Capability::Switches.first_version(), "staged users")?;
         if users.len() > MAX_EDITS {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} users")));
         }

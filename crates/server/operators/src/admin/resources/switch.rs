@@ -148,7 +148,7 @@ impl Perform<SwitchResources> for Service {
         &self,
         SwitchResources { run, resources, staged, force, adopts }: SwitchResources,
     ) -> Result<Attempt, Status> {
-        check_cluster_version(self.replica(), Capability::Switches.since(), "changes in one step")?;
+        check_cluster_version(self.replica(), Capability::Switches.first_version(), "changes in one step")?;
         self.catch_up(&run.owner).await?;
         let mut together = Together::new(self.replica());
         let batches = Vec::from_iter(

@@ -71,8 +71,9 @@ pub(in crate::admin) fn obstacles(
 fn each_delayed_topic(replica: &Replica, mut visit: impl FnMut(&str)) {
     let (calendar, mut place) = (replica.read(|broker| broker.calendar().clone()), None);
     loop {
-        let rows = replica
-            .read(|broker| Vec::from_iter(broker.delayed().after(place, &calendar).take(STEP).cloned()));
+        let rows = replica.read(|broker| {
+            Vec::from_iter(broker.delayed().in_due_order_after(place, &calendar).take(STEP).cloned())
+        });
         let unowned = rows.iter().filter(|row| row.by.as_ref().is_none_or(|by| by.tenant.is_none()));
         unowned
             .filter_map(|row| replica.message(row.handle()))
@@ -107,7 +108,7 @@ fn warnings_after(replica: &Replica, names: &[Box<str>], intent: &Intent) -> Vec
         )
     });
     for (name, change) in &intent.links {
-        let receiver = Receiver::of_link(name);
+        let receiver = Receiver::from_suffixed_name(name);
         let filters = match change {
             LinkChange::Define { definition, filters, .. } => {
                 definitions.insert(name.clone(), definition.clone());

@@ -116,10 +116,9 @@ impl LostMessages {
             };
             let (first, items) =
                 decode_piece(last, Bytes::copy_from_slice(value)).map_err(|error| database.damaged(error))?;
-            for (place, _) in (first..)
-                .zip(items)
-                .filter(|(place, item)| self.numbers.contains(&item.handle.number()) && backlog.has(*place))
-            {
+            for (place, _) in (first..).zip(items).filter(|(place, item)| {
+                self.numbers.contains(&item.handle.number()) && backlog.contains(*place)
+            }) {
                 let (count, places) = self.receivers.entry(name.clone()).or_insert((0, place..=place));
                 (*count, *places) = (*count + 1, *places.start()..=place);
             }

@@ -112,7 +112,7 @@ impl World {
         if self.is_traced {
             eprintln!("{}: {}", self.model.now, format!("{command:?}").replace("\\0", ""));
         }
-        let used = self.broker().ledger().usage().used;
+        let used = self.broker().ledger().budget_usage().used;
         let mut next = Some(command);
         let mut is_accepted = true;
         while let Some(command) = next {
