@@ -73,7 +73,7 @@ impl Driver {
             biased;
             () = shutdown.stopping.cancelled() => {}
             Ok(()) = log_failed.wait_for(Option::is_some).map(|failed| failed.map(drop)) => {}
-            Err(error) = self.drive() => if log.failed().borrow().is_none() && !shutdown.stopping.is_cancelled() {
+            Err(error) = self.drive_member() => if log.failed().borrow().is_none() && !shutdown.stopping.is_cancelled() {
                 shutdown.fail(error);
             },
         }
@@ -87,7 +87,7 @@ impl Driver {
         self.undelivered.lock().write_all();
     }
 
-    async fn drive(&self) -> Result<(), Error> {
+    async fn drive_member(&self) -> Result<(), Error> {
         let Formed { member, raft, contact, .. } = &*self.formed;
         let mut work = Work::default();
         let mut outputs = Vec::new();
@@ -108,13 +108,13 @@ impl Driver {
                 contact.is_full.store(is_out && self.gates.shortage.lock().of_reserve, Ordering::Relaxed);
                 self.undelivered.lock().write_due();
                 if self.formed.peers.transfers.wants_checkpoint() {
-                    self.perform(Output::Checkpoint, &mut work).await?;
+                    self.perform_output(Output::Checkpoint, &mut work).await?;
                 }
             }
             let room = work.stream.as_ref().map_or(0, |(requests, _)| requests.capacity());
             let rest = member.turn(room, &mut outputs);
             for output in outputs.drain(..) {
-                self.perform(output, &mut work).await?;
+                self.perform_output(output, &mut work).await?;
             }
             if alarm.deadline() != tick::instant(rest.until) {
                 alarm.as_mut().reset(tick::instant(rest.until));
@@ -162,7 +162,7 @@ impl Driver {
 
     /// Performs one output of the member, or begins it and adds it to `work`.
     #[deny(clippy::wildcard_enum_match_arm)]
-    async fn perform<'a>(&'a self, output: Output, work: &mut Work<'a>) -> Result<(), Error> {
+    async fn perform_output<'a>(&'a self, output: Output, work: &mut Work<'a>) -> Result<(), Error> {
         let formed = &*self.formed;
         match output {
             Output::Append { term, batch, commands } => {
@@ -188,7 +188,7 @@ impl Driver {
                     requests.try_send(wire::put_proposals(proposals)).ok();
                 }
             }
-            Output::NextBoot => work.answers.push(self.next_boot().boxed()),
+            Output::NextBoot => work.answers.push(self.store_next_boot().boxed()),
             Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(raft_error)?,
             Output::HandOver(to, reason) => self.hand_over_leadership(to, reason, work).await?,
             Output::CompareLines { bytes, within } => {
@@ -278,7 +278,7 @@ impl Driver {
     }
 
     /// Stores a new boot number, under which this node joins again after the cluster has declared it down.
-    async fn next_boot(&self) -> Result<Input<'static>, Error> {
+    async fn store_next_boot(&self) -> Result<Input<'static>, Error> {
         let next = Boot(self.formed.log.next_boot().await?);
         tracing::warn!(
             boot = next.0,

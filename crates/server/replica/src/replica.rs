@@ -288,8 +288,10 @@ impl Replica {
         let error = self.parts.shutdown.failure().await;
         if let Some(formed) = self.formation.formed() {
             copy_mark::note(&formed.identity, &error);
-            let notes =
-                futures::future::join(stale::note(&formed.log, &error), fenced::note(&formed.log, &error));
+            let notes = futures::future::join(
+                stale::mark_if_stale(&formed.log, &error),
+                fenced::note(&formed.log, &error),
+            );
             tokio::time::timeout(self.parts.config.timing.shutdown, notes).await.ok();
         }
         error

@@ -72,7 +72,9 @@ impl PeerService {
         &self,
         request: &Request<T>,
     ) -> BoxFuture<'static, Result<(Arc<Formed>, PeerIdentity), Status>> {
-        let begun = self.formed().and_then(|formed| Ok((admission::begin(&formed.peers, request)?, formed)));
+        let begun = self
+            .formed()
+            .and_then(|formed| Ok((admission::begin_admission(&formed.peers, request)?, formed)));
         Box::pin(async {
             let (admitting, formed) = begun?;
             Ok((formed, admitting.await?))
@@ -136,7 +138,7 @@ impl Peer for PeerService {
         if !successor.is_empty() {
             told.by = decode_lineage(&successor).map_err(wire::malformed)?;
         }
-        fence::heard(&formed, told);
+        fence::handle_fence_notice(&formed, told);
         Ok(formed.peers.peer_check.answer(proto::FenceResponse {}))
     }
 
@@ -285,12 +287,12 @@ impl Peer for PeerService {
         let formed = self.formed()?;
         // A starting node needs this answer to find out whether its disk is stale, even if it is not accepted yet. But then it is not
         // believed.
-        match tokio::time::timeout(CALL_BACK, admission::begin(&formed.peers, &request)?).await {
+        match tokio::time::timeout(CALL_BACK, admission::begin_admission(&formed.peers, &request)?).await {
             Ok(Ok(_)) => committed::hear(&formed, request.into_inner().commits).await,
             Ok(Err(refusal)) if original(&refusal).is_some() => return Err(refusal),
             Ok(Err(_)) | Err(_) => {}
         }
-        let (is_led, commits) = (others_led::is_led(&formed), committed::known(&formed));
+        let (is_led, commits) = (others_led::hears_leader(&formed), committed::known(&formed));
         Ok(formed.peers.peer_check.answer(proto::IsLedResponse { is_led, commits }))
     }
 
@@ -475,7 +477,7 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::AppliedEntry>>,
     ) -> Result<Response<Self::AppliedStream>, Status> {
         let (formed, _) = self.enter(&request).await?;
-        let answers = route_sync::answers(Arc::clone(&formed.view), request.into_inner());
+        let answers = route_sync::answer_when_applied(Arc::clone(&formed.view), request.into_inner());
         let stopping = formed.shutdown.stopping.clone().cancelled_owned();
         Ok(formed.peers.peer_check.answer(answers.take_until(stopping).boxed()))
     }

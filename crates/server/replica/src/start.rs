@@ -121,7 +121,7 @@ pub(crate) async fn run(
         let formed = match start(parts.clone(), sink, disk, formation.incarnation, peer_runtime).await {
             Ok(formed) => formed,
             Err(error) => {
-                stale::note(&log, &error).await;
+                stale::mark_if_stale(&log, &error).await;
                 copy_mark::note(&identity, &error);
                 // Prefer the log's own error: Raft's error for a damaged log does not tell the operator what to do.
                 return Err(log.failed().borrow().clone().map_or(error, Error::Log));
@@ -171,11 +171,11 @@ async fn start(
     let (node, log_at_start, checkpoints) =
         (NodeId(identity.node_id), last.unwrap_or(0), Arc::new(checkpoints));
     let left_out = notes::left_out(&log)?;
-    stale::check(&log)?;
+    stale::fail_if_marked_stale(&log)?;
     copy_mark::check(&parts.config, &identity)?;
     let boot = Boot(log.next_boot().await?);
     parts.disk_judge.learn(Evidence::BootStored(boot));
-    parts.disk_judge.learn(Evidence::Committed(stale::noted_committed(&log)?));
+    parts.disk_judge.learn(Evidence::Committed(stale::read_noted_commit(&log)?));
     tracing::info!(
         node_id = node.0,
         boot = boot.0,
@@ -284,7 +284,7 @@ async fn start(
         has_met_successor,
         changes,
     });
-    tokio::spawn(fence::run(formed.clone(), gates.clone()));
+    tokio::spawn(fence::watch_for_rival_clusters(formed.clone(), gates.clone()));
     tokio::spawn(Driver { formed: formed.clone(), gates: gates.clone(), sink, undelivered }.run());
     tokio::spawn(maintenance::run(formed.clone()));
     tokio::spawn(maintenance::purged_log::run(formed.clone()));
@@ -292,10 +292,10 @@ async fn start(
     tokio::spawn(reach::run(formed.clone()));
     tokio::spawn(seeds::run(formed.clone()));
     // These tasks wait for rare events, and then call peers.
-    tokio::spawn(others_led::run(formed.clone()));
-    tokio::spawn(leader_gone::run(formed.clone()));
+    tokio::spawn(others_led::ask_peers_until_stopped(formed.clone()));
+    tokio::spawn(leader_gone::watch_for_dead_leader(formed.clone()));
     let sync = RouteSync { node: formed.node(), peers: formed.peers.clone(), view: formed.view.clone() };
-    tokio::spawn(route_sync::run(sync, formed.shutdown.stopping.clone()));
+    tokio::spawn(route_sync::sync_routes_until_stopped(sync, formed.shutdown.stopping.clone()));
     tokio::spawn(announce::run(formed.clone()));
     tokio::spawn(complete_changes::run(formed.clone(), gates));
     Ok(formed)

@@ -75,8 +75,8 @@ struct World {
 pub fn run(seed: u64, planted: Option<Mutant>) -> Result<SitesTally, String> {
     let mut world = World::new(seed, planted);
     (0..STEPS)
-        .try_for_each(|_| world.step())
-        .and_then(|()| world.heal())
+        .try_for_each(|_| world.take_random_step())
+        .and_then(|()| world.heal_and_check())
         .map_err(|fault| format!("{fault}\n{}", world.trace.join("\n")))?;
     let yields = world
         .clusters
@@ -120,19 +120,19 @@ impl World {
         }
     }
 
-    fn all(&self) -> std::ops::Range<usize> {
+    fn machine_indexes(&self) -> std::ops::Range<usize> {
         0..self.machines.len()
     }
 
-    fn say(&mut self, at: usize, what: impl std::fmt::Display) {
+    fn add_to_trace(&mut self, at: usize, what: impl std::fmt::Display) {
         self.trace.push(format!("{} node {at}: {what}", self.now));
     }
 
-    fn step(&mut self) -> Checked {
+    fn take_random_step(&mut self) -> Checked {
         self.now += 200;
         let at = self.random.below(self.machines.len());
         let site = Vec::from_iter(
-            self.all()
+            self.machine_indexes()
                 .filter(|other| self.machines[*other].placement.site == self.machines[at].placement.site),
         );
         match self.random.below(100) {
@@ -146,10 +146,10 @@ impl World {
             9..11 => {
                 let side = self.random.below(3);
                 for at in site {
-                    self.move_to(at, side);
+                    self.move_to_network_side(at, side);
                 }
             }
-            11 => self.move_to(at, 1),
+            11 => self.move_to_network_side(at, 1),
             12 => self.end_partitions(),
             13..17 => self.make_mistake(at)?,
             17 => _ = self.follow_advice(at)?,
@@ -161,32 +161,32 @@ impl World {
         Ok(())
     }
 
-    fn move_to(&mut self, at: usize, side: usize) {
+    fn move_to_network_side(&mut self, at: usize, side: usize) {
         if self.machines[at].side != side {
             self.machines[at].side = side;
-            self.say(at, format!("is on side {side} of the network"));
+            self.add_to_trace(at, format!("is on side {side} of the network"));
         }
     }
 
     fn end_partitions(&mut self) {
-        for at in self.all() {
-            self.move_to(at, 0);
+        for at in self.machine_indexes() {
+            self.move_to_network_side(at, 0);
         }
     }
 
     /// Runs all nodes until nothing changes any more. Stopped nodes are restarted, as a supervisor would do.
-    fn settle(&mut self) -> Checked {
+    fn run_until_quiet(&mut self) -> Checked {
         let mut quiet = 0;
         for _ in 0..ROUNDS {
             let before = self.trace.len();
             self.now += 2500;
-            for at in self.all() {
+            for at in self.machine_indexes() {
                 self.start(at);
             }
-            for at in self.all() {
+            for at in self.machine_indexes() {
                 self.replicate(at);
             }
-            for at in self.all() {
+            for at in self.machine_indexes() {
                 self.ask_others(at);
                 for _ in 0..2 * self.machines.len() {
                     self.work(at)?;
@@ -201,15 +201,18 @@ impl World {
     }
 
     /// Ends all faults, and checks that following the status advice leads to one healthy cluster without silent message loss.
-    fn heal(&mut self) -> Checked {
+    fn heal_and_check(&mut self) -> Checked {
         self.end_partitions();
         self.trace.push("all is healed".to_owned());
-        self.settle()?;
+        self.run_until_quiet()?;
         let serving = BTreeSet::from_iter(
-            self.all().filter(|at| self.serves(*at)).filter_map(|at| self.cluster_of(at)),
+            self.machine_indexes().filter(|at| self.serves(*at)).filter_map(|at| self.cluster_of(at)),
         );
         require(serving.len() < 2, "two clusters serve")?;
-        require(!serving.is_empty() || self.weakened.contains(&self.strongest()), "no cluster serves")?;
+        require(
+            !serving.is_empty() || self.weakened.contains(&self.expected_survivor()),
+            "no cluster serves",
+        )?;
         self.follow_advice_until_healthy()?;
         self.promote(0, "east")?;
         self.follow_advice_until_healthy()?;
@@ -224,7 +227,7 @@ impl World {
     }
 
     /// The id of the cluster that must survive: the one with the highest claim and rank among those that have not stepped down.
-    fn strongest(&self) -> usize {
+    fn expected_survivor(&self) -> usize {
         let standings = self.clusters.iter().map(|cluster| cluster.last().lineage.standing).enumerate();
         standings
             .filter(|(_, one)| one.decision != ForkDecision::Yielded)
@@ -234,19 +237,20 @@ impl World {
 
     fn follow_advice_until_healthy(&mut self) -> Checked {
         for _ in 0..ADVICES {
-            self.settle()?;
+            self.run_until_quiet()?;
             let mut is_well = true;
-            for at in self.all() {
+            for at in self.machine_indexes() {
                 is_well &= self.read_log_of(at);
             }
             let asked = Vec::from_iter(
-                self.all().filter(|at| self.machines[*at].process.is_some() && self.state_of(*at).is_some()),
+                self.machine_indexes()
+                    .filter(|at| self.machines[*at].process.is_some() && self.state_of(*at).is_some()),
             );
             match self.random.pick(&asked) {
                 Some(&at) => {
                     if self.follow_advice(at)?
                         && is_well
-                        && self.all().all(|other| self.cluster_of(other) == self.cluster_of(at))
+                        && self.machine_indexes().all(|other| self.cluster_of(other) == self.cluster_of(at))
                     {
                         return Ok(());
                     }

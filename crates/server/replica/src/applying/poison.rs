@@ -31,7 +31,7 @@ impl StateMachine {
             let poisoned: BTreeSet<Poisoned> = self.log.poisoned()?.into_iter().collect();
             match self.replay(Arc::new(poisoned), first.index).await? {
                 Ok(rebuilt) => {
-                    self.replace(rebuilt);
+                    self.replace_state(rebuilt);
                     return Ok(());
                 }
                 Err(again) => panicked = again,

@@ -61,7 +61,7 @@ impl StateMachine {
     /// Writes an extra checkpoint at once if unwritten messages pile up in memory faster than regular checkpoints write them. Publishers
     /// wait meanwhile, because their nodes' proposal windows fill. Raft and the `Member` are not notified, so the regular checkpoints,
     /// which purge the log, stay due.
-    async fn write_backlogs(&mut self) -> Result<(), Error> {
+    async fn checkpoint_if_memory_is_full(&mut self) -> Result<(), Error> {
         let max_bytes = 2 * self.checkpoints.memory.unwritten_backlog;
         let is_full = move |applier: &StateLock| {
             let applier = applier.lock();
@@ -87,8 +87,8 @@ impl StateMachine {
     }
 
     /// Applies one entry. If a command panics, the state is rebuilt, and the entry is applied again without that command.
-    async fn apply_one(&mut self, entry: &Entry) -> Result<(), Error> {
-        self.write_backlogs().await?;
+    async fn apply_entry(&mut self, entry: &Entry) -> Result<(), Error> {
+        self.checkpoint_if_memory_is_full().await?;
         let subscriptions = self.performer.view.subscriptions();
         let is_long = match &entry.payload {
             EntryPayload::Normal(batch) => long_work::batch_may_be_long(&batch.0, subscriptions),
@@ -136,7 +136,7 @@ impl StateMachine {
         Ok(Ok(self.member.tell(Input::Applied(AppliedEntry {
             broker: &applier.broker,
             voters: &|| applier.voters(),
-            bytes: size(entry),
+            bytes: entry_size(entry),
             publishers,
             took,
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
@@ -148,7 +148,7 @@ impl StateMachine {
     }
 
     /// Replaces the state. The old one may be large, so another thread frees it.
-    pub(super) fn replace(&self, applier: Applier) {
+    pub(super) fn replace_state(&self, applier: Applier) {
         let before = {
             let mut current = self.applier.lock();
             let applier = applier.with_rules_of(&current);
@@ -166,7 +166,7 @@ fn fail_replica(shutdown: &Shutdown, error: Error) -> io::Error {
 }
 
 /// The approximate size of an entry in the log.
-fn size(entry: &Entry) -> u64 {
+fn entry_size(entry: &Entry) -> u64 {
     let payload = match &entry.payload {
         EntryPayload::Normal(batch) => batch.len() as u64,
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
@@ -193,7 +193,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (entry, responder) = item?;
             let entry = self.entry_reader.entry(entry).await?;
             let begun = Instant::now();
-            if let Err(error) = self.apply_one(&entry).await {
+            if let Err(error) = self.apply_entry(&entry).await {
                 return Err(fail_replica(&self.shutdown, error));
             }
             if let Some(responder) = responder {
@@ -233,7 +233,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         };
         let index = applier.last_applied.map_or(0, |last| last.index);
         long_work::run(true, || self.performer.view.replace(&applier));
-        self.replace(applier);
+        self.replace_state(applier);
         self.performer.view.set_performed(index);
         self.performer.counters.snapshots_installed.one();
         tracing::info!("installed a snapshot up to entry {index}");

@@ -18,10 +18,10 @@ const BOOTS: u8 = 1;
 const ENTRY: u8 = 2;
 
 /// Marks the disk as stale if `failure` says that it is.
-pub(crate) async fn note(log: &RaftLog, failure: &Error) {
+pub(crate) async fn mark_if_stale(log: &RaftLog, failure: &Error) {
     let note = match failure {
-        Error::StaleBoot { own, known } => encode(BOOTS, [own.0, known.0]),
-        Error::ConfirmedEntryMissing(EntryId { term, index }) => encode(ENTRY, [*term, *index]),
+        Error::StaleBoot { own, known } => encode_note(BOOTS, [own.0, known.0]),
+        Error::ConfirmedEntryMissing(EntryId { term, index }) => encode_note(ENTRY, [*term, *index]),
         _ => return,
     };
     if let Err(error) = log.save_slot(STALE_SLOT, &note).await {
@@ -33,39 +33,42 @@ pub(crate) async fn note(log: &RaftLog, failure: &Error) {
 ///
 /// # Errors
 /// The error that was noted; [`Error::Log`] if the mark cannot be read.
-pub(crate) fn check(log: &RaftLog) -> Result<(), Error> {
+pub(crate) fn fail_if_marked_stale(log: &RaftLog) -> Result<(), Error> {
     let Some(note) = log.slot(STALE_SLOT)? else { return Ok(()) };
-    Err(match decode(&note) {
+    Err(match decode_note(&note) {
         Some((BOOTS, [own, known])) => Error::StaleBoot { own: Boot(own), known: Boot(known) },
         Some((ENTRY, [term, index])) => Error::ConfirmedEntryMissing(EntryId { term, index }),
-        _ => unreadable("mark of a stale disk"),
+        _ => unreadable_error("mark of a stale disk"),
     })
 }
 
 /// Records a committed entry that the log lacks.
-pub(crate) async fn note_committed(log: &RaftLog, EntryId { term, index }: EntryId) -> Result<(), Error> {
-    Ok(log.save_slot(COMMITTED_ELSEWHERE_SLOT, &encode(ENTRY, [term, index])).await?)
+pub(crate) async fn note_missing_commit(
+    log: &RaftLog,
+    EntryId { term, index }: EntryId,
+) -> Result<(), Error> {
+    Ok(log.save_slot(COMMITTED_ELSEWHERE_SLOT, &encode_note(ENTRY, [term, index])).await?)
 }
 
-/// The entry of the last [`note_committed`].
-pub(crate) fn noted_committed(log: &RaftLog) -> Result<EntryId, Error> {
+/// The entry of the last [`note_missing_commit`].
+pub(crate) fn read_noted_commit(log: &RaftLog) -> Result<EntryId, Error> {
     let Some(note) = log.slot(COMMITTED_ELSEWHERE_SLOT)? else { return Ok(EntryId::default()) };
-    let Some((ENTRY, [term, index])) = decode(&note) else {
-        return Err(unreadable("note of a committed entry"));
+    let Some((ENTRY, [term, index])) = decode_note(&note) else {
+        return Err(unreadable_error("note of a committed entry"));
     };
     Ok(EntryId { term, index })
 }
 
-fn encode(kind: u8, numbers: [u64; 2]) -> Vec<u8> {
+fn encode_note(kind: u8, numbers: [u64; 2]) -> Vec<u8> {
     [&[kind], numbers.map(u64::to_be_bytes).as_flattened()].concat()
 }
 
-fn decode(note: &[u8]) -> Option<(u8, [u64; 2])> {
+fn decode_note(note: &[u8]) -> Option<(u8, [u64; 2])> {
     let (kind, numbers) = note.split_first()?;
     let (&[first, second], []) = numbers.as_chunks::<8>() else { return None };
     Some((*kind, [first, second].map(u64::from_be_bytes)))
 }
 
-fn unreadable(what: &'static str) -> Error {
+fn unreadable_error(what: &'static str) -> Error {
     quartet_raft_log::Error::Malformed { what, why: "unknown format version" }.into()
 }

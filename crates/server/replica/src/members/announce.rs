@@ -84,7 +84,7 @@ async fn search(formed: &Formed, named: &mut NamedAddresses) {
         if elsewhere.is_empty() {
             return;
         }
-        if others_led::is_led(formed) {
+        if others_led::hears_leader(formed) {
             elsewhere.retain(|(node, _)| !formed.view.roster.read().is_up(*node));
         }
         tell_all(formed, &elsewhere, &unchanged, named).await;

@@ -42,19 +42,19 @@ const SEEDS_AGAIN: Duration = Duration::from_secs(10);
 const TELLING: Duration = Duration::from_millis(500);
 
 /// Polls members and seeds for a rival cluster, at startup and whenever there is a sign of one, until the replica stops.
-pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
+pub(crate) async fn watch_for_rival_clusters(formed: Arc<Formed>, gates: Arc<Gates>) {
     let watch = async {
         let mut first_met = None;
         while !formed.shutdown.has_failed() {
             let members = Vec::from_iter(formed.other_members().await.into_iter().map(|(_, member)| member));
-            let seeds = other_seeds(&formed, &members);
+            let seeds = seeds_outside_membership(&formed, &members);
             let has_waited = first_met.is_some_and(|at: Instant| at.elapsed() >= ELECTION_WAIT);
             let has_seeds = !seeds.is_empty();
-            let has_met = ask_all(&formed, &gates, [members, seeds].concat(), has_waited).await;
+            let has_met = greet_all(&formed, &gates, [members, seeds].concat(), has_waited).await;
             first_met = if has_met { Some(first_met.unwrap_or_else(Instant::now)) } else { None };
             sleep(PAUSE).await;
             if !has_met && !formed.is_replaced() {
-                let may_be_replaced = lineage(&formed).standing.decision != ForkDecision::Stays;
+                let may_be_replaced = own_lineage(&formed).standing.decision != ForkDecision::Stays;
                 let replaced = formed.view.wait_for(|| if formed.is_replaced() { Some(()) } else { None });
                 tokio::select! {
                     () = formed.peers.strangers.met.notified() => {}
@@ -68,10 +68,10 @@ pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
 }
 
 /// Builds the description of this node and its cluster that is compared with a related cluster's.
-pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
-    let is_led = others_led::is_led(formed);
+pub(crate) fn own_greeting(formed: &Formed, gates: &Gates) -> Greeting {
+    let is_led = others_led::hears_leader(formed);
     Greeting {
-        lineage: lineage(formed),
+        lineage: own_lineage(formed),
         has_leader: is_led,
         leads: is_led && formed.leadership.borrow().own,
         is_open: gates.has_asked_members.load(Ordering::Acquire),
@@ -80,10 +80,10 @@ pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
 }
 
 /// Handles another member's notice that this cluster has been replaced.
-pub(crate) fn heard(formed: &Formed, fence: Fence) {
-    let own = Greeting { lineage: lineage(formed), ..Greeting::default() };
+pub(crate) fn handle_fence_notice(formed: &Formed, fence: Fence) {
+    let own = Greeting { lineage: own_lineage(formed), ..Greeting::default() };
     let other = Greeting { lineage: fence.by.clone(), ..Greeting::default() };
-    match meet(&own, &other, meeting(formed, false)) {
+    match meet(&own, &other, meeting_terms(formed, false)) {
         Verdict::Fence => formed.shutdown.fail(Error::Fenced(fence.into())),
         Verdict::Follow => {
             formed.has_met_successor.store(true, Ordering::Release);
@@ -94,7 +94,7 @@ pub(crate) fn heard(formed: &Formed, fence: Fence) {
 }
 
 /// Sends Hello to all `nodes`, and acts on each answer from a related cluster or a rival restore. Returns whether to ask again.
-async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_waited: bool) -> bool {
+async fn greet_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_waited: bool) -> bool {
     wait_for_any_name(&Vec::from_iter(nodes.iter().map(|node| node.peer_address.clone()))).await;
     let mut answers = FuturesUnordered::from_iter(nodes.into_iter().map(|node| async move {
         let hello = ask_at_once(&formed.config, &node.name, &node.peer_address)
@@ -108,12 +108,12 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
     let mut unrelated = Vec::new();
     while let Some(answer) = answers.next().await {
         let Some((node, other, hello)) = answer else { continue };
-        let own = greeting(formed, gates);
+        let own = own_greeting(formed, gates);
         if !other.lineage.is_relative_of(&own.lineage) {
             unrelated.push((node, hello));
             continue;
         }
-        let verdict = meet(&own, &other, meeting(formed, has_waited));
+        let verdict = meet(&own, &other, meeting_terms(formed, has_waited));
         has_met = true;
         may_serve &= verdict == Verdict::Continue;
         gates.has_met_relative.store(true, Ordering::Release);
@@ -135,12 +135,12 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
                 formed.member.tell(Input::Cluster(&ClusterCommand::NoteSite(NoteSite::Decide(resolve))));
             }
             Verdict::Follow => {
-                tell_others(formed, &fence).await;
+                tell_members_of_replacement(formed, &fence).await;
                 follow::follow(formed, &node, &other, hello.free_id).await;
             }
             Verdict::Stop | Verdict::Fence => {
                 formed.view.set_serving(Serving::Stopping);
-                tell_others(formed, &fence).await;
+                tell_members_of_replacement(formed, &fence).await;
                 formed.shutdown.fail(Error::Fenced(fence.into()));
             }
         }
@@ -155,16 +155,16 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
     has_met
 }
 
-fn lineage(formed: &Formed) -> Lineage {
+fn own_lineage(formed: &Formed) -> Lineage {
     formed.view.roster.read().lineage(formed.identity.cluster_id)
 }
 
-fn meeting(formed: &Formed, has_waited: bool) -> Meeting<'_> {
+fn meeting_terms(formed: &Formed, has_waited: bool) -> Meeting<'_> {
     Meeting { site: &formed.config.placement.site, has_waited, mutants: Mutants::default() }
 }
 
-fn other_seeds(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
-    let is_fork = !lineage(formed).predecessors.is_empty();
+fn seeds_outside_membership(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
+    let is_fork = !own_lineage(formed).predecessors.is_empty();
     let seeds = formed.config.seeds.iter().filter(|seed| {
         is_fork && seed.name != formed.config.name && members.iter().all(|member| member.name != seed.name)
     });
@@ -178,7 +178,7 @@ fn other_seeds(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
 }
 
 /// Notifies the other members, at most once, if their cluster is permanently replaced.
-async fn tell_others(formed: &Formed, fence: &Fence) {
+async fn tell_members_of_replacement(formed: &Formed, fence: &Fence) {
     if !fence.is_lasting || formed.has_met_successor.swap(true, Ordering::AcqRel) {
         return;
     }

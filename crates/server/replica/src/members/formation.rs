@@ -160,7 +160,7 @@ impl Formation {
             Some(_) => State::Formatted,
         };
         let greeting = match self.formed() {
-            Some(formed) => Some(fence::greeting(&formed, &self.gates)),
+            Some(formed) => Some(fence::own_greeting(&formed, &self.gates)),
             None => self.lineage.clone().map(|lineage| Greeting { lineage, ..Greeting::default() }),
         };
         let free_id = self.formed().and_then(|formed| formed.view.roster.read().free_id(caller));

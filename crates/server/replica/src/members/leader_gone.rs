@@ -44,17 +44,17 @@ use crate::peers::{proto, wire};
 
 /// The time-out for probing the leader's address. A refused connection shows within a round trip, and a time-out does not count as a
 /// refusal.
-const PROBE: Duration = Duration::from_millis(100);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The time-out for asking another voter, which must probe the leader's address itself before it answers.
-const ASK: Duration = Duration::from_millis(250);
+const ASK_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Interval between two attempts: a process that dies closes its connections one after another.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The maximum number of checks after a stream to the leader breaks: about a quarter of a second in total if the addresses answer at once.
 /// If they are slow, the election time-out may come first, and a new vote ends the checks.
-const LOOKS: u32 = 12;
+const MAX_CHECKS: u32 = 12;
 
 /// The leader that may be gone.
 struct SuspectedLeader {
@@ -65,25 +65,25 @@ struct SuspectedLeader {
 }
 
 /// Checks whether the leader's process is gone each time a stream to or from it breaks, until the replica stops.
-pub(crate) async fn run(formed: Arc<Formed>) {
+pub(crate) async fn watch_for_dead_leader(formed: Arc<Formed>) {
     loop {
         tokio::select! {
             () = formed.contact.suspected.notified() => {}
             () = formed.shutdown.stopping.cancelled() => return,
         }
-        let Some(suspect) = suspect(&formed) else { continue };
+        let Some(suspect) = leader_to_probe(&formed) else { continue };
         let mut before = None;
-        for _ in 0..LOOKS {
-            if suspect.is_settled(&formed) {
+        for _ in 0..MAX_CHECKS {
+            if suspect.is_outdated(&formed) {
                 break;
             }
-            let ends = suspect.look(&formed).await;
+            let ends = suspect.poll_voters(&formed).await;
             // The last messages of the leader may still be in transit. The most complete log is known once the logs do not grow any more.
             if let Some(ends) = &ends
                 && before.as_ref() == Some(ends)
             {
-                if stands(formed.node().0, ends) {
-                    suspect.replace(&formed).await;
+                if should_campaign(formed.node().0, ends) {
+                    suspect.start_election(&formed).await;
                 }
                 break;
             }
@@ -95,9 +95,9 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 
 /// Whether this node knows `leader` as the leader in `term`, and its address refuses connections.
 pub(crate) async fn is_gone(formed: &Formed, term: u64, leader: NodeId) -> bool {
-    match suspect(formed) {
+    match leader_to_probe(formed) {
         Some(suspect) if suspect.vote.leader_id.term == term && suspect.leader == leader => {
-            refuses(&suspect.address).await
+            refuses_connections(&suspect.address).await
         }
         Some(_) | None => false,
     }
@@ -108,7 +108,7 @@ pub(crate) fn last_log_id(formed: &Formed) -> Option<LogId> {
 }
 
 /// Returns the current leader to be probed. `None` if there is no leader, or if this node leads or is not a voter.
-fn suspect(formed: &Formed) -> Option<SuspectedLeader> {
+fn leader_to_probe(formed: &Formed) -> Option<SuspectedLeader> {
     let metrics = formed.raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let leader = metrics.current_leader.filter(|leader| *leader != formed.node().0)?;
@@ -123,10 +123,10 @@ fn suspect(formed: &Formed) -> Option<SuspectedLeader> {
 }
 
 /// Whether all addresses of a host name refuse connections. Other errors may be a fault of the network.
-async fn refuses(address: &str) -> bool {
-    let Ok(Ok(addresses)) = timeout(PROBE, look_up(address)).await else { return false };
+async fn refuses_connections(address: &str) -> bool {
+    let Ok(Ok(addresses)) = timeout(PROBE_TIMEOUT, look_up(address)).await else { return false };
     let probes = addresses.into_iter().map(|address| async move {
-        let connected = timeout(PROBE, TcpStream::connect(address)).await;
+        let connected = timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await;
         matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
     });
     let refused = join_all(probes).await;
@@ -135,25 +135,25 @@ async fn refuses(address: &str) -> bool {
 
 impl SuspectedLeader {
     /// Whether there is another leader or term in the meantime, or no leader.
-    fn is_settled(&self, formed: &Formed) -> bool {
-        suspect(formed).is_none_or(|now| now.vote != self.vote)
+    fn is_outdated(&self, formed: &Formed) -> bool {
+        leader_to_probe(formed).is_none_or(|now| now.vote != self.vote)
     }
 
     /// The log positions of the voters that find the leader gone, including this node, if they are a quorum.
-    async fn look(&self, formed: &Formed) -> Option<BTreeMap<u64, Option<LogId>>> {
-        if !refuses(&self.address).await {
+    async fn poll_voters(&self, formed: &Formed) -> Option<BTreeMap<u64, Option<LogId>>> {
+        if !refuses_connections(&self.address).await {
             return None;
         }
         let node = formed.node().0;
         let others = self.membership.voter_ids().filter(|voter| ![node, self.leader.0].contains(voter));
-        let answers = join_all(others.map(|voter| self.ask(formed, voter))).await;
+        let answers = join_all(others.map(|voter| self.ask_voter(formed, voter))).await;
         let mut ends: BTreeMap<_, _> = answers.into_iter().flatten().collect();
         ends.insert(node, last_log_id(formed));
         if is_quorum(&self.membership, &ends) { Some(ends) } else { None }
     }
 
     /// Asks `voter`. Returns its id and log position if the leader is gone for it too.
-    async fn ask(&self, formed: &Formed, voter: u64) -> Option<(u64, Option<LogId>)> {
+    async fn ask_voter(&self, formed: &Formed, voter: u64) -> Option<(u64, Option<LogId>)> {
         let member = self.membership.membership().get_node(&voter)?;
         let ask = async {
             let mut client = formed.peers.channels(NodeId(voter), member)?.control.clone();
@@ -163,13 +163,13 @@ impl SuspectedLeader {
             let answer = formed.peers.answer(NodeId(voter), client.leader_gone(request).await)?;
             Ok::<_, Status>((answer.gone, wire::log_id(&answer.last)?))
         };
-        match timeout(ASK, ask).await {
+        match timeout(ASK_TIMEOUT, ask).await {
             Ok(Ok((true, last))) => Some((voter, last)),
             Ok(Ok((false, _)) | Err(_)) | Err(_) => None,
         }
     }
 
-    async fn replace(&self, formed: &Formed) {
+    async fn start_election(&self, formed: &Formed) {
         tracing::warn!(
             "the leader {} is gone: its address {} refuses the connections of most nodes; this node starts an election",
             formed.view.name_of(self.leader),
@@ -195,7 +195,7 @@ fn is_quorum(membership: &StoredMembership, found: &BTreeMap<u64, Option<LogId>>
 
 /// Whether `node` should start the election: it has the most complete log, and the lowest id among equals. Nobody votes for a log behind
 /// their own, and two candidates in one term would split the votes.
-fn stands(node: u64, ends: &BTreeMap<u64, Option<LogId>>) -> bool {
+fn should_campaign(node: u64, ends: &BTreeMap<u64, Option<LogId>>) -> bool {
     let best = ends.iter().max_by_key(|(other, end)| (**end, Reverse(**other)));
     best.is_some_and(|(best, _)| *best == node)
 }
@@ -214,7 +214,7 @@ mod tests {
     fn only_the_voter_with_the_best_log_and_lowest_id_starts_the_election() {
         let ends = [end(3, 9), end(3, 10), end(2, 20), None, end(3, 10)];
         let ends: BTreeMap<_, _> = (1_u64..).zip(ends).collect();
-        let standing: Vec<u64> = ends.keys().copied().filter(|node| stands(*node, &ends)).collect();
+        let standing: Vec<u64> = ends.keys().copied().filter(|node| should_campaign(*node, &ends)).collect();
         assert_eq!(standing, [2], "the best log, and of two the lower id");
     }
 
@@ -222,9 +222,9 @@ mod tests {
     async fn leader_counts_as_gone_only_if_its_address_refuses_connections() {
         let address = quartet_test_ports::free_address().to_string();
         let listener = tokio::net::TcpListener::bind(&address).await.expect("a free port");
-        assert!(!refuses(&address).await, "somebody listens");
+        assert!(!refuses_connections(&address).await, "somebody listens");
         drop(listener);
-        assert!(refuses(&address).await, "nobody does");
-        assert!(!refuses("no such name:1").await, "a name that does not resolve shows nothing");
+        assert!(refuses_connections(&address).await, "nobody does");
+        assert!(!refuses_connections("no such name:1").await, "a name that does not resolve shows nothing");
     }
 }

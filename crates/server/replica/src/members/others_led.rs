@@ -41,18 +41,18 @@ pub const ENTRIES_MISSING: [&str; 2] = [
 ];
 
 /// Asks the peers at the start, and then periodically while this node has no leader, until the replica stops.
-pub(crate) async fn run(formed: Arc<Formed>) {
-    if let Some(Err(error)) = formed.shutdown.stopping.run_until_cancelled(keep_asking(&formed)).await {
+pub(crate) async fn ask_peers_until_stopped(formed: Arc<Formed>) {
+    if let Some(Err(error)) = formed.shutdown.stopping.run_until_cancelled(keep_asking_peers(&formed)).await {
         formed.shutdown.fail(error);
     }
 }
 
-async fn keep_asking(formed: &Formed) -> Result<(), Error> {
+async fn keep_asking_peers(formed: &Formed) -> Result<(), Error> {
     let judge = &formed.peers.disk_judge;
     // The highest missing entry that is noted on the disk, and the highest that was logged.
     let mut noted = EntryId::default();
     let mut logged = EntryId::default();
-    let mut are_others_led = ask_all(formed, FIRST_ANSWER).await;
+    let mut are_others_led = ask_all_for_leader(formed, FIRST_ANSWER).await;
     // A member that has refused this node has made it fail. Such a node must not get in at the others.
     if formed.shutdown.has_failed() {
         return Ok(());
@@ -68,10 +68,10 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
         let is_lacking = log.is_ok_and(|log| entry_id(log.last_log_id) < committed);
         if is_lacking && noted < committed {
             noted = committed;
-            stale::note_committed(&formed.log, committed).await?;
+            stale::note_missing_commit(&formed.log, committed).await?;
         }
         let is_standby = formed.view.roster.read().stands_by(formed.node()) == Some(true);
-        rounds = if is_lacking && !is_standby && !are_others_led && !is_led(formed) {
+        rounds = if is_lacking && !is_standby && !are_others_led && !hears_leader(formed) {
             rounds.saturating_add(1)
         } else {
             0
@@ -83,7 +83,7 @@ async fn keep_asking(formed: &Formed) -> Result<(), Error> {
             tracing::warn!(entry = committed.index, "{}: {}", formed.config.name, ENTRIES_MISSING.join("; "));
         }
         tick(LIVENESS).await;
-        are_others_led = !is_led(formed) && is_any_led(formed).await;
+        are_others_led = !hears_leader(formed) && ask_whether_peers_hear_leader(formed).await;
         formed.contact.are_others_led.store(are_others_led, Ordering::Relaxed);
     }
 }
@@ -96,22 +96,22 @@ fn own_address(formed: &Formed) -> Option<String> {
     Some(formed.config.peer_address.clone())
 }
 
-pub(crate) fn is_led(formed: &Formed) -> bool {
+pub(crate) fn hears_leader(formed: &Formed) -> bool {
     formed.led().is_some_and(|ago| ago < LIVENESS) && !formed.is_replaced()
 }
 
-pub(crate) async fn is_any_led(formed: &Formed) -> bool {
-    ask_all(formed, LIVENESS / 2).await
+pub(crate) async fn ask_whether_peers_hear_leader(formed: &Formed) -> bool {
+    ask_all_for_leader(formed, LIVENESS / 2).await
 }
 
 /// Asks all other members whether they hear a leader, and learns what they know to be committed. Returns true if one hears a leader.
-async fn ask_all(formed: &Formed, patience: Duration) -> bool {
+async fn ask_all_for_leader(formed: &Formed, patience: Duration) -> bool {
     let request = &proto::IsLedRequest { commits: committed::known(formed), ..Default::default() };
     let members = formed.other_members().await;
     let addresses = members.iter().map(|(node, member)| formed.peers.address_of(*node, member));
     wait_for_any_name(&Vec::from_iter(addresses)).await;
     let answers = members.into_iter().map(|(node, member)| async move {
-        let answer = ask(formed, node, &member, |to| &to.control, request.clone(), patience).await?;
+        let answer = ask_member(formed, node, &member, |to| &to.control, request.clone(), patience).await?;
         committed::hear(formed, answer.commits).await;
         Some(answer.is_led)
     });
@@ -119,7 +119,7 @@ async fn ask_all(formed: &Formed, patience: Duration) -> bool {
 }
 
 /// One call. `None` if the member does not answer in time.
-pub(super) async fn ask(
+pub(super) async fn ask_member(
     formed: &Formed,
     node: NodeId,
     member: &MemberRecord,

@@ -12,7 +12,7 @@ use quartet_broker::NodeId;
 use quartet_raft_log::MemberRecord;
 
 use crate::formed::{Formed, LIVENESS};
-use crate::members::others_led::{ask, is_led};
+use crate::members::others_led::{ask_member, hears_leader};
 use crate::peers::proto;
 use crate::tick::tick;
 
@@ -38,11 +38,9 @@ async fn keep_calling(formed: &Formed) {
         tick(if silent.is_empty() { INTERVAL } else { LIVENESS }).await;
         let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
         // A large packet can block its connection, so it does not take that of the votes.
-        let answers = join_all(
-            peers
-                .iter()
-                .map(|(node, member)| ask(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)),
-        )
+        let answers = join_all(peers.iter().map(|(node, member)| {
+            ask_member(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)
+        }))
         .await;
         let failed = peers
             .iter()
@@ -71,7 +69,7 @@ pub(crate) async fn reaches_majority_within(formed: &Formed, bytes: u64, within:
     let request = proto::IsLedRequest { commits: None, padding: vec![0; bytes as usize].into() };
     let peers = other_followers(formed);
     let mut answers = FuturesUnordered::from_iter(peers.iter().map(|(node, member)| {
-        ask(formed, *node, member, |to| &to.log, request.clone(), within)
+        ask_member(formed, *node, member, |to| &to.log, request.clone(), within)
             .map(|answer| answer.and(Some(*node)))
     }));
     let mut reached = BTreeSet::from([formed.node()]);
@@ -90,5 +88,5 @@ fn other_followers(formed: &Formed) -> Vec<(NodeId, MemberRecord)> {
     let followers =
         formed.members().into_iter().filter(|(node, member)| Some(*node) != leader && !member.stays_learner);
     let (own, others): (Vec<_>, Vec<_>) = followers.partition(|(node, _)| *node == formed.node());
-    if own.is_empty() || !is_led(formed) { Vec::new() } else { others }
+    if own.is_empty() || !hears_leader(formed) { Vec::new() } else { others }
 }

@@ -21,7 +21,7 @@ use super::proto::HelloResponse;
 pub(crate) type Admitting = BoxFuture<'static, Result<PeerIdentity, Status>>;
 
 /// Checks the caller of `request`. An error refuses it at once, because of what it says about itself.
-pub(crate) fn begin<T>(peers: &Arc<Peers>, request: &Request<T>) -> Result<Admitting, Status> {
+pub(crate) fn begin_admission<T>(peers: &Arc<Peers>, request: &Request<T>) -> Result<Admitting, Status> {
     let (caller, recognition) = peers.identify(request.metadata(), request.extensions().get())?;
     // A node that is missing in the membership here has no address to call. It may be the one that brings the membership.
     let member = if recognition == Recognition::New { peers.member(caller.node) } else { None };
@@ -58,8 +58,8 @@ async fn call_back(
         }
     }
     let found = CallBack {
-        at_known_address: found(&caller, at_known),
-        at_new_address: found(&caller, at_new),
+        at_known_address: who_answered(&caller, at_known),
+        at_new_address: who_answered(&caller, at_new),
         is_registered: caller.process.registered.is_some(),
         can_name_address: caller.release.can_name_address(),
     };
@@ -88,7 +88,7 @@ async fn ask_known_address(peers: &Peers, channels: &PeerChannels) -> Option<Hel
     answer.ok()
 }
 
-fn found(caller: &PeerIdentity, answer: Option<HelloResponse>) -> Found {
+fn who_answered(caller: &PeerIdentity, answer: Option<HelloResponse>) -> Found {
     match answer.filter(|answer| answer.is_from(caller.cluster_id, caller.node)) {
         Some(answer) if answer.incarnation == caller.process.incarnation => Found::Caller,
         // Release 0.5.0 does not say which process answers.

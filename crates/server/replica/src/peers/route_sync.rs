@@ -55,13 +55,13 @@ struct Peer {
 type Answer = (Origin, Option<LogIndex>);
 
 /// Asks the peers until the replica stops. Nobody waits after that.
-pub(crate) async fn run(sync: RouteSync, stopping: CancellationToken) {
+pub(crate) async fn sync_routes_until_stopped(sync: RouteSync, stopping: CancellationToken) {
     let sync = Arc::new(sync);
-    stopping.run_until_cancelled(keep_asking(&sync)).await;
+    stopping.run_until_cancelled(keep_asking_peers(&sync)).await;
     sync.view.known_routes.known.send_replace(LogIndex(u64::MAX));
 }
 
-async fn keep_asking(sync: &Arc<RouteSync>) {
+async fn keep_asking_peers(sync: &Arc<RouteSync>) {
     let KnownRoutes { wanted, known } = &sync.view.known_routes;
     let mut wanted = wanted.subscribe();
     let mut asked = LogIndex(0);
@@ -104,20 +104,20 @@ async fn keep_asking(sync: &Arc<RouteSync>) {
 impl Peer {
     fn start(sync: &Arc<RouteSync>, origin: Origin, first: LogIndex, answer: &mpsc::Sender<Answer>) -> Self {
         let (questions, asked) = watch::channel(first);
-        let calls = tokio::spawn(keep_calling(Arc::clone(sync), origin, asked, answer.clone()));
+        let calls = tokio::spawn(keep_calling_peer(Arc::clone(sync), origin, asked, answer.clone()));
         Self { progress: PeerProgress::default(), questions, _calls: AbortOnDropHandle::new(calls) }
     }
 }
 
 /// Makes one call after another, until this run of the peer is over, or proves to be of an older release.
-async fn keep_calling(
+async fn keep_calling_peer(
     sync: Arc<RouteSync>,
     origin: Origin,
     asked: watch::Receiver<LogIndex>,
     answer: mpsc::Sender<Answer>,
 ) {
     loop {
-        let ended = call(&sync, origin, asked.clone(), &answer).await;
+        let ended = call_peer(&sync, origin, asked.clone(), &answer).await;
         answer.send((origin, None)).await.ok();
         let is_older = ended.is_err_and(|status| status.code() == Code::Unimplemented);
         if is_older || sync.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
@@ -127,7 +127,7 @@ async fn keep_calling(
     }
 }
 
-async fn call(
+async fn call_peer(
     sync: &RouteSync,
     origin: Origin,
     asked: watch::Receiver<LogIndex>,
@@ -145,7 +145,7 @@ async fn call(
 }
 
 /// Answers each question of a peer once this node has applied its entry.
-pub(crate) fn answers(
+pub(crate) fn answer_when_applied(
     view: Arc<View>,
     questions: Streaming<AppliedEntry>,
 ) -> impl Stream<Item = Result<AppliedEntry, Status>> {

@@ -61,7 +61,7 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         restore_advice: formed.and_then(restored::advice),
         meets_other_cluster: formed.is_some_and(|formed| formed.peers.strangers.keep_calling()),
         waits_for_entries: formed.is_some_and(|formed| {
-            formed.contact.waits_for_entries.load(Ordering::Relaxed) && !others_led::is_led(formed)
+            formed.contact.waits_for_entries.load(Ordering::Relaxed) && !others_led::hears_leader(formed)
         }),
         unreachable: formed.map(|formed| formed.contact.unreachable.lock().clone()).unwrap_or_default(),
         lag: 0,

@@ -136,7 +136,7 @@ impl Cluster {
 impl World {
     /// The index of the machine that runs member `node` of `cluster`. `None` if there is none that machine `from` can reach.
     fn answering(&self, from: usize, cluster: usize, node: u64) -> Option<usize> {
-        self.all().find(|at| {
+        self.machine_indexes().find(|at| {
             self.reaches(from, *at)
                 && self.machines[*at].disk.is_some_and(|disk| (disk.cluster, disk.id) == (cluster, node))
         })
@@ -194,7 +194,7 @@ impl World {
             Some(_) if state.broker.highest_boot(NodeId(id)).is_none() => {
                 self.machines[at].receive(end);
                 self.commit(at, |state| state.apply(boot(id)));
-                self.say(at, format!("boots in cluster {cluster}"));
+                self.add_to_trace(at, format!("boots in cluster {cluster}"));
             }
             Some(leader) if leader == at => self.complete_changes(at, cluster, id, &state),
             Some(_) => self.machines[at].receive(end),
@@ -203,7 +203,7 @@ impl World {
 
     fn lead(&mut self, at: usize, cluster: usize) {
         (self.clusters[cluster].leader, self.clusters[cluster].serves_since) = (Some(at), None);
-        self.say(at, format!("leads cluster {cluster}"));
+        self.add_to_trace(at, format!("leads cluster {cluster}"));
     }
 
     pub(super) fn is_ready(&self, leader: usize, cluster: usize, node: u64) -> bool {
@@ -233,7 +233,7 @@ impl World {
                 }
                 (None, Some(SwitchStep::Wait) | None, None) => return self.welcome(at, cluster, state),
             };
-        self.say(at, format!("makes {sets:?} the voters"));
+        self.add_to_trace(at, format!("makes {sets:?} the voters"));
         let steps_down = sets.iter().all(|set| !set.contains(&own));
         if self.commit(at, |state| state.voters = sets) && steps_down {
             self.clusters[cluster].leader = None;
@@ -245,7 +245,7 @@ impl World {
         for (node, member) in &state.members {
             let at = machine_of(member);
             if self.reaches(leader, at) && self.machines[at].disk.is_none() {
-                self.say(at, format!("is welcomed by cluster {cluster}"));
+                self.add_to_trace(at, format!("is welcomed by cluster {cluster}"));
                 match state.is_free(*node) {
                     true => {
                         self.machines[at].disk =
@@ -280,7 +280,7 @@ impl World {
         {
             let index = self.clusters[cluster].end();
             self.acknowledged.push((cluster, index, message.clone()));
-            self.say(at, format!("acknowledges entry {index} of cluster {cluster}"));
+            self.add_to_trace(at, format!("acknowledges entry {index} of cluster {cluster}"));
             return require(
                 self.clusters[cluster].last().lineage.standing.decision == ForkDecision::Stays,
                 "a cluster acknowledges after it has yielded",

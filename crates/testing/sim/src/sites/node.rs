@@ -131,7 +131,7 @@ impl World {
 
     pub(super) fn crash(&mut self, at: usize) {
         if self.machines[at].process.take().is_some() {
-            self.say(at, "ends");
+            self.add_to_trace(at, "ends");
         }
         for cluster in self.clusters.iter_mut().filter(|cluster| cluster.leader == Some(at)) {
             (cluster.leader, cluster.serves_since) = (None, None);
@@ -142,7 +142,7 @@ impl World {
         if self.machines[at].process.is_none() && self.machines[at].fenced_by.is_none() {
             let date_at_start = self.state_of(at).map(|state| state.broker.date()).unwrap_or_default();
             self.machines[at].process = Some(Process { date_at_start, ..Process::default() });
-            self.say(at, "starts");
+            self.add_to_trace(at, "starts");
         }
     }
 
@@ -157,7 +157,7 @@ impl World {
             self.state_of(other).and_then(|state| state.id_of(at).filter(|node| state.is_free(*node)))
         };
         let answers = Vec::from_iter(
-            self.all()
+            self.machine_indexes()
                 .filter(is_stranger)
                 .filter_map(|other| Some((other, self.greeting(other)?, free_id(other)))),
         );
@@ -175,7 +175,7 @@ impl World {
             (Some(Task::Propose(resolve)), _) => {
                 let is_committed =
                     self.commit(at, |state| state.apply(ClusterCommand::NoteSite(NoteSite::Decide(resolve))));
-                self.say(at, format!("proposes {resolve:?}; committed: {is_committed}"));
+                self.add_to_trace(at, format!("proposes {resolve:?}; committed: {is_committed}"));
             }
             (Some(Task::TakeOver(site)), _) => self.fork(at, Some(&site)),
             (Some(Task::Swap(successor, copy)), _) => self.leave(at, &successor, copy),
@@ -225,7 +225,7 @@ impl World {
             Verdict::Fence => {
                 *fenced_by = Some(other.lineage.clone());
                 self.check_fence()?;
-                self.say(at, format!("is fenced by cluster {}", other.lineage.cluster_id));
+                self.add_to_trace(at, format!("is fenced by cluster {}", other.lineage.cluster_id));
                 self.crash(at);
             }
         }
@@ -286,7 +286,7 @@ impl World {
             log_after: index,
         }));
         self.weakened.extend(self.clusters[old.cluster].last().has_vote(old.id).then_some(old.cluster));
-        self.say(
+        self.add_to_trace(
             at,
             format!(
                 "makes cluster {cluster} of entry {index} of {}, for {promoted_site:?}: {:?}",
@@ -307,7 +307,10 @@ impl World {
         machine.aside.extend(std::mem::replace(&mut machine.disk, copy));
         machine.fenced_by = None;
         parts.into_iter().flatten().for_each(|part| self.save(at, &part));
-        self.say(at, format!("leaves for cluster {}; with a copy: {}", successor.cluster_id, copy.is_some()));
+        self.add_to_trace(
+            at,
+            format!("leaves for cluster {}; with a copy: {}", successor.cluster_id, copy.is_some()),
+        );
         self.crash(at);
         self.start(at);
     }

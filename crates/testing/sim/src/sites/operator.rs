@@ -63,7 +63,7 @@ impl World {
             .iter()
             .any(|(node, member)| member.placement.site == site && self.is_ready(leader, cluster, *node))
         {
-            self.say(leader, format!("switches over to {site}"));
+            self.add_to_trace(leader, format!("switches over to {site}"));
             self.commit(leader, |state| {
                 layout::promote(
                     &mut state.members,
@@ -78,7 +78,7 @@ impl World {
     /// Stops the node, runs `quartet site rejoin`, and starts it.
     fn rejoin(&mut self, at: usize) {
         self.crash(at);
-        let near = self.all().filter(|other| {
+        let near = self.machine_indexes().filter(|other| {
             self.machines[*other].side == self.machines[at].side && !self.is_replaced(*other)
         });
         let answers = Vec::from_iter(near.filter_map(|other| self.greeting(other)));
@@ -104,7 +104,7 @@ impl World {
                 && self.serves(*leader)
                 && self.state_of(*leader).is_some_and(|state| state.id_of(at).is_none())
         };
-        match (self.all().find(lacks_it), self.machines[at].disk) {
+        match (self.machine_indexes().find(lacks_it), self.machines[at].disk) {
             (None, _) if self.machines[at].fenced_by.is_none() => return true,
             (Some(leader), None) => {
                 let member = self.state_of(leader).map(|state| self.machines[at].as_member(&state.members));
@@ -121,7 +121,7 @@ impl World {
         let status = self.status(asked);
         let health = Health::of(&status);
         let advice = members::advice(&status, &health);
-        self.say(asked, format!("says {}: {advice:?}", health.sentence()));
+        self.add_to_trace(asked, format!("says {}: {advice:?}", health.sentence()));
         let named = |verb: &'static str| {
             advice.iter().filter_map(move |line| line.strip_prefix(verb)?.get(..1)?.parse::<usize>().ok())
         };
@@ -144,11 +144,11 @@ impl World {
 
     /// Recovers the cluster from the disk with the highest log index. If all disks are empty, data that was set aside is moved back first.
     pub(super) fn recover_newest(&mut self) {
-        if self.all().all(|at| self.state_of(at).is_none()) {
+        if self.machine_indexes().all(|at| self.state_of(at).is_none()) {
             self.machines[0].disk =
                 self.machines[0].aside.iter().copied().rfind(|disk| disk.reached.is_some());
         }
-        self.all()
+        self.machine_indexes()
             .max_by_key(|at| self.machines[*at].disk.and_then(|disk| disk.reached))
             .into_iter()
             .for_each(|at| self.fork(at, None));

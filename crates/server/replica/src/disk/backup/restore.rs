@@ -33,7 +33,7 @@ use crate::state::Applier;
 use crate::state::lock::StateLock;
 use crate::tick::wall_clock;
 
-const READ: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,10 +57,10 @@ pub struct RestoredCluster {
 /// [`Error::Checkpoint`]: the state cannot be written.
 pub async fn restore(config: &Config, backup: impl Read + Send + 'static) -> Result<RestoredCluster, Error> {
     let _held = new_cluster::hold(config).await?;
-    check(config)?;
+    check_restorable(config)?;
     let writing = config.clone();
     let restored = blocking(move || {
-        let written = write(&writing, backup).and_then(|restored| {
+        let written = write_checkpoint(&writing, backup).and_then(|restored| {
             // Check again: a node started in the meantime would have found the directory empty, and may have joined a cluster.
             data_directory::check_no_node(&writing)?;
             Ok(restored)
@@ -76,7 +76,7 @@ pub async fn restore(config: &Config, backup: impl Read + Send + 'static) -> Res
 }
 
 /// Refuses a directory with data of a node, and a configuration in which other nodes would not find this one.
-fn check(config: &Config) -> Result<(), Error> {
+fn check_restorable(config: &Config) -> Result<(), Error> {
     let refuse = |what: String, remedy| Err(Error::Backup { what, remedy });
     data_directory::check_unused(config)?;
     let listed = config.seeds.iter().any(|seed| seed.name == config.name);
@@ -92,7 +92,7 @@ fn check(config: &Config) -> Result<(), Error> {
 }
 
 /// Writes the checkpoint of the new cluster. Blocks.
-fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
+fn write_checkpoint(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
     let dir = data_directory::checkpoints_below(&new_cluster::begin(config)?);
     let cluster_id = rand::random();
     let (checkpoints, _) = Checkpoints::open(
@@ -102,9 +102,9 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
         config.verify_checkpoints,
         MemoryShares::of(config),
     )?;
-    let (contents, mut applier) = read(&checkpoints, backup)?;
+    let (contents, mut applier) = read_backup(&checkpoints, backup)?;
     let own = new_cluster::free_id(&applier);
-    let left_out = left_out(config, &applier);
+    let left_out = members_left_out(config, &applier);
     let closed = new_cluster::members(&applier);
     applier.broker.restore(wall_clock(), closed);
     applier.broker.record_restore("backup restore", &config.name, wall_clock());
@@ -153,7 +153,7 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
     })
 }
 
-fn left_out(config: &Config, backup: &Applier) -> Vec<LeftOutMember> {
+fn members_left_out(config: &Config, backup: &Applier) -> Vec<LeftOutMember> {
     let is_kept = |name: &str| name == config.name || config.seeds.iter().any(|seed| seed.name == name);
     let members = || backup.membership.membership().nodes().map(|(_, member)| member);
     if !members().any(|member| is_kept(&member.name)) {
@@ -166,10 +166,10 @@ fn left_out(config: &Config, backup: &Applier) -> Vec<LeftOutMember> {
 }
 
 /// Reads a backup into the directory of checkpoints. Errors name the position in the backup.
-fn read(checkpoints: &Checkpoints, mut backup: impl Read) -> Result<(BackupContents, Applier), Error> {
+fn read_backup(checkpoints: &Checkpoints, mut backup: impl Read) -> Result<(BackupContents, Applier), Error> {
     let mut examiner = BackupExaminer::default();
     let mut incoming = checkpoints.receive_foreign()?;
-    let mut buffer = vec![0; READ];
+    let mut buffer = vec![0; READ_BYTES];
     loop {
         let length = match backup.read(&mut buffer) {
             Ok(0) => break,

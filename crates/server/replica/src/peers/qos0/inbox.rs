@@ -69,20 +69,20 @@ impl<T> Default for Inbox<T> {
 
 impl<T> Inbox<T> {
     /// Registers a peer's new stream, which may have up to `limit` bytes of delayed messages.
-    pub(super) fn open(&mut self, limit: usize) -> Call {
+    pub(super) fn open_call(&mut self, limit: usize) -> Call {
         self.calls += 1;
         self.delayed.insert(Call(self.calls), DelayedMessages::new(limit));
         Call(self.calls)
     }
 
     /// Ends a call. Returns the number of its delayed messages, which are dropped: they must not come after those of the next call.
-    pub(super) fn close(&mut self, call: Call) -> usize {
+    pub(super) fn close_call(&mut self, call: Call) -> usize {
         self.delayed.remove(&call).map_or(0, |delayed| delayed.len())
     }
 
     /// Notes a batch that ends with the message `last`. Returns false if a later one has come before it: when a cut ends, TCP still delivers
     /// what a broken call has left behind. Its sender has counted that as dropped.
-    pub(super) fn is_in_order(&mut self, node: NodeId, incarnation: u64, last: u64) -> bool {
+    pub(super) fn try_accept_batch(&mut self, node: NodeId, incarnation: u64, last: u64) -> bool {
         let newest = self.newest.entry(node).or_default();
         let (newest_incarnation, newest_message) = *newest;
         let is_in_order = newest_incarnation != incarnation || newest_message <= last;
@@ -93,7 +93,7 @@ impl<T> Inbox<T> {
     }
 
     /// Delays a message until the effects of log entry `after` are performed. Returns false, dropping the message, if the buffer is full.
-    pub(super) fn delay(
+    pub(super) fn try_delay(
         &mut self,
         call: Call,
         after: LogIndex,
@@ -105,22 +105,22 @@ impl<T> Inbox<T> {
     }
 
     /// The lowest log index that a delayed message of `call` is waiting for.
-    pub(super) fn next(&self, call: Call) -> Option<LogIndex> {
+    pub(super) fn next_awaited_entry(&self, call: Call) -> Option<LogIndex> {
         self.delayed.get(&call)?.next()
     }
 
     /// Takes the delayed messages that were waiting for entries up to `performed`.
-    pub(super) fn release(&mut self, performed: LogIndex) -> Vec<T> {
+    pub(super) fn take_ready(&mut self, performed: LogIndex) -> Vec<T> {
         self.delayed.values_mut().flat_map(|delayed| delayed.release(performed)).collect()
     }
 
     /// Drops the messages of a call from before `since`, and returns their number.
-    pub(super) fn expire(&mut self, call: Call, since: Instant) -> usize {
+    pub(super) fn drop_expired(&mut self, call: Call, since: Instant) -> usize {
         self.delayed.get_mut(&call).map_or(0, |delayed| delayed.expire(since))
     }
 
     /// Records that log entry `entry` contains something of this flow.
-    pub(super) fn logged(&mut self, flow: Flow<'_>, entry: LogIndex) {
+    pub(super) fn note_logged(&mut self, flow: Flow<'_>, entry: LogIndex) {
         if self.logged[0].len() >= REMEMBERED_FLOWS {
             self.logged.swap(0, 1);
             self.logged[0].clear();
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn message_is_overtaken_only_by_a_later_one_from_the_same_connection_and_topic() {
         let mut inbox = Inbox::<()>::default();
-        inbox.logged(FLOW, LogIndex(5));
+        inbox.note_logged(FLOW, LogIndex(5));
         assert!(inbox.is_overtaken(FLOW, LogIndex(4)));
         assert!(!inbox.is_overtaken(FLOW, LogIndex(5)), "it was sent after that entry");
         for other in [
@@ -163,11 +163,11 @@ mod tests {
     #[test]
     fn inbox_forgets_the_oldest_connection_and_topic_pairs_when_full() {
         let mut inbox = Inbox::<()>::default();
-        inbox.logged(FLOW, LogIndex(5));
+        inbox.note_logged(FLOW, LogIndex(5));
         for (serials, remembered) in
             [(100..100 + REMEMBERED_FLOWS, true), (100_000..100_000 + REMEMBERED_FLOWS, false)]
         {
-            serials.for_each(|serial| inbox.logged(Flow { serial: serial as u64, ..FLOW }, LogIndex(6)));
+            serials.for_each(|serial| inbox.note_logged(Flow { serial: serial as u64, ..FLOW }, LogIndex(6)));
             assert_eq!(inbox.is_overtaken(FLOW, LogIndex(4)), remembered);
         }
     }
@@ -175,12 +175,15 @@ mod tests {
     #[test]
     fn closing_a_peer_stream_drops_only_its_own_delayed_messages() {
         let (mut inbox, now) = (Inbox::default(), Instant::now());
-        let (one, other) = (inbox.open(10), inbox.open(10));
+        let (one, other) = (inbox.open_call(10), inbox.open_call(10));
         for (call, after, message) in [(one, 3, "a1"), (other, 3, "b1"), (one, 4, "a2"), (other, 4, "b2")] {
-            assert!(inbox.delay(call, LogIndex(after), 1, now, message));
+            assert!(inbox.try_delay(call, LogIndex(after), 1, now, message));
         }
-        assert_eq!(inbox.release(LogIndex(3)), ["a1", "b1"]);
-        assert_eq!((inbox.close(one), inbox.next(one), inbox.next(other)), (1, None, Some(LogIndex(4))));
-        assert_eq!(inbox.release(LogIndex(4)), ["b2"]);
+        assert_eq!(inbox.take_ready(LogIndex(3)), ["a1", "b1"]);
+        assert_eq!(
+            (inbox.close_call(one), inbox.next_awaited_entry(one), inbox.next_awaited_entry(other)),
+            (1, None, Some(LogIndex(4)))
+        );
+        assert_eq!(inbox.take_ready(LogIndex(4)), ["b2"]);
     }
 }

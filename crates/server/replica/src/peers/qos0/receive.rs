@@ -72,12 +72,12 @@ async fn receive(
     mut batches: Streaming<proto::QoS0Batch>,
     receipt: watch::Sender<proto::QoS0Receipt>,
 ) -> Result<(), Status> {
-    let call = lock(receiver).open(receiver.config.limits.qos0_queue);
+    let call = lock(receiver).open_call(receiver.config.limits.qos0_queue);
     let incoming = IncomingMessages { receiver, node, incarnation, call };
     let mut clock = tokio::time::interval(CHECK_INTERVAL);
     let mut turn = Turn::default();
     loop {
-        let next = lock(receiver).next(call);
+        let next = lock(receiver).next_awaited_entry(call);
         tokio::select! {
             batch = batches.next() => match batch {
                 Some(batch) => {
@@ -106,12 +106,12 @@ pub(crate) fn before_entry(
     dead: &[ConnectionId],
 ) {
     let mut inbox = lock(receiver);
-    deliver(receiver, inbox.release(receiver.view.performed()));
+    deliver(receiver, inbox.take_ready(receiver.view.performed()));
     let messages = logged
         .iter()
         .flat_map(|(from, topic)| [(from, Logged::Message), (from, Logged::Topic(topic.as_bytes()))]);
     for (from, what) in messages.chain(dead.iter().map(|from| (from, Logged::Death))) {
-        inbox.logged(Flow { node: from.node, serial: from.serial, what }, entry);
+        inbox.note_logged(Flow { node: from.node, serial: from.serial, what }, entry);
     }
 }
 
@@ -119,12 +119,12 @@ impl IncomingMessages<'_> {
     fn take(&self, batch: proto::QoS0Batch) {
         let Self { receiver, node, incarnation, call } = *self;
         let mut inbox = lock(receiver);
-        if !inbox.is_in_order(node, incarnation, batch.last) {
+        if !inbox.try_accept_batch(node, incarnation, batch.last) {
             return;
         }
         let performed = receiver.view.performed();
         // Release delayed messages first, before later ones of the same publishers.
-        let mut messages = inbox.release(performed);
+        let mut messages = inbox.take_ready(performed);
         let (mut received, mut dropped) = (0, 0);
         for sent in batch.messages {
             let (after, cost, publisher, has_will) =
@@ -142,7 +142,7 @@ impl IncomingMessages<'_> {
                 dropped += 1;
             } else if after <= performed {
                 messages.push(message);
-            } else if !inbox.delay(call, after, cost, Instant::now(), message) {
+            } else if !inbox.try_delay(call, after, cost, Instant::now(), message) {
                 dropped += 1;
             }
         }
@@ -153,19 +153,19 @@ impl IncomingMessages<'_> {
 
     fn release(&self) {
         let mut inbox = lock(self.receiver);
-        deliver(self.receiver, inbox.release(self.receiver.view.performed()));
+        deliver(self.receiver, inbox.take_ready(self.receiver.view.performed()));
     }
 
     /// Drops messages that are older than the time after which a silent node is declared down.
     fn expire(&self) {
         let Some(since) = Instant::now().checked_sub(self.receiver.config.timing.silence) else { return };
-        self.receiver.counters.qos0_dropped.add(lock(self.receiver).expire(self.call, since) as u64);
+        self.receiver.counters.qos0_dropped.add(lock(self.receiver).drop_expired(self.call, since) as u64);
     }
 }
 
 impl Drop for IncomingMessages<'_> {
     fn drop(&mut self) {
-        self.receiver.counters.qos0_dropped.add(lock(self.receiver).close(self.call) as u64);
+        self.receiver.counters.qos0_dropped.add(lock(self.receiver).close_call(self.call) as u64);
     }
 }
 
