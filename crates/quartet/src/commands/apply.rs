@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
-use quartet_admin::plan::{Plan, objection};
+use quartet_admin::plan::{Plan, reason_to_need_force};
 use quartet_admin::resources::{
     ApplyResources, GENERATED, IsFileApplied, Kind, ListResources, NoteAppliedFile, Resource,
 };
@@ -125,7 +125,7 @@ impl Arguments {
             self.say(&format!("{counts}; nothing is changed"));
             return Ok(if has_changes { DRIFT.into() } else { ExitCode::SUCCESS });
         }
-        if let Some(why) = objection(&cost.losses).filter(|_| !self.force) {
+        if let Some(why) = reason_to_need_force(&cost.losses).filter(|_| !self.force) {
             bail!("{}; nothing is changed. Accept that with --force", escaped(&why));
         }
         let mut secrets = self.check(&plan.changes)?;

@@ -90,9 +90,9 @@ async fn cancel(member: &Member, mut numbers: Vec<u64>, plan: PlanFlags) -> anyh
     let mut whole = WholePlan::default();
     for page in numbers.chunks(AT_ONCE) {
         let Some(outcome) = plan.preview(member, request(page)).await? else { break };
-        whole.add(outcome.plan);
+        whole.add_page(outcome.plan);
     }
-    plan.accept(&whole.finish())?;
+    plan.accept(&whole.into_plan())?;
     let mut progress = Progress::new(numbers.len() as u64, "message", "cancelled");
     let mut due = 0;
     let result = interruptible(async {

@@ -97,7 +97,7 @@ impl PlanFlags {
             self.print(plan)?;
             return self.end_dry_run();
         }
-        match plan.refusal() {
+        match plan.refusal_text() {
             Some(refusal) if !self.force => bail!(escaped(&refusal)),
             _ => Ok(()),
         }

@@ -42,7 +42,7 @@ struct Sentence {
 }
 
 impl WholePlan {
-    pub(super) fn add(&mut self, Plan { differences, losses, warnings }: Plan) {
+    pub(super) fn add_page(&mut self, Plan { differences, losses, warnings }: Plan) {
         self.differences.extend(differences);
         for loss in losses {
             self.add_loss(loss);
@@ -55,7 +55,7 @@ impl WholePlan {
     }
 
     pub(super) fn add_loss(&mut self, loss: PlannedLoss) {
-        let sentence = Sentence::of(&loss.text);
+        let sentence = Sentence::parse(&loss.text);
         let is_alike = |sum: &&mut Sum| match (&sum.sentence, &sentence) {
             (Some(one), Some(other)) => sum.loss.cause == loss.cause && one.start == other.start,
             _ => sum.loss == loss,
@@ -79,14 +79,14 @@ impl WholePlan {
         }
     }
 
-    pub(super) fn finish(self) -> Plan {
-        let losses = self.sums.into_iter().map(Sum::finish).collect();
+    pub(super) fn into_plan(self) -> Plan {
+        let losses = self.sums.into_iter().map(Sum::into_loss).collect();
         Plan { differences: self.differences, losses, warnings: self.warnings }
     }
 }
 
 impl Sum {
-    fn finish(self) -> PlannedLoss {
+    fn into_loss(self) -> PlannedLoss {
         let Some(Sentence { start, bound, count, noun, rest }) = self.sentence else { return self.loss };
         let mut all = words::count(self.count, noun);
         if self.has_other_losers && rest.starts_with(" of ") {
@@ -98,7 +98,7 @@ impl Sum {
 
 impl Sentence {
     /// Splits a text at its first count.
-    fn of(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         text.match_indices(' ').find_map(|(at, _)| {
             let (start, from_count) = text.split_at(at + 1);
             let count = from_count.split(' ').next()?.parse().ok()?;
@@ -130,7 +130,7 @@ mod tests {
     fn sum<const N: usize>(losses: [PlannedLoss; N]) -> Vec<PlannedLoss> {
         let mut whole = WholePlan::default();
         losses.into_iter().for_each(|loss| whole.add_loss(loss));
-        whole.finish().losses
+        whole.into_plan().losses
     }
 
     #[test]

@@ -92,14 +92,17 @@ pub trait Planner: Forward + Audit {
     type Intent: Send;
 
     /// Counts the stored messages that a change deletes or withholds.
-    fn losses(&self, intent: Self::Intent, effect: Effect)
-    -> BoxFuture<'_, Result<Vec<PlannedLoss>, Status>>;
+    fn count_losses(
+        &self,
+        intent: Self::Intent,
+        effect: Effect,
+    ) -> BoxFuture<'_, Result<Vec<PlannedLoss>, Status>>;
 
     /// Says what a change does besides, judged by the state after it.
-    fn warnings(&self, intent: &Self::Intent) -> BoxFuture<'_, Result<Vec<String>, Status>>;
+    fn find_warnings(&self, intent: &Self::Intent) -> BoxFuture<'_, Result<Vec<String>, Status>>;
 
     /// Logs that a change with these losses is being made.
-    fn log(&self, losses: &[PlannedLoss]);
+    fn log_losses(&self, losses: &[PlannedLoss]);
 }
 
 /// A node's handler for an operation that has a plan.
@@ -111,7 +114,7 @@ pub trait Prepare<O: Operation>: Planner {
     ) -> impl Future<Output = Result<Draft<'_, Self::Intent, O::Answer>, Status>> + Send;
 
     /// Like `prepare`, for a dry run. Its draft is never committed.
-    fn rehearse(
+    fn prepare_dry_run(
         &self,
         request: O,
     ) -> impl Future<Output = Result<Draft<'_, Self::Intent, O::Answer>, Status>> + Send {
@@ -119,7 +122,7 @@ pub trait Prepare<O: Operation>: Planner {
     }
 
     /// The audit record to write if this request fails, because even its failure tells its sender something.
-    fn attempt(&self, _request: &O) -> Option<Audited> {
+    fn audit_record_for_failure(&self, _request: &O) -> Option<Audited> {
         None
     }
 }
@@ -136,7 +139,7 @@ impl<'a, I, A: Send + 'a> Draft<'a, I, A> {
 
     /// Adds warnings to the plan.
     #[must_use]
-    pub fn warning(mut self, texts: impl IntoIterator<Item = String>) -> Self {
+    pub fn with_warnings(mut self, texts: impl IntoIterator<Item = String>) -> Self {
         self.plan.warnings.extend(texts);
         self
     }
@@ -167,7 +170,7 @@ impl<'a, I, A: Send + 'a> Draft<'a, I, A> {
 
 /// The reason to refuse a change with these losses, unless it is forced.
 #[must_use]
-pub fn objection(losses: &[PlannedLoss]) -> Option<String> {
+pub fn reason_to_need_force(losses: &[PlannedLoss]) -> Option<String> {
     let texts = Vec::from_iter(losses.iter().filter(|loss| loss.needs_force).map(|loss| loss.text.as_str()));
     if texts.is_empty() { None } else { Some(texts.join(". And ")) }
 }
@@ -178,8 +181,8 @@ pub const NOTHING_CHANGED: &str = "nothing is changed";
 impl Plan {
     /// What to tell an operator who has not forced this change. `None` if it needs no force.
     #[must_use]
-    pub fn refusal(&self) -> Option<String> {
-        let mut reasons = vec![objection(&self.losses)?];
+    pub fn refusal_text(&self) -> Option<String> {
+        let mut reasons = vec![reason_to_need_force(&self.losses)?];
         reasons.extend(self.losses.iter().filter(|loss| !loss.needs_force).map(|loss| loss.text.clone()));
         reasons.extend_from_slice(&self.warnings);
         let why = reasons.join("; ");
@@ -196,11 +199,11 @@ impl<O: Operation> Planned<O> {
 
     pub(crate) async fn run<N: Prepare<O>>(self, node: &N) -> Result<Outcome<O::Answer>, Status> {
         if self.consent.dry_run {
-            let Draft { plan, intent, preview, commit: _ } = node.rehearse(self.request).await?;
-            return Ok(Outcome { plan: Self::completed(node, plan, intent).await?, answer: preview });
+            let Draft { plan, intent, preview, commit: _ } = node.prepare_dry_run(self.request).await?;
+            return Ok(Outcome { plan: Self::complete_plan(node, plan, intent).await?, answer: preview });
         }
-        let attempt = node.attempt(&self.request);
-        let outcome = self.make(node).await;
+        let attempt = node.audit_record_for_failure(&self.request);
+        let outcome = self.plan_and_commit(node).await;
         // Forbidden requests have records of their own, which are limited.
         if outcome.as_ref().is_err_and(|status| status.code() != Code::PermissionDenied)
             && let Some(attempt) = attempt
@@ -212,22 +215,22 @@ impl<O: Operation> Planned<O> {
     }
 
     /// Adds the warnings and the losses of a change to the plan of its draft.
-    async fn completed<N: Planner>(node: &N, mut plan: Plan, intent: N::Intent) -> Result<Plan, Status> {
-        let warnings = node.warnings(&intent);
+    async fn complete_plan<N: Planner>(node: &N, mut plan: Plan, intent: N::Intent) -> Result<Plan, Status> {
+        let warnings = node.find_warnings(&intent);
         plan.warnings.extend(warnings.await?);
-        plan.losses = node.losses(intent, O::row().about.effect).await?;
+        plan.losses = node.count_losses(intent, O::row().about.effect).await?;
         Ok(plan)
     }
 
-    async fn make<N: Prepare<O>>(self, node: &N) -> Result<Outcome<O::Answer>, Status> {
+    async fn plan_and_commit<N: Prepare<O>>(self, node: &N) -> Result<Outcome<O::Answer>, Status> {
         let Draft { plan, intent, preview: _, commit } = node.prepare(self.request).await?;
-        let plan = Self::completed(node, plan, intent).await?;
+        let plan = Self::complete_plan(node, plan, intent).await?;
         if !self.consent.force
-            && let Some(refusal) = plan.refusal()
+            && let Some(refusal) = plan.refusal_text()
         {
             return Err(Status::failed_precondition(refusal));
         }
-        node.log(&plan.losses);
+        node.log_losses(&plan.losses);
         Ok(Outcome { plan, answer: Some(commit.await?) })
     }
 }

@@ -304,15 +304,15 @@ pub(crate) mod tests {
     impl Planner for Idle {
         type Intent = ();
 
-        fn losses(&self, (): (), _: Effect) -> Later<'_, Vec<PlannedLoss>> {
+        fn count_losses(&self, (): (), _: Effect) -> Later<'_, Vec<PlannedLoss>> {
             Box::pin(async { Ok(Vec::new()) })
         }
 
-        fn warnings(&self, (): &()) -> Later<'_, Vec<String>> {
+        fn find_warnings(&self, (): &()) -> Later<'_, Vec<String>> {
             Box::pin(async { Ok(Vec::new()) })
         }
 
-        fn log(&self, _: &[PlannedLoss]) {}
+        fn log_losses(&self, _: &[PlannedLoss]) {}
     }
 
     impl<O: Operation> Prepare<O> for Idle {

@@ -47,7 +47,7 @@ pub(super) async fn count(
     }
     let mut whole = WholePlan::default();
     std::mem::take(&mut plan.losses).into_iter().for_each(|loss| whole.add_loss(loss));
-    plan.losses = whole.finish().losses;
+    plan.losses = whole.into_plan().losses;
     Ok(())
 }
 

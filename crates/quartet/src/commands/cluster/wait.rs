@@ -97,7 +97,7 @@ fn check_stop(members: &[Member], name: &str) -> Result<String, String> {
     let Some(known) = ids.find_map(|id| roster.iter().find(|known| known.node_id == id)) else {
         return Err(format!("no member is called {name}; see quartet cluster status"));
     };
-    match Tally::of(members).check_stop(known.node_id) {
+    match Tally::from_members(members).check_stop(known.node_id) {
         Ok(()) => Ok(format!("{name} can stop")),
         Err(shortfall) => Err(format!("without {name} nothing would be acknowledged: {shortfall}")),
     }

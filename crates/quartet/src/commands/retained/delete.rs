@@ -87,10 +87,10 @@ async fn plan_all(member: &Member, filter: &str, flags: PlanFlags) -> anyhow::Re
     while let Some(from) = next {
         let page = RemoveRetained { filter: filter.to_owned(), from, limit: 0 };
         let Some(outcome) = flags.preview(member, page).await? else { return Ok(None) };
-        whole.add(outcome.plan);
+        whole.add_page(outcome.plan);
         next = outcome.answer.and_then(|answer| answer.next);
     }
-    Ok(Some(whole.finish()))
+    Ok(Some(whole.into_plan()))
 }
 
 fn messages(count: u64) -> String {

@@ -53,9 +53,9 @@ pub(super) async fn plan(
         }
         can_check = false;
         let Some(plan) = plan_of_0_7_0(member, users).await? else { return Ok(None) };
-        checked.plan.add(plan);
+        checked.plan.add_page(plan);
     }
-    let mut plan = checked.plan.finish();
+    let mut plan = checked.plan.into_plan();
     if checked.secrets > 0 {
         let users = words::count(checked.secrets, "present user");
         plan.differences.push(format!("~ {users}: a secret is set, which may be the same as now"));
@@ -106,7 +106,7 @@ impl Checked {
         // Within its own page, an id is not free yet.
         self.released.extend(released);
         self.secrets += secrets;
-        self.plan.add(plan);
+        self.plan.add_page(plan);
         Ok(())
     }
 }

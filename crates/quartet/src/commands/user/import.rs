@@ -151,7 +151,7 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
     })
     .await;
     let result = progress.finish(result);
-    arguments.plan.print(&made.finish())?;
+    arguments.plan.print(&made.into_plan())?;
     result?;
     secrets.map(SecretsFile::finish).transpose()?;
     if without_secret > 0 {

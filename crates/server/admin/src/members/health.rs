@@ -48,11 +48,11 @@ impl Health {
         if members.iter().all(|member| member.role().is_none_or(|role| role == Role::Forming)) {
             return Self::Forming;
         }
-        let tally = Tally::of(members);
-        if tally.missing() > 0 {
-            return Self::NoQuorum { missing: tally.missing() };
+        let tally = Tally::from_members(members);
+        if tally.voters_missing_for_majority() > 0 {
+            return Self::NoQuorum { missing: tally.voters_missing_for_majority() };
         }
-        if let Some(causes) = tally.why_stalled() {
+        if let Some(causes) = tally.reasons_for_stall() {
             return Self::Stalled { causes };
         }
         if !members.iter().any(|member| member.role() == Some(Role::Leader)) {
@@ -60,7 +60,7 @@ impl Health {
         }
         let tolerates = tally.tolerated_losses();
         let mut faults: Vec<String> = members.iter().filter_map(Member::fault).collect();
-        faults.extend(tally.hidden_faults(members));
+        faults.extend(tally.describe_lagging_voters(members));
         faults.extend(summaries(&alarms(members)));
         if faults.is_empty() { Self::Healthy { tolerates } } else { Self::Degraded { faults, tolerates } }
     }

@@ -40,7 +40,7 @@ pub async fn tally_at(node: &Node, address: &Address, is_enough: impl Fn(&Tally)
     let mut asked: FuturesUnordered<_> = others.iter().map(|other| other.ask_at_once(GetNode {})).collect();
     let mut answers = vec![node.clone()];
     loop {
-        let tally = Tally::of_answers(&Vec::from_iter(&answers));
+        let tally = Tally::from_answers(&Vec::from_iter(&answers));
         // Only the leader knows who lags.
         if answers.iter().any(|answer| answer.role() == Role::Leader) && is_enough(&tally) {
             return tally;
@@ -62,7 +62,7 @@ fn may_vote(node: &Node, member: &KnownMember) -> bool {
 
 fn objection(node: &Node, tally: &Tally) -> Option<String> {
     // If the node serves, the others may only be slow to answer.
-    let is_lost_already = !node.serving && tally.missing() > 0;
+    let is_lost_already = !node.serving && tally.voters_missing_for_majority() > 0;
     if node.role() == Role::Forming || is_lost_already {
         return None;
     }
@@ -81,7 +81,7 @@ mod tests {
     /// Returns the reason why node-1 must not stop, if any, when neither of its peers answers.
     fn objection_alone(change: impl FnMut(&mut Node)) -> Option<String> {
         let [node, ..] = three(change).map(|member| member.status.expect("it answers"));
-        objection(&node, &Tally::of_answers(&[&node]))
+        objection(&node, &Tally::from_answers(&[&node]))
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub fn sites(members: &[Member]) -> Vec<Site> {
         return Vec::new();
     }
     known.sort_by_key(|member| (&member.site, &member.name));
-    let tally = Tally::of(members);
+    let tally = Tally::from_members(members);
     let site = |own: &[&KnownMember]| {
         let nodes = Vec::from_iter(own.iter().map(|member| member.name.clone()));
         Site {

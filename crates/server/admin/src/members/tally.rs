@@ -49,7 +49,7 @@ pub struct Shortfall {
 
 impl Tally {
     /// Counts the `answers` of one cluster's nodes. The leader's answer, or else that with the newest log, says who the members are.
-    pub(super) fn of_answers(answers: &[&Node]) -> Self {
+    pub(super) fn from_answers(answers: &[&Node]) -> Self {
         let Some(informed) = best_informed(answers.iter().copied()) else {
             return Self { members: Vec::new(), voter_sets: Vec::new() };
         };
@@ -58,53 +58,53 @@ impl Tally {
         voter_sets.extend(informed.voter_sets.iter().map(|set| set.nodes.clone()));
         voter_sets.retain(|set| !set.is_empty());
         Self {
-            members: informed.members.iter().map(|known| Counted::of(known, answers)).collect(),
+            members: informed.members.iter().map(|known| Counted::for_member(known, answers)).collect(),
             voter_sets,
         }
     }
 
     /// Counts the answers that [`ask`](super::ask) has gathered.
-    pub fn of(members: &[Member]) -> Self {
-        Self::of_answers(&Vec::from_iter(members.iter().flat_map(|member| &member.status)))
+    pub fn from_members(members: &[Member]) -> Self {
+        Self::from_answers(&Vec::from_iter(members.iter().flat_map(|member| &member.status)))
     }
 
     /// How many voters must return until a majority answers.
-    pub(super) fn missing(&self) -> usize {
+    pub(super) fn voters_missing_for_majority(&self) -> usize {
         let missing_in = |set: &Vec<u64>| {
-            let present = self.in_set(set).filter(|voter| voter.condition != Condition::Absent);
+            let present = self.members_in(set).filter(|voter| voter.condition != Condition::Absent);
             majority(set).saturating_sub(present.count())
         };
         self.voter_sets.iter().map(missing_in).max().unwrap_or(0)
     }
 
     /// Why the voters cannot commit now, with a phrase for each that is at fault. `None` if they can.
-    pub(super) fn why_stalled(&self) -> Option<Vec<String>> {
+    pub(super) fn reasons_for_stall(&self) -> Option<Vec<String>> {
         let short = self
             .voter_sets
             .iter()
-            .find(|set| self.largest_group(set, Condition::Stopping) < majority(set))?;
-        let at_fault = self.in_set(short).filter(|voter| voter.condition < Condition::Stopping);
-        let mut causes = Vec::from_iter(at_fault.map(Counted::fault));
-        if self.has_cut(short) {
+            .find(|set| self.largest_reachable_count(set, Condition::Stopping) < majority(set))?;
+        let at_fault = self.members_in(short).filter(|voter| voter.condition < Condition::Stopping);
+        let mut causes = Vec::from_iter(at_fault.map(Counted::describe_fault));
+        if self.has_network_cut(short) {
             causes.push("some voters cannot call each other".to_owned());
         }
         Some(causes)
     }
 
     /// A phrase for each voter that lags behind the leader although it serves. Nothing else in its status shows that yet.
-    pub(super) fn hidden_faults(&self, members: &[Member]) -> Vec<String> {
+    pub(super) fn describe_lagging_voters(&self, members: &[Member]) -> Vec<String> {
         let serves = |voter: &Counted| {
             members.iter().any(|member| member.name == voter.name && member.voter && member.serving())
         };
         let lagging =
             self.members.iter().filter(|voter| voter.condition == Condition::Behind && serves(voter));
-        lagging.map(Counted::fault).collect()
+        lagging.map(Counted::describe_fault).collect()
     }
 
     /// How many good voters can be lost, whichever they are, so that one of the rest still reaches a majority.
     pub(super) fn tolerated_losses(&self) -> usize {
         let tolerated_in = |set: &Vec<u64>| {
-            let mut groups = self.groups(set, Condition::Good);
+            let mut groups = self.reachable_counts(set, Condition::Good);
             groups.sort_by(|a, b| b.cmp(a));
             // At worst, those that reach the most are lost, and the next one has counted on all of them.
             let survived = (0..).zip(groups).take_while(|(lost, reached)| *reached >= majority(set) + lost);
@@ -133,27 +133,31 @@ impl Tally {
     /// # Errors
     /// Says what is missing.
     pub fn check_removal(&self, removed: u64, remaining: &[u64]) -> Result<(), Shortfall> {
-        let helps = self.in_set(&[removed]).any(|voter| voter.condition >= Condition::Stopping);
+        let helps = self.members_in(&[removed]).any(|voter| voter.condition >= Condition::Stopping);
         // Removing a voter that confirms nothing makes nothing worse. That must stay possible while the others do not serve.
-        self.check(remaining, &[], if helps { Condition::Good } else { Condition::NotServing })
+        self.check_majority_remains(
+            remaining,
+            &[],
+            if helps { Condition::Good } else { Condition::NotServing },
+        )
     }
 
     fn check_loss(&self, lost: &[u64]) -> Result<(), Shortfall> {
-        self.voter_sets.iter().try_for_each(|set| self.check(set, lost, Condition::Good))
+        self.voter_sets.iter().try_for_each(|set| self.check_majority_remains(set, lost, Condition::Good))
     }
 
     /// Checks that a majority of `set` is left without `lost`, each in the condition `least` or better.
-    fn check(&self, set: &[u64], lost: &[u64], least: Condition) -> Result<(), Shortfall> {
+    fn check_majority_remains(&self, set: &[u64], lost: &[u64], least: Condition) -> Result<(), Shortfall> {
         let rest = Vec::from_iter(set.iter().copied().filter(|voter| !lost.contains(voter)));
-        let left = self.largest_group(&rest, least);
+        let left = self.largest_reachable_count(&rest, least);
         if left >= majority(set) {
             return Ok(());
         }
-        let unfit = self.in_set(&rest).filter(|voter| voter.condition < least);
+        let unfit = self.members_in(&rest).filter(|voter| voter.condition < least);
         let unfit = Vec::from_iter(unfit.map(Counted::name_with_reason));
         let remedy = if !unfit.is_empty() {
             format!("first bring back {}", unfit.join(", "))
-        } else if self.has_cut(&rest) {
+        } else if self.has_network_cut(&rest) {
             "first mend the network between the other voters".to_owned()
         } else {
             "it takes three voters to spare one".to_owned()
@@ -161,23 +165,23 @@ impl Tally {
         Err(Shortfall { left, voters: set.len(), remedy })
     }
 
-    fn in_set<'a>(&'a self, set: &'a [u64]) -> impl Iterator<Item = &'a Counted> {
+    fn members_in<'a>(&'a self, set: &'a [u64]) -> impl Iterator<Item = &'a Counted> {
         self.members.iter().filter(|member| set.contains(&member.node_id))
     }
 
     /// For each voter of `set` in the condition `least` or better: how many such voters it could lead, itself included.
-    fn groups(&self, set: &[u64], least: Condition) -> Vec<usize> {
-        let fit = Vec::from_iter(self.in_set(set).filter(|voter| voter.condition >= least));
+    fn reachable_counts(&self, set: &[u64], least: Condition) -> Vec<usize> {
+        let fit = Vec::from_iter(self.members_in(set).filter(|voter| voter.condition >= least));
         fit.iter().map(|leader| fit.iter().filter(|other| leader.can_talk_with(other)).count()).collect()
     }
 
-    fn largest_group(&self, set: &[u64], least: Condition) -> usize {
-        self.groups(set, least).into_iter().max().unwrap_or(0)
+    fn largest_reachable_count(&self, set: &[u64], least: Condition) -> usize {
+        self.reachable_counts(set, least).into_iter().max().unwrap_or(0)
     }
 
     /// Whether two voters of `set` answer, and cannot talk with each other.
-    fn has_cut(&self, set: &[u64]) -> bool {
-        let groups = self.groups(set, Condition::DiskHangs);
+    fn has_network_cut(&self, set: &[u64]) -> bool {
+        let groups = self.reachable_counts(set, Condition::DiskHangs);
         groups.iter().any(|reached| *reached < groups.len())
     }
 }
@@ -187,7 +191,7 @@ fn majority(set: &[u64]) -> usize {
 }
 
 impl Counted {
-    fn of(known: &KnownMember, answers: &[&Node]) -> Self {
+    fn for_member(known: &KnownMember, answers: &[&Node]) -> Self {
         let runs = |node: &Node| !matches!(node.role(), Role::Forming | Role::Stopped);
         let answer = answers.iter().find(|node| node.node_id == known.node_id && runs(node));
         let condition = match answer {
@@ -208,7 +212,7 @@ impl Counted {
         !self.cut_from.contains(&other.name) && !other.cut_from.contains(&self.name)
     }
 
-    fn fault(&self) -> String {
+    fn describe_fault(&self) -> String {
         format!("{} {}", self.name, self.condition.phrase())
     }
 
@@ -248,7 +252,7 @@ mod tests {
 
     /// Three voters, of which node-2 leads. `change` gets the status of each node.
     fn tally(change: impl FnMut(&mut Node)) -> Tally {
-        Tally::of(&three(change))
+        Tally::from_members(&three(change))
     }
 
     fn with_third(change: fn(&mut Node)) -> Tally {
@@ -283,7 +287,7 @@ mod tests {
             assert_eq!(said(tally.check_stop(1)), format!("1 of 3 {remedy}"));
             assert_eq!(said(tally.check_removal(1, &[2, 3])), format!("1 of 2 {remedy}"));
             assert_eq!([tally.check_stop(3), tally.check_removal(3, &[1, 2])], [Ok(()), Ok(())], "{named}");
-            assert_eq!((tally.tolerated_losses(), tally.why_stalled()), (0, None), "{named}");
+            assert_eq!((tally.tolerated_losses(), tally.reasons_for_stall()), (0, None), "{named}");
         }
         let drops = tally(|node| alarm(node, AlarmKind::MessagesDropped, ""));
         assert_eq!(drops.check_stop(1), Ok(()), "a full queue holds up no restart");
@@ -324,7 +328,7 @@ mod tests {
             }
         });
         assert_eq!(
-            (tally.missing(), tally.why_stalled()),
+            (tally.voters_missing_for_majority(), tally.reasons_for_stall()),
             (0, Some(vec!["node-3 has a disk that hangs".into()]))
         );
     }
@@ -339,7 +343,7 @@ mod tests {
                     }
                 }
             });
-            Tally::of(&members).tolerated_losses()
+            Tally::from_members(&members).tolerated_losses()
         };
         assert_eq!([tolerated(3, &[]), tolerated(3, &[(2, 3)])], [1, 0]);
         assert_eq!([tolerated(5, &[(2, 3)]), tolerated(5, &[(2, 3), (2, 4)])], [2, 1]);

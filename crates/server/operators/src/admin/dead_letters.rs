@@ -136,7 +136,7 @@ impl Prepare<RetryRefused> for Service {
     }
 
     /// A retry of many requests gets its one plan here.
-    async fn rehearse(&self, RetryRefused { name, count }: RetryRefused) -> Prepared<'_, Retried> {
+    async fn prepare_dry_run(&self, RetryRefused { name, count }: RetryRefused) -> Prepared<'_, Retried> {
         self.draft_retry(name, count.unwrap_or(RETRIED_AT_ONCE))
     }
 }
@@ -154,7 +154,7 @@ impl Service {
             )));
         }
         let intent = Intent { retried: Some((name.clone(), count)), ..Intent::default() };
-        Ok(Draft::new(lines, intent, async move { self.retry(&name, count).await }).warning(warning))
+        Ok(Draft::new(lines, intent, async move { self.retry(&name, count).await }).with_warnings(warning))
     }
 
     async fn retry(&self, name: &str, count: u64) -> Result<Retried, Status> {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quartet_acl::AccessList;
-use quartet_admin::plan::{Draft, PlannedLoss, Planner, objection};
+use quartet_admin::plan::{Draft, PlannedLoss, Planner, reason_to_need_force};
 use quartet_admin::{Effect, PLAN_TIME};
 use quartet_broker::{Cause, Intent};
 use quartet_host::thread::spawn_blocking;
@@ -39,15 +39,19 @@ pub(super) type Prepared<'a, A> = Result<Draft<'a, Intent, A>, Status>;
 impl Planner for Service {
     type Intent = Intent;
 
-    fn losses(&self, intent: Intent, effect: Effect) -> BoxFuture<'_, Result<Vec<PlannedLoss>, Status>> {
-        Box::pin(losses(self.replica().clone(), intent, effect))
+    fn count_losses(
+        &self,
+        intent: Intent,
+        effect: Effect,
+    ) -> BoxFuture<'_, Result<Vec<PlannedLoss>, Status>> {
+        Box::pin(count_losses(self.replica().clone(), intent, effect))
     }
 
-    fn warnings(&self, intent: &Intent) -> BoxFuture<'_, Result<Vec<String>, Status>> {
-        Box::pin(warnings::of(self.replica().clone(), intent.clone()))
+    fn find_warnings(&self, intent: &Intent) -> BoxFuture<'_, Result<Vec<String>, Status>> {
+        Box::pin(warnings::find_warnings(self.replica().clone(), intent.clone()))
     }
 
-    fn log(&self, losses: &[PlannedLoss]) {
+    fn log_losses(&self, losses: &[PlannedLoss]) {
         for loss in losses {
             tracing::warn!("an operator makes a change: {}", loss.text);
         }
@@ -64,10 +68,10 @@ impl Planner for Service {
 pub async fn check_access_file(replica: Replica, list: AccessList) -> Result<(), String> {
     // To refuse the first ACL would leave the cluster open.
     let effect = if replica.access().borrow().list.is_loaded() { Effect::Costly } else { Effect::Urgent };
-    let losses = losses(replica, Intent { acl: Some(list), ..Intent::default() }, effect)
+    let losses = count_losses(replica, Intent { acl: Some(list), ..Intent::default() }, effect)
         .await
         .map_err(|status| status.message().to_owned())?;
-    if let Some(why) = objection(&losses) {
+    if let Some(why) = reason_to_need_force(&losses) {
         return Err(format!("{why}. To accept that, load the file with quartet acl load --force"));
     }
     for loss in &losses {
@@ -76,7 +80,7 @@ pub async fn check_access_file(replica: Replica, list: AccessList) -> Result<(),
     Ok(())
 }
 
-async fn losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
+async fn count_losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
     let outdated = if effect == Effect::Costly { catch_up(&replica).await.err() } else { None };
     let until = Instant::now() + if effect == Effect::Urgent { URGENT_TIME } else { PLAN_TIME };
     let turn = if effect == Effect::Urgent { None } else { TURNS.acquire().await.ok() };

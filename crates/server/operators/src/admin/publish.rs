@@ -41,11 +41,13 @@ impl HttpPublisher {
 
     /// Hashes an idempotency key together with the publisher's name. Operator names contain no NUL, so a user and an operator with the same
     /// name get different hashes.
-    pub(super) fn key(&self, key: &[u8]) -> [u8; 16] {
+    pub(super) fn hash_key(&self, key: &[u8]) -> [u8; 16] {
         match self {
-            Self::Operator(name) => hash(&[name.as_bytes(), b"\n", key].concat()),
-            Self::Saved(_) => hash(&[b"\0\0", key].concat()),
-            Self::User(identity, ..) => hash(&[identity.principal.0.as_bytes(), b"\0", key].concat()),
+            Self::Operator(name) => truncated_sha256(&[name.as_bytes(), b"\n", key].concat()),
+            Self::Saved(_) => truncated_sha256(&[b"\0\0", key].concat()),
+            Self::User(identity, ..) => {
+                truncated_sha256(&[identity.principal.0.as_bytes(), b"\0", key].concat())
+            }
         }
     }
 
@@ -66,7 +68,7 @@ impl Service {
         key: Option<&[u8]>,
         message: Message,
     ) -> PublishResult {
-        let (mut results, pending) = self.commands(publisher, vec![(key, message)]);
+        let (mut results, pending) = self.build_commands(publisher, vec![(key, message)]);
         self.publish_in_rounds(pending, |place, outcome| results[place] = Ok(Some(outcome))).await;
         results.remove(0)
     }
@@ -77,7 +79,7 @@ impl Service {
         publisher: &HttpPublisher,
         messages: Vec<(Option<&[u8]>, Message)>,
     ) -> Vec<PublishResult> {
-        let (mut results, mut pending) = self.commands(publisher, messages);
+        let (mut results, mut pending) = self.build_commands(publisher, messages);
         let is_single = pending.len() == 1;
         match pending.pop_if(|(_, publish)| is_single && self.fits_a_group(publish)) {
             Some((place, publish)) => results[place] = Ok(self.publish_in_group(publish).await.ok()),
@@ -92,7 +94,7 @@ impl Service {
 
     /// Validates the messages. Returns one result per message with the local rejections filled in, and the log commands for the accepted
     /// messages, each with its index in the request.
-    fn commands(
+    fn build_commands(
         &self,
         publisher: &HttpPublisher,
         messages: Vec<(Option<&[u8]>, Message)>,
@@ -104,7 +106,7 @@ impl Service {
         }
         let valid_until = self.replica().time().plus_seconds(UNKEYED_FOR);
         for (place, (key, message)) in messages.into_iter().enumerate() {
-            match self.command(publisher, key, message, valid_until) {
+            match self.build_command(publisher, key, message, valid_until) {
                 Ok(command)
                     if publisher.is_granted(&command.message.topic, self.replica().cluster_version()) =>
                 {
@@ -122,7 +124,7 @@ impl Service {
     pub(crate) fn unquoted_key<'a>(&self, publisher: &HttpPublisher, header: &'a [u8]) -> &'a [u8] {
         let is_earlier = |broker: &Broker| {
             !Capability::KeyTable.is_in(broker.cluster_version())
-                || broker.has_earlier_key(PublishKey(publisher.key(header)))
+                || broker.has_earlier_key(PublishKey(publisher.hash_key(header)))
         };
         match header {
             [b'"', key @ .., b'"'] if !self.replica().read(is_earlier) => key,
@@ -130,7 +132,7 @@ impl Service {
         }
     }
 
-    fn command(
+    fn build_command(
         &self,
         publisher: &HttpPublisher,
         key: Option<&[u8]>,
@@ -138,7 +140,7 @@ impl Service {
         valid_until: Timestamp,
     ) -> Result<PublishOnce, Status> {
         check_cluster_version(self.replica(), Capability::Links.first_version(), "messages over HTTP")?;
-        self.check(&message).map_err(Status::invalid_argument)?;
+        self.check_like_mqtt(&message).map_err(Status::invalid_argument)?;
         if let Some(tenancy) = publisher.tenancy() {
             let stored = tenancy.tenant.namespace().stored_topic(&message.topic);
             message.topic = stored
@@ -150,21 +152,25 @@ impl Service {
             // A placeholder: the real requester is filled in when the command is proposed.
             requester: ConnectionId { node: NodeId(0), boot: Boot(0), serial: 0 },
             // A message without an idempotency key gets a random one, because its command may be proposed several times.
-            key: PublishKey(key.map_or_else(rand::random, |key| publisher.key(key))),
+            key: PublishKey(key.map_or_else(rand::random, |key| publisher.hash_key(key))),
             scope: match key {
                 _ if !Capability::KeyTable.is_in(self.replica().cluster_version()) => KeyScope::Earlier,
                 Some(_) => KeyScope::Http,
                 None => KeyScope::Unkeyed,
             },
-            content: u64::from_be_bytes(hash(&encoded)),
+            content: u64::from_be_bytes(truncated_sha256(&encoded)),
             valid_until,
-            login: self.sign(publisher, &mut message)?,
+            login: self.record_publisher(publisher, &mut message)?,
             message,
         })
     }
 
     /// Records the publisher in `message.published_by`. Returns the login details if the publisher is a user.
-    fn sign(&self, publisher: &HttpPublisher, message: &mut Message) -> Result<Option<Box<Login>>, Status> {
+    fn record_publisher(
+        &self,
+        publisher: &HttpPublisher,
+        message: &mut Message,
+    ) -> Result<Option<Box<Login>>, Status> {
         let by = |client_id: &str, user: &str| {
             Some(
                 PublishedBy {
@@ -213,7 +219,7 @@ impl Service {
     }
 
     /// Checks a message's topic, size and properties by the rules that apply to MQTT clients.
-    pub(super) fn check(&self, message: &Message) -> Result<(), String> {
+    pub(super) fn check_like_mqtt(&self, message: &Message) -> Result<(), String> {
         let is_delayed = Delay::of(&message.topic).is_some()
             && Capability::Collectors.is_in(self.replica().cluster_version());
         if message.topic.as_str().starts_with("$delayed/") && Delay::of(&message.topic).is_none() {
@@ -237,7 +243,7 @@ impl Service {
 }
 
 /// The first `N` bytes of the SHA-256 hash of `bytes`.
-fn hash<const N: usize>(bytes: &[u8]) -> [u8; N] {
+fn truncated_sha256<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let hash = digest(&SHA256, bytes);
     std::array::from_fn(|place| hash.as_ref()[place])
 }

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quartet_admin::Perform;
-use quartet_admin::plan::objection;
+use quartet_admin::plan::reason_to_need_force;
 use quartet_admin::resources::{
     Applied, ApplyResources, Difference, Kind, ListResources, Resource, Resources,
 };
@@ -45,12 +45,12 @@ const FIRST_UPGRADE: Duration = Duration::from_secs(10);
 /// resource does not exist.
 trait ResourceKind: Send + Sync {
     /// Returns a page of the names of existing resources, starting after `from`.
-    fn names(&self, broker: &Broker, from: &str) -> Page<String>;
+    fn list_names(&self, broker: &Broker, from: &str) -> Page<String>;
 
-    fn present(&self, broker: &Broker, name: &str) -> Value;
+    fn current_value(&self, broker: &Broker, name: &str) -> Value;
 
     /// Returns the value that the resource would have after the change, and why that needs force even if it costs no message.
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         resource: &Resource,
@@ -58,7 +58,7 @@ trait ResourceKind: Send + Sync {
     ) -> Result<(Value, Option<String>), Status>;
 
     /// Runs the checks that are cheaper for all resources of a request together. Returns the error messages by resource name.
-    fn obstacles(
+    fn check_together(
         &self,
         _replica: &Replica,
         _resources: &[Resource],
@@ -68,18 +68,24 @@ trait ResourceKind: Send + Sync {
     }
 
     /// The key of the registry annotation that stores the resource's owners. `None` if no owners are recorded for it.
-    fn origin(&self, name: &str, value: &Value) -> Option<AnnotationKey>;
+    fn owner_annotation_key(&self, name: &str, value: &Value) -> Option<AnnotationKey>;
 
     /// How many more resources of this kind the cluster accepts.
-    fn room(&self, _broker: &Broker, _settings: &Settings) -> usize {
+    fn remaining_capacity(&self, _broker: &Broker, _settings: &Settings) -> usize {
         usize::MAX
     }
 
     /// Adds a change to those that are planned or made together. `after` is the value that `value_after_change` has returned.
-    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status>;
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), Status>;
 
     /// Applies `changes` to the cluster one by one, and returns warnings for the operator.
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -115,12 +121,12 @@ fn rules_of(kind: Kind) -> Box<dyn ResourceKind> {
 impl Perform<ListResources> for Service {
     async fn perform(&self, ListResources { kind, from }: ListResources) -> Result<Resources, Status> {
         let rules = rules_of(kind);
-        let Page { items, next } = self.replica().read(|broker| rules.names(broker, &from));
+        let Page { items, next } = self.replica().read(|broker| rules.list_names(broker, &from));
         let mut resources = Vec::new();
         for name in items {
-            let value = self.replica().read(|broker| rules.present(broker, &name));
+            let value = self.replica().read(|broker| rules.current_value(broker, &name));
             if !value.is_null() {
-                let owners = owners::listed(self.replica(), rules.origin(&name, &value));
+                let owners = owners::listed(self.replica(), rules.owner_annotation_key(&name, &value));
                 resources.push((Resource { name, value }, owners));
             }
         }
@@ -137,7 +143,7 @@ impl Perform<ApplyResources> for Service {
         self.catch_up(&owner).await?;
         let compare::Changes { mut changes, before, after } = self.changes_of(request).await?;
         if !force
-            && let Some(why) = objection(
+            && let Some(why) = reason_to_need_force(
                 &self
                     .losses_of(compare::results(kind, changes.iter().map(|(one, change)| (one, change))))
                     .await?,
@@ -149,14 +155,17 @@ impl Perform<ApplyResources> for Service {
         let mut shared = BTreeMap::<_, Vec<_>>::new();
         for (resource, Difference { before, owners, .. }) in &changes {
             if let Some(owners) = owners {
-                shared.entry(owners.join(" ")).or_default().extend(rules.origin(&resource.name, before));
+                shared
+                    .entry(owners.join(" "))
+                    .or_default()
+                    .extend(rules.owner_annotation_key(&resource.name, before));
             }
         }
         for (owners, keys) in shared {
             self.annotate(keys, Some(&owners)).await?;
         }
         changes.retain(|(_, change)| change.before != change.after);
-        let warnings = self.make(&*rules, &changes, &owner, force).await?;
+        let warnings = self.apply_and_record_owner(&*rules, &changes, &owner, force).await?;
         self.annotate_each(after).await?;
         Ok(Applied { warnings })
     }
@@ -164,15 +173,16 @@ impl Perform<ApplyResources> for Service {
 
 impl Service {
     /// Applies `changes`, and records `owner` as the owner of newly created resources.
-    async fn make(
+    async fn apply_and_record_owner(
         &self,
         rules: &dyn ResourceKind,
         changes: &[(Resource, Difference)],
         owner: &str,
         force: bool,
     ) -> Result<Vec<String>, Status> {
-        let origin =
-            |name: &str, value: &Value| if value.is_null() { None } else { rules.origin(name, value) };
+        let origin = |name: &str, value: &Value| {
+            if value.is_null() { None } else { rules.owner_annotation_key(name, value) }
+        };
         let origins = Vec::from_iter(
             changes
                 .iter()
@@ -183,12 +193,12 @@ impl Service {
         );
         // Record the owner before creating anything, so that an interruption leaves no resource that `--prune` cannot find.
         self.annotate(origins.iter().filter_map(|(.., after)| after.clone()).collect(), Some(owner)).await?;
-        let made = rules.make(self, changes, force).await;
+        let made = rules.apply_changes(self, changes, force).await;
         let outdated = origins.into_iter().filter_map(|(name, before, after)| match &made {
             Ok(_) => before,
             Err(unknown) if unknown.code() == Code::Unavailable => None,
             Err(_) => after.filter(|after| {
-                origin(name, &self.replica().read(|broker| rules.present(broker, name))).as_ref()
+                origin(name, &self.replica().read(|broker| rules.current_value(broker, name))).as_ref()
                     != Some(after)
             }),
         });
@@ -197,18 +207,18 @@ impl Service {
     }
 
     /// Fails with `UNAVAILABLE` unless this node is serving. That code makes the CLI try another node.
-    fn check_current(&self) -> Result<(), Status> {
+    fn check_serving_or_redirect(&self) -> Result<(), Status> {
         self.check_serving().map_err(|why| Status::unavailable(why.message()))
     }
 
     /// Commits an empty change to bring this node up to date: the previous request may have been handled by another node, or by the leader.
     async fn catch_up(&self, owner: &str) -> Result<(), Status> {
-        self.check_appliable(owner).await?;
+        self.check_can_apply(owner).await?;
         self.commit(None, RegistryChange::Annotate(Vec::new(), None)).await.map(drop)
     }
 
-    async fn check_appliable(&self, owner: &str) -> Result<(), Status> {
-        self.check_current()?;
+    async fn check_can_apply(&self, owner: &str) -> Result<(), Status> {
+        self.check_serving_or_redirect()?;
         let deadline = Instant::now() + FIRST_UPGRADE;
         while !Capability::Annotations.is_in(self.replica().cluster_version()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -223,12 +233,12 @@ impl Service {
     }
 }
 
-fn fields<T: DeserializeOwned>(value: &Value) -> Result<T, Status> {
+fn deserialize_fields<T: DeserializeOwned>(value: &Value) -> Result<T, Status> {
     T::deserialize(value).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// Removes the fields of a JSON object that are null, false, an empty string or an empty array.
-fn without_empty(mut value: Value) -> Value {
+fn without_empty_fields(mut value: Value) -> Value {
     if let Value::Object(fields) = &mut value {
         fields.retain(|_, value| {
             !(value.is_null()
@@ -241,7 +251,7 @@ fn without_empty(mut value: Value) -> Value {
 }
 
 /// Converts `text` to a JSON integer or boolean if it is one, so that it needs no quotes in an exported file.
-fn typed(text: &str) -> Value {
+fn to_typed_json(text: &str) -> Value {
     text.parse()
         .ok()
         .filter(|value: &Value| value.is_i64() || value.is_boolean())
@@ -253,7 +263,7 @@ fn one_page(names: impl Iterator<Item = impl Into<String>>) -> Page<String> {
     Page { items: names.map(Into::into).collect(), next: None }
 }
 
-fn deletes(messages: u64, what: &str) -> Option<String> {
+fn describe_deletion(messages: u64, what: &str) -> Option<String> {
     if messages == 0 {
         return None;
     }

@@ -70,7 +70,7 @@ impl Service {
             .map_err(|error| error.to_string())?
             .into_message()
             .map_err(|why| why.to_string())?;
-        self.check(&message)?;
+        self.check_like_mqtt(&message)?;
         let (client_id, user) =
             (http_user.as_ref().map(|_| HTTP_CLIENT_ID.to_owned()).or(client_id), http_user.or(user));
         let (is_judged, name) = (user.is_some(), |name: Option<String>| {
@@ -90,7 +90,7 @@ impl Service {
         message.id =
             message_id.map(|id| MessageId::parse(&id).ok_or("its message_id is not valid")).transpose()?;
         let place =
-            hashed(&key).unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).key(key.as_bytes())));
+            hashed(&key).unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).hash_key(key.as_bytes())));
         let key = original_key.map(|key| scoped(key).ok_or("its original_key is not valid")).transpose()?;
         Ok(SavedMessage { position_hash: place, key, has_known_user: is_judged, message })
     }

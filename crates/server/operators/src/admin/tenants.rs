@@ -104,7 +104,7 @@ impl Prepare<RemoveTenant> for Service {
             )),
             false => missing(&name),
         };
-        Ok(self.draft_registry(lines, audited, change, Reach::Withdraws, explain).warning(has).then(
+        Ok(self.draft_registry(lines, audited, change, Reach::Withdraws, explain).with_warnings(has).then(
             move |_| async move {
                 let gone = async {
                     while replica.read(|broker| broker.registry().tenants().get(id).is_some()) {

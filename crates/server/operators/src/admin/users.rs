@@ -44,11 +44,11 @@ impl Prepare<AddUser> for Service {
         self.add_user(request, Secrets::Compared).await
     }
 
-    async fn rehearse(&self, request: AddUser) -> Prepared<'_, ChangedUser> {
+    async fn prepare_dry_run(&self, request: AddUser) -> Prepared<'_, ChangedUser> {
         unchecked(self.add_user(request, Secrets::Unchecked).await)
     }
 
-    fn attempt(&self, AddUser { body }: &AddUser) -> Option<Audited> {
+    fn audit_record_for_failure(&self, AddUser { body }: &AddUser) -> Option<Audited> {
         if body.names_secret() { self.comparison("user add", [body.name.as_str()]) } else { None }
     }
 }
@@ -58,11 +58,11 @@ impl Prepare<ChangeUser> for Service {
         self.change_user(request, Secrets::Compared).await
     }
 
-    async fn rehearse(&self, request: ChangeUser) -> Prepared<'_, ChangedUser> {
+    async fn prepare_dry_run(&self, request: ChangeUser) -> Prepared<'_, ChangedUser> {
         unchecked(self.change_user(request, Secrets::Unchecked).await)
     }
 
-    fn attempt(&self, ChangeUser { name, body }: &ChangeUser) -> Option<Audited> {
+    fn audit_record_for_failure(&self, ChangeUser { name, body }: &ChangeUser) -> Option<Audited> {
         if body.names_secret() { self.comparison("user change", [name.as_str()]) } else { None }
     }
 }
@@ -148,11 +148,11 @@ impl Prepare<SetSecret> for Service {
         self.set_secret(request, Secrets::Compared).await
     }
 
-    async fn rehearse(&self, request: SetSecret) -> Prepared<'_, ChangedUser> {
+    async fn prepare_dry_run(&self, request: SetSecret) -> Prepared<'_, ChangedUser> {
         unchecked(self.set_secret(request, Secrets::Unchecked).await)
     }
 
-    fn attempt(&self, SetSecret { name, body }: &SetSecret) -> Option<Audited> {
+    fn audit_record_for_failure(&self, SetSecret { name, body }: &SetSecret) -> Option<Audited> {
         let names_secret = body.password.is_some() || body.secret.is_some();
         if names_secret { self.comparison("user passwd", [name.as_str()]) } else { None }
     }

@@ -103,25 +103,25 @@ impl Connection {
             let moved = Arc::clone(&self);
             self.port.workers.spawn(async move {
                 moved
-                    .bounded(async {
+                    .run_until_evicted_or_late(async {
                         moved.serve(TcpStream::from_std(socket)?, first == [TLS_HANDSHAKE]).await
                     })
                     .await;
             });
             Ok(())
         };
-        self.bounded(sort).await;
+        self.run_until_evicted_or_late(sort).await;
     }
 
-    async fn bounded(&self, work: impl Future<Output = io::Result<()>>) {
+    async fn run_until_evicted_or_late(&self, work: impl Future<Output = io::Result<()>>) {
         let why = tokio::select! {
             biased;
             over = work => match over {
                 Ok(()) => return,
                 Err(error) => error.to_string(),
             },
-            () = self.evicted() => "a silent connection was closed to make room".to_owned(),
-            () = self.deadline.passed() => "a connection took too long".to_owned(),
+            () = self.wait_until_evicted() => "a silent connection was closed to make room".to_owned(),
+            () = self.deadline.wait_until_passed() => "a connection took too long".to_owned(),
         };
         tracing::debug!(peer = %self.address, "{NAME}: {why}");
     }
@@ -131,16 +131,16 @@ impl Connection {
         let (is_long, stream) = match &self.port.sources.identity {
             Some(identity) if is_tls => {
                 let mut secured = Box::new(TlsAcceptor::from(identity.server()).accept(socket).await?);
-                (waits_long(secured.fill_buf().await?), Either::Right(secured))
+                (is_long_lived_request(secured.fill_buf().await?), Either::Right(secured))
             }
             _ => {
                 let mut first = [0; 32];
                 let length = socket.peek(&mut first).await?;
-                (waits_long(&first[..length]), Either::Left(socket))
+                (is_long_lived_request(&first[..length]), Either::Left(socket))
             }
         };
         let peer = HttpPeer { address: self.address, tls: matches!(stream, Either::Right(_)) };
-        let service = service_fn(|request| Arc::clone(self).answer(peer, request));
+        let service = service_fn(|request| Arc::clone(self).answer_request(peer, request));
         let connection = http1::Builder::new()
             .header_read_timeout(None)
             .half_close(!is_long)
@@ -150,15 +150,15 @@ impl Connection {
         connection.with_upgrades().await.map_err(io::Error::other)
     }
 
-    async fn answer(
+    async fn answer_request(
         self: Arc<Self>,
         peer: HttpPeer,
         mut request: Request<Incoming>,
     ) -> Result<Response<Body>, Infallible> {
-        if let Some(route) = PublishRoute::of(&request)
+        if let Some(route) = PublishRoute::from_request(&request)
             && let Some(api) = self.port.sources.api.get()
         {
-            return Ok(self.publish(api, route, peer, request.map(Body::new)).await);
+            return Ok(self.answer_publish(api, route, peer, request.map(Body::new)).await);
         }
         // Stay evictable during large responses that need no token. A client that never reads one could otherwise occupy a slot.
         let path = request.uri().path();
@@ -167,10 +167,10 @@ impl Connection {
         );
         self.deadline.set(if path == BACKUP { PART_TIMEOUT } else { REQUEST_TIMEOUT });
         request.extensions_mut().insert(peer);
-        Ok(self.port.routes.call(request).await?.map(|body| self.watched(body)))
+        Ok(self.port.routes.call(request).await?.map(|body| self.with_part_timeout(body)))
     }
 
-    async fn publish(
+    async fn answer_publish(
         &self,
         api: &Api,
         route: PublishRoute,
@@ -198,7 +198,7 @@ impl Connection {
     }
 
     /// Extends the deadline each time the client reads a part of a streamed body. A client that stops reading a backup then times out.
-    fn watched(self: &Arc<Self>, body: Body) -> Body {
+    fn with_part_timeout(self: &Arc<Self>, body: Body) -> Body {
         if body.size_hint().exact().is_some() {
             self.deadline.set(REQUEST_TIMEOUT);
             return body;
@@ -223,7 +223,7 @@ impl Connection {
     }
 
     /// Waits until this connection is evicted to free a slot for another.
-    async fn evicted(&self) {
+    async fn wait_until_evicted(&self) {
         loop {
             let silent = self.silent.lock().clone();
             let evicted = async {
@@ -245,7 +245,7 @@ impl Connection {
 
 /// Whether a request that begins with these bytes may be silent for long while it holds a scarce place. It ends as soon as its client
 /// closes its side. All others are still answered then, since `nc` and small devices close their side after the request.
-fn waits_long(first: &[u8]) -> bool {
+fn is_long_lived_request(first: &[u8]) -> bool {
     let path = first.strip_prefix(b"GET ").unwrap_or_default();
     [BACKUP, "/api/v1/trace"].iter().any(|long| path.starts_with(long.as_bytes()))
 }
@@ -262,7 +262,7 @@ impl Deadline {
         *self.0.lock() = Instant::now() + from_now;
     }
 
-    async fn passed(&self) {
+    async fn wait_until_passed(&self) {
         loop {
             let at = *self.0.lock();
             if at <= Instant::now() {
@@ -297,16 +297,22 @@ mod tests {
     #[tokio::test]
     async fn deadline_expires_unless_it_is_extended() {
         let soon = Duration::from_millis(1);
-        Deadline::after(soon).passed().await;
+        Deadline::after(soon).wait_until_passed().await;
         let deadline = Deadline::after(soon);
-        let passed = pin!(deadline.passed());
+        let passed = pin!(deadline.wait_until_passed());
         deadline.set(PART_TIMEOUT);
         assert!(timeout(20 * soon, passed).await.is_err());
     }
 
     #[test]
     fn only_traces_and_backups_end_when_the_client_closes_its_side() {
-        assert!(waits_long(b"GET /api/v1/trace?client_id=a") && waits_long(b"GET /api/v1/backup HTTP/1.1"));
-        assert!(!waits_long(b"GET /readyz HTTP/1.1") && !waits_long(b"POST /api/v1/publish"));
+        assert!(
+            is_long_lived_request(b"GET /api/v1/trace?client_id=a")
+                && is_long_lived_request(b"GET /api/v1/backup HTTP/1.1")
+        );
+        assert!(
+            !is_long_lived_request(b"GET /readyz HTTP/1.1")
+                && !is_long_lived_request(b"POST /api/v1/publish")
+        );
     }
 }

@@ -82,7 +82,8 @@ impl Scenario {
         let members = self.cluster.finish("the status is known", asked);
         let known =
             quartet_admin::members::roster(&members).iter().find(|known| known.name == node.to_string());
-        let can_stop = known.is_some_and(|known| Tally::of(&members).check_stop(known.node_id).is_ok());
+        let can_stop =
+            known.is_some_and(|known| Tally::from_members(&members).check_stop(known.node_id).is_ok());
         tracing::info!(can_stop, "operator: wait until {node} can stop");
         if can_stop {
             self.cluster.inject(Fault::Stop(node));

@@ -22,19 +22,19 @@ use crate::backlog::owner_in_words;
 /// How many users a plan names. An import can change thousands alike, and a refusal has to fit into a header of gRPC.
 const NAMED_USERS: usize = 10;
 
-pub(super) async fn of(replica: Replica, intent: Intent) -> Result<Vec<String>, Status> {
+pub(super) async fn find_warnings(replica: Replica, intent: Intent) -> Result<Vec<String>, Status> {
     // The plans of links compile their expressions.
     let find = move || {
-        let mut all = of_links(&replica, &intent);
+        let mut all = warnings_for_links(&replica, &intent);
         for (stored_name, change) in &intent.links {
-            all.extend(replica.read(|broker| holdings(broker, stored_name, change)));
-            all.extend(replica.read(|broker| of_collector(broker, stored_name, change)));
+            all.extend(replica.read(|broker| warning_for_removed_messages(broker, stored_name, change)));
+            all.extend(replica.read(|broker| warning_for_dropped_filters(broker, stored_name, change)));
         }
-        all.extend(of_work_queues(&replica, &intent));
+        all.extend(warnings_for_work_queues(&replica, &intent));
         all.extend(new_names::planned_warnings(&replica, &intent));
-        all.extend(replica.read(|broker| of_users(broker, &intent)));
+        all.extend(replica.read(|broker| warnings_for_users(broker, &intent)));
         if let Some(after) = &intent.settings {
-            all.extend(replica.read(|broker| of_settings(broker, after)));
+            all.extend(replica.read(|broker| warning_for_settings(broker, after)));
         }
         all
     };
@@ -42,16 +42,16 @@ pub(super) async fn of(replica: Replica, intent: Intent) -> Result<Vec<String>, 
 }
 
 /// The most serious warning for a change of the settings.
-fn of_settings(broker: &Broker, after: &Settings) -> Option<String> {
+fn warning_for_settings(broker: &Broker, after: &Settings) -> Option<String> {
     if broker.settings().is_strict() && !after.is_strict() {
         return Some(
             "the cluster is no longer strict; quartet doctor lists the protections that are off".to_owned(),
         );
     }
-    of_newly_full_receiver(broker, after).or_else(|| of_stream_that_will_hold(broker, after))
+    warning_for_newly_full_receiver(broker, after).or_else(|| warning_for_blocking_stream(broker, after))
 }
 
-fn of_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {
+fn warning_for_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {
     if broker.ledger().full_receiver_without_tenant().is_some() {
         return None;
     }
@@ -62,7 +62,7 @@ fn of_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {
     ))
 }
 
-fn of_stream_that_will_hold(broker: &Broker, after: &Settings) -> Option<String> {
+fn warning_for_blocking_stream(broker: &Broker, after: &Settings) -> Option<String> {
     if broker.settings().wait_for_room || !after.wait_for_room {
         return None;
     }
@@ -72,7 +72,7 @@ fn of_stream_that_will_hold(broker: &Broker, after: &Settings) -> Option<String>
     ))
 }
 
-fn of_links(replica: &Replica, intent: &Intent) -> Vec<String> {
+fn warnings_for_links(replica: &Replica, intent: &Intent) -> Vec<String> {
     let redefined = Vec::from_iter(intent.links.iter().filter(|(name, change)| {
         Receiver::from_suffixed_name(name).kind == ReceiverKind::Link
             && matches!(change, LinkChange::Define { .. } | LinkChange::Remove)
@@ -122,7 +122,7 @@ fn of_links(replica: &Replica, intent: &Intent) -> Vec<String> {
 }
 
 /// Says which kinds of messages a link or a work queue has that is removed.
-fn holdings(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
+fn warning_for_removed_messages(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
     if *change != LinkChange::Remove {
         return None;
     }
@@ -149,7 +149,7 @@ fn holdings(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<S
 }
 
 /// Names the filters that a stream or a work queue loses.
-fn of_collector(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
+fn warning_for_dropped_filters(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
     let LinkChange::Collect(rules) = change else { return None };
     let name = Receiver::from_suffixed_name(stored_name).name;
     let before = broker.receivers().collector(rules.kind(), name.as_str()).map(Collector::rules)?;
@@ -159,7 +159,7 @@ fn of_collector(broker: &Broker, stored_name: &str, change: &LinkChange) -> Opti
 }
 
 /// The warnings that the changed work queues are going to show.
-fn of_work_queues(replica: &Replica, intent: &Intent) -> Vec<String> {
+fn warnings_for_work_queues(replica: &Replica, intent: &Intent) -> Vec<String> {
     let mut changed = ChangedQueues::new();
     for (stored_name, change) in &intent.links {
         let Receiver { kind, name } = Receiver::from_suffixed_name(stored_name);
@@ -178,7 +178,7 @@ fn of_work_queues(replica: &Replica, intent: &Intent) -> Vec<String> {
     all
 }
 
-fn of_users(broker: &Broker, intent: &Intent) -> Vec<String> {
+fn warnings_for_users(broker: &Broker, intent: &Intent) -> Vec<String> {
     let lacking = |before: &[Box<str>], after: &[Box<str>]| {
         Vec::from_iter(before.iter().filter(|item| !after.contains(item)).map(ToString::to_string))
     };

@@ -12,22 +12,22 @@ use serde_json::Value;
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, fields, one_page};
+use super::{Outlook, ResourceKind, deserialize_fields, one_page};
 use crate::admin::Service;
 use crate::admin::access::{check_version, parse, pitfalls};
 
 pub(super) struct Acl;
 
 impl ResourceKind for Acl {
-    fn names(&self, broker: &Broker, _: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, _: &str) -> Page<String> {
         one_page(broker.access().list.is_loaded().then_some("").into_iter())
     }
 
-    fn present(&self, broker: &Broker, _: &str) -> Value {
+    fn current_value(&self, broker: &Broker, _: &str) -> Value {
         broker.access().list.text().into()
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         resource: &Resource,
@@ -44,18 +44,24 @@ impl ResourceKind for Acl {
         Ok((new.text().into(), loss))
     }
 
-    fn origin(&self, _: &str, _: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, _: &str, _: &Value) -> Option<AnnotationKey> {
         None
     }
 
-    fn join(&self, together: &mut Together, _: &str, _: &Value, after: &Value) -> Result<(), Status> {
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        _: &str,
+        _: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
         let list = read(after)?;
         together.audited.extend(audit_of(&ReplaceAccessList { text: list.text().to_owned(), replaces: 0 }));
         together.intent.acl = Some(list);
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -67,7 +73,7 @@ impl ResourceKind for Acl {
                     service,
                     LoadAccessList {
                         dry_run: false,
-                        body: NewAccessList { text: fields(after)?, replaces: None },
+                        body: NewAccessList { text: deserialize_fields(after)?, replaces: None },
                     },
                 )
                 .await?;
@@ -78,7 +84,7 @@ impl ResourceKind for Acl {
 }
 
 fn read(value: &Value) -> Result<AccessList, Status> {
-    parse(&fields::<String>(value)?)
+    parse(&deserialize_fields::<String>(value)?)
 }
 
 /// The ACL's non-empty lines, trimmed, so that an editor's whitespace changes do not count as a difference.

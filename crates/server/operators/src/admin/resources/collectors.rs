@@ -15,20 +15,20 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, fields, one_page, without_empty};
+use super::{Outlook, ResourceKind, deserialize_fields, one_page, without_empty_fields};
 use crate::admin::Service;
 use crate::admin::{collectors, streams, work_queues};
 
 impl ResourceKind for CollectorKind {
-    fn names(&self, broker: &Broker, _: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, _: &str) -> Page<String> {
         one_page(broker.receivers().collector_names(*self))
     }
 
-    fn present(&self, broker: &Broker, name: &str) -> Value {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
         broker.receivers().collector(*self, name).map_or(Value::Null, |collector| spelled(&collector.rules()))
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         Resource { name, value }: &Resource,
@@ -45,15 +45,21 @@ impl ResourceKind for CollectorKind {
         Ok((spelled(&rules), None))
     }
 
-    fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeLink.of(&self.link_name(name)))
     }
 
-    fn room(&self, broker: &Broker, _: &Settings) -> usize {
+    fn remaining_capacity(&self, broker: &Broker, _: &Settings) -> usize {
         broker.max_collectors().saturating_sub(collectors::count(broker))
     }
 
-    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
         let change =
             if after.is_null() { LinkChange::Remove } else { LinkChange::Collect(rules(*self, after)?) };
         if let LinkChange::Collect(CollectorRules::Queue(rules)) = &change {
@@ -65,16 +71,20 @@ impl ResourceKind for CollectorKind {
         let name = name.to_owned();
         together.audited.extend(match (self, before, after) {
             (Self::Stream, _, Value::Null) => audit_of(&RemoveStream { name, force: false }),
-            (Self::Stream, Value::Null, _) => audit_of(&AddStream { name, body: fields(after)? }),
-            (Self::Stream, ..) => audit_of(&ChangeStream { name, body: fields(after)? }),
+            (Self::Stream, Value::Null, _) => audit_of(&AddStream { name, body: deserialize_fields(after)? }),
+            (Self::Stream, ..) => audit_of(&ChangeStream { name, body: deserialize_fields(after)? }),
             (Self::Queue, _, Value::Null) => audit_of(&RemoveWorkQueue { name, force: false }),
-            (Self::Queue, Value::Null, _) => audit_of(&AddWorkQueue { name, body: fields(after)? }),
-            (Self::Queue, ..) => audit_of(&ChangeWorkQueue { name, body: complete(fields(after)?) }),
+            (Self::Queue, Value::Null, _) => {
+                audit_of(&AddWorkQueue { name, body: deserialize_fields(after)? })
+            }
+            (Self::Queue, ..) => {
+                audit_of(&ChangeWorkQueue { name, body: complete(deserialize_fields(after)?) })
+            }
         });
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -90,27 +100,30 @@ impl ResourceKind for CollectorKind {
                         drop(carry_out(service, RemoveStream { name, force }).await?)
                     }
                     (Self::Stream, Value::Null, _) => {
-                        drop(carry_out(service, AddStream { name, body: fields(after)? }).await?)
+                        drop(carry_out(service, AddStream { name, body: deserialize_fields(after)? }).await?)
                     }
-                    (Self::Stream, ..) => {
-                        drop(carry_out(service, ChangeStream { name, body: fields(after)? }).await?)
-                    }
+                    (Self::Stream, ..) => drop(
+                        carry_out(service, ChangeStream { name, body: deserialize_fields(after)? }).await?,
+                    ),
                     (Self::Queue, _, Value::Null) => {
                         drop(carry_out(service, RemoveWorkQueue { name, force }).await?)
                     }
                     (Self::Queue, Value::Null, _) => warnings.extend(
-                        carry_out(service, AddWorkQueue { name, body: fields(after)? })
+                        carry_out(service, AddWorkQueue { name, body: deserialize_fields(after)? })
                             .await?
                             .warnings
                             .into_iter()
                             .map(of_queue),
                     ),
                     (Self::Queue, ..) => warnings.extend(
-                        carry_out(service, ChangeWorkQueue { name, body: complete(fields(after)?) })
-                            .await?
-                            .warnings
-                            .into_iter()
-                            .map(of_queue),
+                        carry_out(
+                            service,
+                            ChangeWorkQueue { name, body: complete(deserialize_fields(after)?) },
+                        )
+                        .await?
+                        .warnings
+                        .into_iter()
+                        .map(of_queue),
                     ),
                 }
             }
@@ -128,8 +141,8 @@ fn complete(mut values: WorkValues) -> WorkValues {
 
 fn rules(kind: CollectorKind, value: &Value) -> Result<CollectorRules, Status> {
     match kind {
-        CollectorKind::Stream => streams::of_new(&fields(value)?),
-        CollectorKind::Queue => work_queues::of_new(&fields(value)?, true),
+        CollectorKind::Stream => streams::of_new(&deserialize_fields(value)?),
+        CollectorKind::Queue => work_queues::of_new(&deserialize_fields(value)?, true),
     }
 }
 
@@ -137,7 +150,7 @@ pub(in crate::admin) fn spelled(rules: &CollectorRules) -> Value {
     let span = |seconds: u32, endless: &str| {
         if seconds == u32::MAX { endless.to_owned() } else { Span::seconds(seconds.into()).to_string() }
     };
-    without_empty(match rules {
+    without_empty_fields(match rules {
         CollectorRules::Stream(StreamRules { filters, keep, maximum }) => json!({
             "filters": Vec::from_iter(filters.iter().map(|filter| filter.as_str())),
             "keep": span(*keep, "forever"),

@@ -1,7 +1,7 @@
 //! Compares the resources of a file with the cluster.
 
 use quartet_admin::Perform;
-use quartet_admin::plan::objection;
+use quartet_admin::plan::reason_to_need_force;
 use quartet_admin::resources::{ApplyResources, CompareResources, Comparisons, Difference, Kind, Resource};
 use quartet_broker::MAX_EDITS;
 use quartet_replica::Replica;
@@ -33,7 +33,7 @@ impl Perform<CompareResources> for Service {
             if let Some(first) =
                 compared.results.iter_mut().flatten().flatten().next().filter(|first| first.loss.is_none())
             {
-                first.loss = objection(&self.losses_of(changes).await?);
+                first.loss = reason_to_need_force(&self.losses_of(changes).await?);
             }
         }
         Ok(compared)
@@ -77,7 +77,7 @@ impl Service {
         if request.resources.len() > MAX_EDITS {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} resources")));
         }
-        self.check_current()?;
+        self.check_serving_or_redirect()?;
         self.audit_comparison(&request).await;
         let replica = self.replica().clone();
         in_turn(move || compare(&replica, &request)).await?
@@ -89,7 +89,7 @@ fn compare(
     request: &CompareResources,
 ) -> Result<(Comparisons, Annotations, Annotations), Status> {
     let (rules, mut outlook) = (rules_of(request.kind), outlook(replica, request)?);
-    let mut obstacles = rules.obstacles(replica, &request.resources, &request.owner);
+    let mut obstacles = rules.check_together(replica, &request.resources, &request.owner);
     let (mut results, mut unnoted, mut first_notes) = (Vec::new(), Vec::new(), Vec::new());
     for resource in &request.resources {
         let noted = first_notes.len() + outlook.notes.len();
@@ -104,7 +104,7 @@ fn compare(
         }
         results.push(result);
     }
-    let room = replica.read(|broker| rules.room(broker, &outlook.settings));
+    let room = replica.read(|broker| rules.remaining_capacity(broker, &outlook.settings));
     Ok((Comparisons { results, room, unnoted, warnings: outlook.warnings }, first_notes, outlook.notes))
 }
 

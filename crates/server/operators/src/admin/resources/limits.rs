@@ -11,32 +11,32 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, fields, one_page, typed, without_empty};
+use super::{Outlook, ResourceKind, deserialize_fields, one_page, to_typed_json, without_empty_fields};
 use crate::admin::Service;
 use crate::admin::backlog::{changed, holder, shown};
 
 impl ResourceKind for Holder {
-    fn names(&self, broker: &Broker, _: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, _: &str) -> Page<String> {
         let all =
             broker.receivers().queue_rules().iter().map(|(holder, _)| shown(holder, QueueRule::default()));
         one_page(all.filter(|rule| rule.holder == *self).map(|rule| rule.name))
     }
 
-    fn present(&self, broker: &Broker, name: &str) -> Value {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
         let found = holder(*self, name)
             .ok()
             .and_then(|holder| Some(spelled(&holder, broker.receivers().queue_rules().get(&holder)?)));
         found.unwrap_or_default()
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         _: &mut Outlook,
         Resource { name, value }: &Resource,
         _: &Value,
     ) -> Result<(Value, Option<String>), Status> {
         let (holder, none) = (holder(*self, name)?, QueueRule::default());
-        match fields::<Option<_>>(value)?
+        match deserialize_fields::<Option<_>>(value)?
             .map(|values| changed(none, &values))
             .transpose()
             .map_err(Status::invalid_argument)?
@@ -48,16 +48,22 @@ impl ResourceKind for Holder {
         }
     }
 
-    fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
         holder(*self, name).ok().as_ref().map(AnnotationKey::from)
     }
 
-    fn room(&self, broker: &Broker, _: &Settings) -> usize {
+    fn remaining_capacity(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_QUEUE_RULES.saturating_sub(broker.receivers().queue_rules().iter().len())
     }
 
-    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
-        let rule = fields::<Option<_>>(after)?
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
+        let rule = deserialize_fields::<Option<_>>(after)?
             .map(|values| changed(QueueRule::default(), &values))
             .transpose()
             .map_err(Status::invalid_argument)?;
@@ -70,7 +76,7 @@ impl ResourceKind for Holder {
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -95,12 +101,12 @@ impl ResourceKind for Holder {
 pub(in crate::admin) fn spelled(holder: &RuleHolder, rule: QueueRule) -> Value {
     let values = shown(holder, rule).values;
     let mut all = json!(values);
-    all["messages"] = values.messages.as_deref().map(typed).into();
-    without_empty(all)
+    all["messages"] = values.messages.as_deref().map(to_typed_json).into();
+    without_empty_fields(all)
 }
 
 /// `ChangeQueueRule` keeps the limits that it omits, so this resets those that the file no longer sets.
 fn values(before: &Value, after: &Value) -> Result<RuleValues, Status> {
     let reset = before.as_object().into_iter().flatten().map(|(field, _)| (field.clone(), "default".into()));
-    fields(&reset.chain(after.as_object().cloned().unwrap_or_default()).collect())
+    deserialize_fields(&reset.chain(after.as_object().cloned().unwrap_or_default()).collect())
 }

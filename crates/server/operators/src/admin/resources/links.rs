@@ -13,7 +13,7 @@ use serde_json::Value;
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, fields, one_page};
+use super::{Outlook, ResourceKind, deserialize_fields, one_page};
 use crate::admin::Service;
 use crate::admin::links::definition::{checked_plan, define};
 
@@ -22,11 +22,11 @@ const PAUSED: &str = "paused";
 pub(super) struct Links;
 
 impl ResourceKind for Links {
-    fn names(&self, broker: &Broker, _: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, _: &str) -> Page<String> {
         one_page(broker.inspect().links().map(|view| view.name.as_str().to_owned()))
     }
 
-    fn present(&self, broker: &Broker, name: &str) -> Value {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
         let secret = broker
             .registry()
             .annotation(&AnnotationKind::SecretFields.of(name))
@@ -37,7 +37,7 @@ impl ResourceKind for Links {
         found.unwrap_or_default()
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         Resource { name, value }: &Resource,
@@ -47,8 +47,8 @@ impl ResourceKind for Links {
         if value.is_null() {
             return Ok((Value::Null, None));
         }
-        let is_paused = fields::<Option<bool>>(&value[PAUSED])?.unwrap_or(before[PAUSED] == true);
-        let definition = fields::<LinkDefinition>(&definition(value))?.to_json();
+        let is_paused = deserialize_fields::<Option<bool>>(&value[PAUSED])?.unwrap_or(before[PAUSED] == true);
+        let definition = deserialize_fields::<LinkDefinition>(&definition(value))?.to_json();
         let request = ChangeLink { definition, ..ChangeLink::new(name.clone(), LinkAction::Replace) };
         let after = spelled(
             checked_plan(&outlook.replica, &request, view.as_ref())?.definition,
@@ -58,15 +58,21 @@ impl ResourceKind for Links {
         Ok((after, None))
     }
 
-    fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeLink.of(name))
     }
 
-    fn room(&self, broker: &Broker, _: &Settings) -> usize {
+    fn remaining_capacity(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_LINKS.saturating_sub(broker.receivers().link_count())
     }
 
-    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
         let Together { replica, intent, annotations, audited, .. } = together;
         let mut changes = Vec::new();
         if after.is_null() {
@@ -101,7 +107,7 @@ impl ResourceKind for Links {
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],

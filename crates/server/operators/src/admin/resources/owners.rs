@@ -23,8 +23,8 @@ pub(super) fn difference(
     CompareResources { owner, adopts, .. }: &CompareResources,
     resource: &Resource,
 ) -> Result<Difference, Status> {
-    let before = outlook.replica.read(|broker| rules.present(broker, &resource.name));
-    let origin = rules.origin(&resource.name, &before).filter(|_| !before.is_null());
+    let before = outlook.replica.read(|broker| rules.current_value(broker, &resource.name));
+    let origin = rules.owner_annotation_key(&resource.name, &before).filter(|_| !before.is_null());
     let (adopts, all) = (*adopts && origin.is_some(), listed(&outlook.replica, origin));
     let others = Vec::from_iter(all.iter().filter(|one| *one != owner).cloned());
     let is_owner = others.len() < all.len();
@@ -43,7 +43,7 @@ pub(super) fn difference(
     }
     let owners =
         (!is_owner && (adopts || !others.is_empty())).then(|| [others, vec![owner.clone()]].concat());
-    let (after, loss) = rules.wanted(outlook, resource, &before)?;
+    let (after, loss) = rules.value_after_change(outlook, resource, &before)?;
     Ok(Difference { before, after, loss, owners })
 }
 
@@ -55,7 +55,7 @@ pub(super) fn declare(
     Resource { name, value }: &Resource,
     Difference { before, after, .. }: &Difference,
 ) -> Annotations {
-    let (replica, origin) = (&outlook.replica, rules.origin(name, before));
+    let (replica, origin) = (&outlook.replica, rules.owner_annotation_key(name, before));
     if before.is_null() || !Capability::Switches.is_in(replica.cluster_version()) {
         return Vec::new();
     }

@@ -10,14 +10,14 @@ use serde_json::Value;
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, one_page, typed};
+use super::{Outlook, ResourceKind, one_page, to_typed_json};
 use crate::admin::Service;
 use crate::admin::service::refused;
 
 pub(super) struct ClusterSettings;
 
 impl ResourceKind for ClusterSettings {
-    fn names(&self, broker: &Broker, _: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, _: &str) -> Page<String> {
         let defaults = Settings::of_new_clusters();
         one_page(
             SETTINGS
@@ -27,11 +27,11 @@ impl ResourceKind for ClusterSettings {
         )
     }
 
-    fn present(&self, broker: &Broker, name: &str) -> Value {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
         value_of(broker.settings(), name)
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         resource: &Resource,
@@ -45,11 +45,17 @@ impl ResourceKind for ClusterSettings {
     }
 
     /// The ownership key includes the value, so a file owns a setting only while it has the value that the file gave it.
-    fn origin(&self, name: &str, value: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, name: &str, value: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeSetting.of(&assignment(name, value)))
     }
 
-    fn join(&self, together: &mut Together, name: &str, _: &Value, after: &Value) -> Result<(), Status> {
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        _: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
         let (so_far, assignment) =
             (together.intent.settings.as_ref().unwrap_or(&together.settings), assignment(name, after));
         let wanted = settings::changed(so_far, std::slice::from_ref(&assignment)).map_err(refused)?;
@@ -59,7 +65,7 @@ impl ResourceKind for ClusterSettings {
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -91,6 +97,6 @@ fn assignment(name: &str, value: &Value) -> String {
 fn value_of(all: &Settings, name: &str) -> Value {
     let key = settings::keys(all).into_iter().find(|key| key.name == name);
     key.map_or(Value::Null, |key| {
-        typed(key.value.as_ref().map_or("never", |(toml, _)| toml.trim_matches('"')))
+        to_typed_json(key.value.as_ref().map_or("never", |(toml, _)| toml.trim_matches('"')))
     })
 }

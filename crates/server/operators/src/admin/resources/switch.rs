@@ -63,7 +63,9 @@ impl Together {
         let rules = rules_of(kind);
         self.annotations.extend(before);
         for (Resource { name, .. }, Difference { before, after, owners, .. }) in &changes {
-            match [before, after].map(|value| rules.origin(name, value).filter(|_| !value.is_null())) {
+            match [before, after]
+                .map(|value| rules.owner_annotation_key(name, value).filter(|_| !value.is_null()))
+            {
                 [old, new] if old != new => {
                     self.annotations.extend(
                         old.map(|key| (key, None))
@@ -76,7 +78,7 @@ impl Together {
                 }
             }
             if before != after {
-                rules.join(self, name, before, after)?;
+                rules.add_to_switch(self, name, before, after)?;
             }
         }
         self.annotations.extend(after);
@@ -116,14 +118,14 @@ impl Perform<PlanResources> for Service {
         &self,
         PlanResources { changes, first_user, next_user, renames }: PlanResources,
     ) -> Result<ResourcesPlan, Status> {
-        self.check_current()?;
+        self.check_serving_or_redirect()?;
         let mut together = Together::new(self.replica());
         let join = move || {
             for (kind, Resource { name, value }) in changes {
                 let rules = rules_of(kind);
-                let before = together.replica.read(|broker| rules.present(broker, &name));
+                let before = together.replica.read(|broker| rules.current_value(broker, &name));
                 rules
-                    .join(&mut together, &name, &before, &value)
+                    .add_to_switch(&mut together, &name, &before, &value)
                     .map_err(|why| refused(format!("{} {name:?}: {}", kind.section(), why.message())))?;
             }
             for (old, new) in renames {
@@ -136,8 +138,8 @@ impl Perform<PlanResources> for Service {
         };
         let intent = in_turn(join).await??;
         Ok(ResourcesPlan {
-            warnings: self.warnings(&intent).await?,
-            losses: self.losses(intent, Effect::CostlyStep).await?,
+            warnings: self.find_warnings(&intent).await?,
+            losses: self.count_losses(intent, Effect::CostlyStep).await?,
             can_switch: Capability::Switches.is_in(self.replica().read(Broker::cluster_version)),
         })
     }
@@ -163,9 +165,9 @@ impl Perform<SwitchResources> for Service {
             together = in_turn(move || together.add(kind, &owner, changes).map(|()| together)).await??;
         }
         if force {
-            self.log(
+            self.log_losses(
                 &self
-                    .losses(
+                    .count_losses(
                         Intent { links: together.intent.links.clone(), ..Intent::default() },
                         Effect::CostlyStep,
                     )

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, fields, typed, without_empty};
+use super::{Outlook, ResourceKind, deserialize_fields, to_typed_json, without_empty_fields};
 use crate::admin::{Service, tenants};
 
 /// The number of tenants per page. They fit in one response even with notes of maximum length.
@@ -24,20 +24,20 @@ const PAGE: usize = 2000;
 pub(super) struct Tenants;
 
 impl ResourceKind for Tenants {
-    fn names(&self, broker: &Broker, from: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, from: &str) -> Page<String> {
         let items = Vec::from_iter(
             broker.registry().tenants().after(from).take(PAGE).map(|tenant| tenant.name.to_string()),
         );
         Page { next: items.get(PAGE - 1).cloned(), items }
     }
 
-    fn present(&self, broker: &Broker, name: &str) -> Value {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
         let tenant =
             broker.registry().tenants().named(name).filter(|tenant| tenant.state != TenantState::Removing);
         tenant.map_or(Value::Null, |tenant| value_of(tenant))
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         resource: &Resource,
@@ -62,21 +62,27 @@ impl ResourceKind for Tenants {
         Ok((after, None))
     }
 
-    fn obstacles(&self, replica: &Replica, resources: &[Resource], _: &str) -> BTreeMap<String, String> {
+    fn check_together(&self, replica: &Replica, resources: &[Resource], _: &str) -> BTreeMap<String, String> {
         let names =
             resources.iter().filter(|tenant| !tenant.value.is_null()).map(|tenant| tenant.name.clone());
         tenants::new_names::obstacles(replica, names.collect())
     }
 
-    fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeTenant.of(name))
     }
 
-    fn room(&self, broker: &Broker, _: &Settings) -> usize {
+    fn remaining_capacity(&self, broker: &Broker, _: &Settings) -> usize {
         MAX_TENANTS.saturating_sub(broker.registry().tenants().len())
     }
 
-    fn join(&self, together: &mut Together, name: &str, before: &Value, after: &Value) -> Result<(), Status> {
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        before: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
         if after.is_null() {
             together
                 .intent
@@ -100,7 +106,7 @@ impl ResourceKind for Tenants {
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -128,7 +134,7 @@ impl ResourceKind for Tenants {
 
 /// Validates a tenant's section of the file and converts it to an edit. Quotas that the section omits are removed.
 fn complete(Resource { name, value }: &Resource, before: &Value) -> Result<TenantEdit, Status> {
-    let mut given: TenantFields = fields(value)?;
+    let mut given: TenantFields = deserialize_fields(value)?;
     if !std::mem::replace(&mut given.name, name.clone()).is_empty() {
         return Err(Status::invalid_argument("name: the section names the tenant; remove this line"));
     }
@@ -148,7 +154,7 @@ pub(in crate::admin) fn value_of(tenant: &quartet_broker::Tenant) -> Value {
 fn spelled(quotas: BTreeMap<Quota, u64>, note: &str, is_disabled: bool) -> Value {
     let mut all = json!({ "note": note, "disabled": is_disabled });
     for (quota, most) in quotas {
-        all[quota.name()] = typed(&tenants::fields::spelled(quota, most));
+        all[quota.name()] = to_typed_json(&tenants::fields::spelled(quota, most));
     }
-    without_empty(all)
+    without_empty_fields(all)
 }

@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::Together;
 use super::declared_secrets;
-use super::{Outlook, ResourceKind, deletes, fields, without_empty};
+use super::{Outlook, ResourceKind, describe_deletion, deserialize_fields, without_empty_fields};
 use crate::admin::Service;
 use crate::admin::clock::Clock;
 use crate::admin::service::refused;
@@ -30,20 +30,24 @@ const PAGE: usize = 400;
 pub(super) struct Users;
 
 impl ResourceKind for Users {
-    fn names(&self, broker: &Broker, from: &str) -> Page<String> {
+    fn list_names(&self, broker: &Broker, from: &str) -> Page<String> {
         let items = Vec::from_iter(
             broker.registry().users().after(from).take(PAGE).map(|user| user.name.to_string()),
         );
         Page { next: items.get(PAGE - 1).cloned(), items }
     }
 
-    fn present(&self, broker: &Broker, name: &str) -> Value {
+    fn current_value(&self, broker: &Broker, name: &str) -> Value {
         broker.registry().users().get(name).map_or(Value::Null, |user| {
-            without_empty(spelled(user, broker.registry().tenants().name_of(user.tenant), Clock::of(broker)))
+            without_empty_fields(spelled(
+                user,
+                broker.registry().tenants().name_of(user.tenant),
+                Clock::of(broker),
+            ))
         })
     }
 
-    fn wanted(
+    fn value_after_change(
         &self,
         outlook: &mut Outlook,
         resource: &Resource,
@@ -126,16 +130,23 @@ impl ResourceKind for Users {
         {
             after["keep_old"] = text.into();
         }
-        let after = without_empty(after);
+        let after = without_empty_fields(after);
         let of_move = || match after["tenant"].is_null() {
             true => Some("without its tenant it sees all tenants".to_owned()),
-            false => deletes(replica.read(|broker| broker.inspect().sessions_of(name).0), "session"),
+            false => {
+                describe_deletion(replica.read(|broker| broker.inspect().sessions_of(name).0), "session")
+            }
         };
         let of_move = (before["tenant"] != after["tenant"]).then(of_move).flatten();
         Ok((after, of_move))
     }
 
-    fn obstacles(&self, replica: &Replica, resources: &[Resource], owner: &str) -> BTreeMap<String, String> {
+    fn check_together(
+        &self,
+        replica: &Replica,
+        resources: &[Resource],
+        owner: &str,
+    ) -> BTreeMap<String, String> {
         replica.read(|broker| {
             // The rollback of a file takes back the users that it has pruned, with their sessions.
             let takes_back =
@@ -147,15 +158,21 @@ impl ResourceKind for Users {
         })
     }
 
-    fn origin(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
+    fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeUser.of(name))
     }
 
-    fn room(&self, broker: &Broker, settings: &Settings) -> usize {
+    fn remaining_capacity(&self, broker: &Broker, settings: &Settings) -> usize {
         (settings.maximum_users as usize).saturating_sub(broker.registry().users().len())
     }
 
-    fn join(&self, together: &mut Together, name: &str, _: &Value, after: &Value) -> Result<(), Status> {
+    fn add_to_switch(
+        &self,
+        together: &mut Together,
+        name: &str,
+        _: &Value,
+        after: &Value,
+    ) -> Result<(), Status> {
         let user = (!after.is_null())
             .then(|| together.replica.read(|broker| next_user(broker, name, after)))
             .transpose()?;
@@ -163,7 +180,7 @@ impl ResourceKind for Users {
         Ok(())
     }
 
-    fn make<'a>(
+    fn apply_changes<'a>(
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
@@ -208,7 +225,7 @@ fn complete(Resource { name, value }: &Resource) -> Result<UserFields, Status> {
     if let Some(secret) = value.as_object_mut().and_then(|all| all.remove(GENERATED)) {
         (value["secret"], value["keep_secret"]) = (secret, true.into());
     }
-    let mut user: UserFields = fields(&value)?;
+    let mut user: UserFields = deserialize_fields(&value)?;
     if !std::mem::replace(&mut user.name, name.clone()).is_empty() {
         return Err(Status::invalid_argument("name: the section names the user; remove this line"));
     }
@@ -234,7 +251,9 @@ fn complete(Resource { name, value }: &Resource) -> Result<UserFields, Status> {
 
 /// A user as a forecast needs it, from the value after a difference.
 fn next_user(broker: &Broker, name: &str, after: &Value) -> Result<User, Status> {
-    let list = |field: &str| fields::<Option<Vec<Box<str>>>>(&after[field]).map(Option::unwrap_or_default);
+    let list = |field: &str| {
+        deserialize_fields::<Option<Vec<Box<str>>>>(&after[field]).map(Option::unwrap_or_default)
+    };
     // A tenant that the same file adds has no id yet.
     let tenant = membership::tenant_id(broker, after["tenant"].as_str().unwrap_or_default())
         .unwrap_or(Some(TenantId(NonZeroU32::MAX)));

@@ -22,8 +22,8 @@ impl Perform<CheckImport> for Service {
         let draft =
             Draft::new(differences, Intent { has_unchecked_secrets: true, ..intent }, async { Ok(()) });
         let Draft { mut plan, intent, .. } = self.with_moves(draft, moves).await;
-        plan.warnings.extend(self.warnings(&intent).await?);
-        let losses = self.losses(intent, Effect::Costly).await?;
+        plan.warnings.extend(self.find_warnings(&intent).await?);
+        let losses = self.count_losses(intent, Effect::Costly).await?;
         Ok(ImportCheck { plan: Plan { losses, ..plan }, ..check })
     }
 }

@@ -30,11 +30,11 @@ impl Prepare<ImportUsers> for Service {
         self.import_users(request, Secrets::Compared).await
     }
 
-    async fn rehearse(&self, request: ImportUsers) -> Prepared<'_, ImportedUsers> {
+    async fn prepare_dry_run(&self, request: ImportUsers) -> Prepared<'_, ImportedUsers> {
         unchecked(self.import_users(request, Secrets::Unchecked).await)
     }
 
-    fn attempt(&self, ImportUsers { body }: &ImportUsers) -> Option<Audited> {
+    fn audit_record_for_failure(&self, ImportUsers { body }: &ImportUsers) -> Option<Audited> {
         let users = body.users.iter().take(MAX_EDITS).filter(|user| user.names_secret());
         self.comparison("user import", users.map(|user| user.name.as_str()))
     }

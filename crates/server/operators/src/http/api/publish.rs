@@ -55,7 +55,7 @@ pub(in crate::http) enum PublishRoute {
 }
 
 impl PublishRoute {
-    pub(in crate::http) fn of<B>(request: &Request<B>) -> Option<Self> {
+    pub(in crate::http) fn from_request<B>(request: &Request<B>) -> Option<Self> {
         if request.method() != Method::POST {
             return None;
         }
@@ -103,8 +103,9 @@ impl Api {
         let verdicts = async {
             let Publishers { bodies, reserve, .. } = &self.publishers;
             let in_reserve = if has_room { None } else { reserve.admit() };
-            let publisher =
-                self.publisher(peer, &head, has_room || in_reserve.is_some(), &mut sender).await?;
+            let publisher = self
+                .authenticate_publisher(peer, &head, has_room || in_reserve.is_some(), &mut sender)
+                .await?;
             let counted = reserve.count(publisher.tenancy().map(|tenancy| tenancy.tenant.id));
             if !has_room && counted.bodies.is_none() {
                 return Err(HttpRefusal::Busy(body::NO_ROOM).into());
@@ -116,7 +117,7 @@ impl Api {
                 }
                 _ => status,
             })?;
-            let messages = self.messages(route, &publisher, &head, text).await?;
+            let messages = self.parse_messages(route, &publisher, &head, text).await?;
             if let Some(most) =
                 publisher.tenancy().and_then(|tenancy| tenancy.rate.exceeded_by(messages.len()))
             {
@@ -132,7 +133,7 @@ impl Api {
                 )
                 .into());
             }
-            Ok::<_, Refused>(self.verdicts(&publisher, messages, &sender).await)
+            Ok::<_, Refused>(self.publish_and_report(&publisher, messages, &sender).await)
         };
         let answer = match verdicts.await {
             Ok(verdicts) => results::answer(route, verdicts),
@@ -157,7 +158,7 @@ impl Api {
     }
 
     /// Authenticates the publisher, and stores its name in `sender`.
-    async fn publisher(
+    async fn authenticate_publisher(
         &self,
         peer: HttpPeer,
         head: &Parts,
@@ -199,7 +200,7 @@ impl Api {
         }
     }
 
-    async fn messages(
+    async fn parse_messages(
         &self,
         route: PublishRoute,
         publisher: &HttpPublisher,
@@ -221,7 +222,7 @@ impl Api {
         }
         let uses_property = self.admin.handle.replica.uses_keys();
         let version = self.admin.handle.replica.cluster_version();
-        let read = |json: &str| keyed(json, route, header, uses_property, version);
+        let read = |json: &str| parse_message_and_key(json, route, header, uses_property, version);
         if route == PublishRoute::One {
             return Ok(vec![read(&text)]);
         }
@@ -238,7 +239,11 @@ impl Api {
     }
 
     /// Publishes the messages. If a key is in use, the message may be a retry across the upgrade, so it is tried with its other payload.
-    async fn results(&self, publisher: &HttpPublisher, messages: Vec<&Keyed>) -> Vec<PublishResult> {
+    async fn publish_with_line_end_retry(
+        &self,
+        publisher: &HttpPublisher,
+        messages: Vec<&Keyed>,
+    ) -> Vec<PublishResult> {
         let all = messages.iter().map(|one| (one.key.as_deref(), one.message.clone())).collect();
         let mut results = self.admin.publish_all(publisher, all).await;
         let mut places = Vec::new();
@@ -262,13 +267,13 @@ impl Api {
     }
 
     /// Publishes the valid messages, and reports what became of each.
-    async fn verdicts(
+    async fn publish_and_report(
         &self,
         publisher: &HttpPublisher,
         messages: Vec<Result<Keyed, String>>,
         sender: &HttpSender<'_>,
     ) -> Vec<Verdict> {
-        let results = self.results(publisher, messages.iter().flatten().collect()).await;
+        let results = self.publish_with_line_end_retry(publisher, messages.iter().flatten().collect()).await;
         let mut results = results.into_iter();
         let mut verdicts = Vec::new();
         let is_disabled =
@@ -299,7 +304,7 @@ impl Api {
 
 /// Parses a message and picks its idempotency key. The `key` field wins over the header, which some libraries set randomly on each request.
 /// Without either, the MQTT user property is used if `uses_property` is set.
-fn keyed(
+fn parse_message_and_key(
     json: &str,
     route: PublishRoute,
     header: Option<&[u8]>,
@@ -345,7 +350,7 @@ mod tests {
         let payloads = |payload: &str, key: Option<&[u8]>, version| {
             let json = format!("{{\r\n\"topic\": \"t\", \"payload\": {payload}}}");
             let Keyed { message, other_payload, .. } =
-                keyed(&json, PublishRoute::One, key, false, version).expect("valid");
+                parse_message_and_key(&json, PublishRoute::One, key, false, version).expect("valid");
             (message.payload, other_payload)
         };
         let (written, plain) = (Bytes::from("[\r\n]"), Bytes::from("[\n]"));
