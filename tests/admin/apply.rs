@@ -152,7 +152,7 @@ fn apply_prunes_only_what_it_created_and_needs_force_to_drop_messages() -> Resul
         plant.run("stream remove again").await?;
         plant.run("stream add again --filter again").await?;
         plant.connect(0, &Connect::kept(Version::V5, "away")).await?.subscribe(1, &[("made", 1)]).await?;
-        plant.cluster.has_left("away").await?;
+        plant.cluster.until_left("away").await?;
         let mut publisher = plant.connect(0, &Connect::clean(Version::V5, "publisher")).await?;
         for (id, topic) in (1..).zip(["made", "made", "made", "$delayed/3600/later"]) {
             publisher.publish(topic, [0; 1000], 1, id).await?;

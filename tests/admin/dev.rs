@@ -208,7 +208,7 @@ fn quartet_sub_receives_what_quartet_pub_sends_at_every_qos() -> Result<()> {
             ]);
             let listening =
                 listening.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-            dev.has_subscribed(&name, &topic).await?;
+            dev.until_subscribed(&name, &topic).await?;
             for qos in ["0", "1", "2"] {
                 let payload = format!("hello {qos}");
                 let said =

@@ -40,7 +40,7 @@ fn drops_from_a_full_queue_raise_an_alarm_but_the_node_stays_ready() -> Result<(
         let mut away = Client::connect(cluster.address(0), &Connect::kept(Version::V311, "away")).await?;
         away.subscribe(1, &[("t", 1)]).await?;
         drop(away);
-        cluster.has_left("away").await?;
+        cluster.until_left("away").await?;
         alarms_become(&cluster, &[]).await?;
         let mut publisher =
             Client::connect(cluster.address(0), &Connect::clean(Version::V311, "sender")).await?;

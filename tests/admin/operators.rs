@@ -30,7 +30,7 @@ async fn ask(cluster: &Cluster, node: usize, method: &str, path: &str) -> Result
 
 /// Waits until all nodes report cluster version 2 or later, which is needed to delete sessions and retained messages. A new cluster reaches
 /// it shortly after it starts serving.
-async fn can_remove(cluster: &Cluster) -> Result<()> {
+async fn until_removals_work(cluster: &Cluster) -> Result<()> {
     eventually("every node has the behaviour that removes", SOON, || async {
         let status = cluster.status_from(0).await?;
         Ok(status.iter().all(|node| node.all["behaviour"].as_u64() >= Some(2)).then_some(()))
@@ -129,7 +129,7 @@ fn http_api_responses_match_the_openapi_description() -> Result<()> {
             Ok((ask(&cluster, 2, "DELETE", &at).await?.status == 404).then_some(()))
         })
         .await?;
-        can_remove(&cluster).await?;
+        until_removals_work(&cluster).await?;
         let at = format!("/api/v1/sessions/{path}");
         for (status, ended) in [(200, "true"), (404, "false")] {
             let told = ask(&cluster, 2, "DELETE", &at).await?;
@@ -256,7 +256,7 @@ fn deleted_retained_messages_are_gone_on_all_nodes_even_after_a_restart() -> Res
             client.send(&frame::publish_with(Version::V5, &topic, "x", 1, Some(7), false, true, &[])).await?;
             client.receive_ack(AckKind::PubAck, 7).await?;
         }
-        can_remove(&cluster).await?;
+        until_removals_work(&cluster).await?;
         let delete = async |words: &[&str]| {
             quartet([&["retained", "delete", "--address", peer.as_str()], words].concat()).await
         };

@@ -49,7 +49,7 @@ fn why_command_explains_each_common_cause_of_a_missing_message() -> Result<()> {
         ensure!(!fine.contains("problem"), "{fine}");
 
         subscriber(&cluster, kept("away"), "away/#").await?.send(&frame::disconnect()).await?;
-        cluster.has_left("away").await?;
+        cluster.until_left("away").await?;
         sender.publish("away/1", "kept", 1, 2).await?;
         sender.publish("away/2", "not kept", 0, 0).await?;
         let mut expiring = vec![0x32, 17, 0, 6];
@@ -134,7 +134,7 @@ fn why_command_explains_client_mistakes_while_cluster_status_stays_healthy() -> 
         let (cluster, kept) = (&plant.cluster, |id| Connect::kept(Version::V5, id));
         plant.ask(0, "PUT access", serde_json::json!({"text": RULES}), 200).await?;
         subscriber(cluster, kept("member"), "$share/crew/t").await?;
-        cluster.has_left("member").await?;
+        cluster.until_left("member").await?;
         let mut sender = plant.connect(1, &Connect::clean(Version::V311, "old")).await?;
         sender.publish("t", "x", 1, 1).await?;
         says(cluster, &["member"], &["\"$share/crew/t\" keeps 1 message"]).await?;

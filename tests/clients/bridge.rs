@@ -87,7 +87,7 @@ async fn bridge(dev: &Dev, home: &Path) -> Result<()> {
     std::fs::write(&file, configuration(ports.first(), dev.address(), &name, &topic))?;
     let mut process = Beside::start("mosquitto", Command::new("mosquitto").arg("-v").arg("-c").arg(&file))?;
 
-    let connected = dev.has_subscribed(&name, &format!("{topic}/down/#")).await;
+    let connected = dev.until_subscribed(&name, &format!("{topic}/down/#")).await;
     connected.map_err(|error| error.context(format!("mosquitto said {:#?}", process.said())))?;
 
     let connect = |name: &str| Connect::kept(Version::V311, unique(name));

@@ -25,7 +25,7 @@ fn mosquitto_sub_receives_all_messages_in_order_at_every_qos_and_version() -> Re
                 subscribe.args(["-i", &name]).stdout(Stdio::piped()).kill_on_drop(true);
                 let mut subscriber =
                     subscribe.spawn().context("mosquitto_sub cannot be started: is it installed?")?;
-                dev.has_subscribed(&name, &topic).await?;
+                dev.until_subscribed(&name, &topic).await?;
                 let publish = |more: &[&str]| {
                     let mut command = Command::new("mosquitto_pub");
                     command.args(["-p", &port, "-V", version, "-q", qos, "-t", &topic]).args(more);

@@ -104,7 +104,7 @@ fn overlapping_node_red_inputs_each_get_every_message_once_across_a_node_kill() 
         let filters = FILTERS.map(|filter| format!("{topic}/{filter}"));
         let mut node_red = start(dev.address(), &client_id, &filters, home.path()).await?;
         for filter in FILTERS {
-            dev.has_subscribed(&client_id, &format!("{topic}/{filter}")).await?;
+            dev.until_subscribed(&client_id, &format!("{topic}/{filter}")).await?;
         }
 
         let publisher = Publisher::new(Connect::kept(Version::V311, unique("meter")));

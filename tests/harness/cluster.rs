@@ -351,7 +351,7 @@ impl Cluster {
     /// # Errors
     ///
     /// Fails if the client stays connected, or if its session no longer exists.
-    pub async fn has_left(&self, client_id: &str) -> Result<()> {
+    pub async fn until_left(&self, client_id: &str) -> Result<()> {
         let what = format!("{client_id} has left");
         until(&what, || async { Ok(self.session(client_id).await?["connection"].is_null()) }).await
     }

@@ -124,7 +124,7 @@ impl Dev {
     /// # Errors
     ///
     /// Fails if the subscription does not appear in time.
-    pub async fn has_subscribed(&self, client_id: &str, filter: &str) -> Result<()> {
+    pub async fn until_subscribed(&self, client_id: &str, filter: &str) -> Result<()> {
         until(&format!("{client_id} has subscribed to {filter}"), || async {
             Ok(self.run(&["session", "show", client_id]).await?.stdout.contains(filter))
         })

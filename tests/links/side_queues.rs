@@ -14,7 +14,7 @@ use tokio::io::AsyncWriteExt;
 use super::kafka::{records, tool};
 use super::postgresql::{sql, start, url};
 use super::server::Server;
-use super::sparkplug::has_rows;
+use super::sparkplug::until_rows;
 use super::stage::{PASSWORD, Stage, on_stage};
 
 fn numbers(range: Range<u32>) -> Vec<String> {
@@ -233,19 +233,19 @@ fn locked_row_of_one_tenant_holds_up_no_other_and_each_message_is_written_once()
             .spawn()?;
         let mut input = locker.stdin.take().context("a pipe")?;
         input.write_all(b"BEGIN; SELECT * FROM gates WHERE tenant = 'acme' FOR UPDATE;\n").await?;
-        has_rows(&stage, "SELECT tenant FROM gates FOR KEY SHARE SKIP LOCKED", "bolt").await?;
+        until_rows(&stage, "SELECT tenant FROM gates FOR KEY SHARE SKIP LOCKED", "bolt").await?;
 
         stage.send("acme/meter", numbers(0..100)).await?;
         stage.send("bolt/meter", numbers(100..110)).await?;
-        has_rows(&stage, "SELECT tenant, count(*) FROM meters GROUP BY 1", "bolt|10").await?;
+        until_rows(&stage, "SELECT tenant, count(*) FROM meters GROUP BY 1", "bolt|10").await?;
         let link = stage.link_where("meters", |link| waits_aside(link, 100)).await?;
         kill_runner(&mut stage, &link).await?;
         drop(input);
         stage.send("acme/meter", numbers(110..200)).await?;
         let link = stage.drained("meters").await?;
         let order = "SELECT string_agg(kwh::text, ' ' ORDER BY arrival) FROM meters WHERE tenant = 'acme' AND position = kwh + 1";
-        has_rows(&stage, order, &[numbers(0..100), numbers(110..200)].concat().join(" ")).await?;
-        has_rows(&stage, "SELECT count(*) FROM meters_refused", "0").await?;
+        until_rows(&stage, order, &[numbers(0..100), numbers(110..200)].concat().join(" ")).await?;
+        until_rows(&stage, "SELECT count(*) FROM meters_refused", "0").await?;
         ensure!(link["lost"] == 0, "{link}");
         Ok(())
     })

@@ -21,7 +21,7 @@ pub(super) fn birth(name: char) -> String {
 pub(super) const DATA: &str = "\x12\x04\x10\x01\x50\x07";
 
 /// Waits until a query has this result.
-pub(super) async fn has_rows(stage: &Stage, query: &str, expected: &str) -> Result<()> {
+pub(super) async fn until_rows(stage: &Stage, query: &str, expected: &str) -> Result<()> {
     eventually("the table has its rows", SOON, || async {
         let found = sql(stage, query).await?;
         ensure!(found == expected, "{query}: {found}");
@@ -334,7 +334,7 @@ fn new_sparkplug_tables_record_deaths_and_bad_metrics_and_old_tables_are_unalter
             ("SELECT count(*), count(*) FILTER (WHERE NOT online) FROM history", "8|2"),
             ("SELECT count(*), bool_or(to_jsonb(old) ? 'online') FROM old", "6|f"),
         ] {
-            has_rows(&stage, query, expected).await?;
+            until_rows(&stage, query, expected).await?;
         }
         Ok(())
     })

@@ -5,7 +5,7 @@ use quartet_tests::{Client, Connect, SOON, Version, eventually, quartet};
 use serde_json::json;
 
 use super::postgresql::{start, url};
-use super::sparkplug::{DATA, birth, has_rows};
+use super::sparkplug::{DATA, birth, until_rows};
 use super::stage::{Stage, on_stage};
 
 /// Adds a tenant and a user in it, and returns a client connected as that user.
@@ -45,10 +45,14 @@ fn tenant_column_is_filled_even_if_the_tenant_was_removed_after_publishing() -> 
         stage.add("orders", &format!("--stream acme:orders --filter # {flags}")).await?;
         stage.send("bolt/later", ["1"]).await?;
         let all = "acme|orders/1\nacme|$x/a\n|acme/$hidden\n|x/orders/1\nbolt|orders/1\n|bolt/later";
-        has_rows(&stage, "SELECT tenant, own FROM every ORDER BY position", all).await?;
+        until_rows(&stage, "SELECT tenant, own FROM every ORDER BY position", all).await?;
         stage.send("acme/orders/2", ["1"]).await?;
-        has_rows(&stage, "SELECT tenant, own FROM orders ORDER BY position", "acme|orders/1\nacme|orders/2")
-            .await?;
+        until_rows(
+            &stage,
+            "SELECT tenant, own FROM orders ORDER BY position",
+            "acme|orders/1\nacme|orders/2",
+        )
+        .await?;
         let test = json!({ "message": { "topic": "acme/a", "payload": "1" } });
         let (_, tested) = stage.api("POST", "links/every/test", &test).await?;
         ensure!(tested["outputs"][0]["tenant"] == "acme", "{tested}");
@@ -82,15 +86,15 @@ fn sparkplug_edge_nodes_with_the_same_name_in_two_tenants_are_kept_apart() -> Re
         stage.add("narrow", &format!("{flags} --filter +/spBv1.0/g/DDATA/n/d {column}")).await?;
         let latest =
             "SELECT name, tenant, value_number, online FROM latest WHERE kind <> 'NCMD' ORDER BY name";
-        has_rows(&stage, latest, "a|acme|1|\nb|bolt|1|\nc||1|").await?;
+        until_rows(&stage, latest, "a|acme|1|\nb|bolt|1|\nc||1|").await?;
         for first in ["", "x/", "acme/", "bolt/"] {
             stage.send(&format!("{first}spBv1.0/g/DDATA/n/d"), [DATA]).await?;
         }
         stage.send("bolt/spBv1.0/g/DDEATH/n/d", ["\x08\x05"]).await?;
-        has_rows(&stage, latest, "a|acme|7|t\nb|bolt|7|f\nc||7|t").await?;
-        has_rows(&stage, "SELECT name, tenant FROM narrow ORDER BY name", "a|acme\nb|bolt").await?;
+        until_rows(&stage, latest, "a|acme|7|t\nb|bolt|7|f\nc||7|t").await?;
+        until_rows(&stage, "SELECT name, tenant FROM narrow ORDER BY name", "a|acme\nb|bolt").await?;
         stage.drained("unaware").await?;
-        has_rows(&stage, "SELECT name, online FROM unaware", "c|t").await?;
+        until_rows(&stage, "SELECT name, online FROM unaware", "c|t").await?;
         ensure!(json!(stage.set_aside("unaware").await?).to_string().contains("--column tenant=tenant"));
 
         // Each tenant's next message must be its own rebirth request (NCMD). That shows that it received neither the other tenant's birth

@@ -204,7 +204,7 @@ fn chaos_runs_against_mosquitto_and_reports_a_verdict() -> Result<()> {
     })
 }
 
-async fn is_clean_through(passage: &str) -> Result<()> {
+async fn expect_clean_through(passage: &str) -> Result<()> {
     let root = tempfile::tempdir()?;
     let arguments =
         ["--through", passage, "--rate", "100", "--duration", "15s", "--seed", "1", "--dir", "run", "--json"];
@@ -215,17 +215,17 @@ async fn is_clean_through(passage: &str) -> Result<()> {
 
 #[test]
 fn chaos_run_through_a_stream_finds_no_violation() -> Result<()> {
-    story(LIMIT, is_clean_through("stream"))
+    story(LIMIT, expect_clean_through("stream"))
 }
 
 #[test]
 fn chaos_run_through_a_work_queue_finds_no_violation() -> Result<()> {
-    story(LIMIT, is_clean_through("queue"))
+    story(LIMIT, expect_clean_through("queue"))
 }
 
 #[test]
 fn chaos_run_with_delayed_messages_finds_no_violation() -> Result<()> {
-    story(LIMIT, is_clean_through("delay"))
+    story(LIMIT, expect_clean_through("delay"))
 }
 
 #[test]

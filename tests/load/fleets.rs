@@ -115,7 +115,7 @@ fn fleet_reconnecting_to_long_queues_does_not_load_all_messages_into_memory() ->
         for number in 0..=200 {
             device(&plant.cluster, &number.to_string(), "notices", 1).await?;
         }
-        plant.cluster.has_left("200").await?;
+        plant.cluster.until_left("200").await?;
         publish(&plant, (0..1000).map(|number| ("notices".to_owned(), number.to_string()))).await?;
         let mut devices = Vec::new();
         for number in 0..=200 {

@@ -99,7 +99,7 @@ fn a_batch_that_is_repeated_across_a_failover_arrives_once_and_in_order() -> Res
         plant.run("settings set maximum_retained_messages=0").await?;
         let other = plant.cluster.others(leader)[0];
         plant.connect(other, &Connect::kept(Version::V5, "reader")).await?.subscribe(1, &[("#", 1)]).await?;
-        plant.cluster.has_left("reader").await?;
+        plant.cluster.until_left("reader").await?;
         let message = |n: usize| json!({"key": n, "topic": "t", "payload": n});
         let batch = json!({"messages": Vec::from_iter((0..1000).map(message))}).to_string();
         let mut lost = Backend::open(plant.cluster.http_address(leader)).await?;

@@ -128,7 +128,7 @@ async fn offline_queue(cluster: &Cluster) -> Result<()> {
     subscriber.subscribe(&topic, 1).await?;
     subscriber.client()?.send(&frame::disconnect()).await?;
     subscriber.client()?.closed().await?;
-    cluster.has_left(subscriber.name()).await?;
+    cluster.until_left(subscriber.name()).await?;
     let mut client = publisher(cluster, 0).await?;
     for number in 1..=150_u16 {
         client.publish(&topic, number.to_string(), 1, number).await?;
@@ -430,7 +430,7 @@ fn silent_clients_are_closed() -> Result<()> {
             began.elapsed()
         );
 
-        cluster.has_left(&connect.client_id).await?;
+        cluster.until_left(&connect.client_id).await?;
         drop(deaf);
         let mut back = Subscriber::new(connect);
         back.join(cluster.address(2)).await?;

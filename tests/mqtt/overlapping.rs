@@ -68,7 +68,7 @@ fn overlapping_subscriptions_get_one_copy_per_subscription_identifier() -> Resul
 
         // For an offline session, each copy is queued and counted as a separate message.
         flows.reset()?;
-        cluster.has_left(&connect.client_id).await?;
+        cluster.until_left(&connect.client_id).await?;
         let mut meter =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("p"))).await?;
         meter.publish(&power, "kept", 1, 1).await?;

@@ -12,7 +12,7 @@ async fn away(cluster: &Cluster, connect: &Connect, filter: &str) -> Result<()> 
     ensure!(client.subscribe(1, &[(filter, 1)]).await? == [1]);
     client.send(&frame::disconnect()).await?;
     client.closed().await?;
-    cluster.has_left(&connect.client_id).await
+    cluster.until_left(&connect.client_id).await
 }
 
 async fn publish(client: &mut Client, topic: &str, payload: &str, id: u16, expiry: &[u8]) -> Result<u8> {

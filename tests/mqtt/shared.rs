@@ -295,7 +295,7 @@ fn messages_queued_for_an_offline_group_go_to_the_first_member_that_returns() ->
             member.subscribe(&filter, 2).await?;
             member.client()?.send(&frame::disconnect()).await?;
             member.client()?.closed().await?;
-            cluster.has_left(member.name()).await?;
+            cluster.until_left(member.name()).await?;
             members.push(member);
         }
         let mut publisher = Publisher::new(Connect::kept(Version::V311, unique("p")));

@@ -35,7 +35,7 @@ async fn with_backlogs(readers: &[&str]) -> Result<(Cluster, Tunnel)> {
     cluster.serves().await?;
     for reader in readers {
         resume(cluster.address(0), reader).await?.subscribe(1, &[("reports", 1)]).await?;
-        cluster.has_left(reader).await?;
+        cluster.until_left(reader).await?;
     }
     let mut publisher = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "shop")).await?;
     for number in 1..=COUNT {
@@ -146,7 +146,7 @@ fn device_that_cannot_ping_while_it_reads_may_finish_one_message() -> Result<()>
         ensure!(cluster.metric(0, "quartet_clients").await? > 0.0, "it was closed in its first message");
         // The further messages keep it alive no longer.
         tokio::select! {
-            left = cluster.has_left("d") => left,
+            left = cluster.until_left("d") => left,
             () = async { while read_one().await.is_ok() {} } => Ok(()),
         }
     })

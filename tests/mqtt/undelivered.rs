@@ -15,7 +15,7 @@ fn messages_lost_to_a_full_queue_or_a_clean_start_are_logged_and_counted() -> Re
             .await?
             .subscribe(1, &[("t", 1)])
             .await?;
-        cluster.has_left("press-7").await?;
+        cluster.until_left("press-7").await?;
         let mut publisher = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "desk")).await?;
         for id in 1..=5 {
             publisher.publish("t", "order", 1, id).await?;

@@ -20,7 +20,7 @@ async fn session_outlives_a_restart(cluster: &mut Cluster) -> Result<bool> {
         .await?
         .send(&frame::disconnect_with_expiry(12 * 3600))
         .await?;
-    cluster.has_left("device").await?;
+    cluster.until_left("device").await?;
     cluster.kill_all()?;
     cluster.restart_all().await?;
     Ok(Client::connect(cluster.address(1), &connect).await?.session_present())

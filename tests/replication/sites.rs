@@ -55,7 +55,7 @@ pub(crate) async fn status_says(cluster: &Cluster, node: usize, words: &[&str]) 
         .await
 }
 
-pub(crate) async fn has_caught_up(cluster: &Cluster, node: usize) -> Result<()> {
+pub(crate) async fn until_caught_up(cluster: &Cluster, node: usize) -> Result<()> {
     let applied = cluster.metric(0, "quartet_raft_applied_index").await?;
     until("the standby has all", || async {
         Ok(cluster.metric(node, "quartet_raft_applied_index").await? >= applied)
@@ -173,7 +173,7 @@ fn standby_promotion_uses_the_newest_log_and_completes_open_qos_2_handshakes() -
         cluster.kill(1)?;
         cluster.kill(3)?;
         let pairs = pairs_at_each_step(&cluster, 0, Version::V5).await?;
-        has_caught_up(&cluster, 2).await?;
+        until_caught_up(&cluster, 2).await?;
         cluster.kill(0)?;
         cluster
             .run(2, &["site", "promote", "west", "--accept-loss"])
@@ -206,7 +206,7 @@ fn old_main_site_is_fenced_and_saves_its_unreplicated_messages_when_it_rejoins()
     story(LIMIT, async {
         let mut cluster = start(&[EAST, EAST, EAST, WEST]).await?;
         let Pair(mut publisher, topic, mut subscriber) = Pair::begin(&cluster, 0, Version::V5, STEPS).await?;
-        has_caught_up(&cluster, 3).await?;
+        until_caught_up(&cluster, 3).await?;
         cluster.kill(3)?;
         on_machine(&cluster, 3, &["site", "rejoin"]).await?.expect_code(1)?.says(&["nothing was changed"])?;
         for number in 2..=5 {
@@ -274,7 +274,7 @@ fn promotion_reuses_no_message_id_and_republished_messages_keep_idempotency_keys
         let mut shop = Client::connect(cluster.address(0), &asking("shop")).await?;
         order(&mut shop, "replicated").await?;
         let mut ids = vec![id(&books.receive_publish().await?)?];
-        has_caught_up(&cluster, 1).await?;
+        until_caught_up(&cluster, 1).await?;
         cluster.kill(1)?;
         for key in ["repeated", "saved"] {
             order(&mut shop, key).await?;

@@ -31,7 +31,7 @@ fn subscriber_that_batches_its_qos_2_acknowledgements_gets_every_message() -> Re
     story(LIMIT, async {
         let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V311, "reader"));
         plant.connect(1, &connect).await?.subscribe(1, &[("orders", 2)]).await?;
-        plant.cluster.has_left("reader").await?;
+        plant.cluster.until_left("reader").await?;
         backlog(&plant, "orders", 1000).await?;
         let mut reader = plant.connect(1, &connect).await?;
         let mut batch = Vec::new();

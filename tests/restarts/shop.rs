@@ -52,7 +52,7 @@ async fn sell(interpreter: &str, ending: &str) -> Result<()> {
     .await?;
     let oversized = "INSERT INTO outbox (key, payload) VALUES ('oversized', zeroblob(11000000))";
     sql(home, "shop", oversized).await?;
-    let has_booked = async |count| has_booked(home, count).await;
+    let has_booked = async |count| until_booked(home, count).await;
     for round in 0..ROUNDS {
         let before = round * each_round;
         order(home, before, each_round).await?;
@@ -78,7 +78,7 @@ async fn sell(interpreter: &str, ending: &str) -> Result<()> {
     plant.cluster.healthy().await?;
     plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await?;
     plant.cluster.agrees_and_is_drained().await?;
-    is_booked_once(home, orders).await?;
+    expect_booked_once(home, orders).await?;
     let repeats = plant.cluster.metric(0, "quartet_idempotency_key_repeats_total").await?;
     tell(format!("{orders} orders: none lost, none twice; keys have kept out {repeats} repeats"));
     Ok(())
@@ -115,11 +115,11 @@ fn each_order_is_booked_once_across_a_site_failover_and_the_switch_back() -> Res
         // Set up three batches of orders before the main site is lost. The standby has the first, but not its invoices. It lacks the
         // second, which is booked, and the third, which is not.
         sell(0).await?;
-        sites::has_caught_up(&cluster, 1).await?;
+        sites::until_caught_up(&cluster, 1).await?;
         cluster.kill(1)?;
         let mut worker = start("worker")?;
         sell(1).await?;
-        has_booked(home, 2 * EACH).await?;
+        until_booked(home, 2 * EACH).await?;
         worker.kill().await?;
         sell(2).await?;
         cluster.kill(0)?;
@@ -127,7 +127,7 @@ fn each_order_is_booked_once_across_a_site_failover_and_the_switch_back() -> Res
         sites::promote_with_loss(&cluster, 1).await?;
         let _worker = start("worker")?;
         sell(3).await?;
-        has_booked(home, 3 * EACH).await?;
+        until_booked(home, 3 * EACH).await?;
 
         let said = sites::on_machine(&cluster, 0, &["site", "rejoin"]).await?.expect_code(0)?;
         cluster.restart(0)?;
@@ -136,9 +136,9 @@ fn each_order_is_booked_once_across_a_site_failover_and_the_switch_back() -> Res
         cluster.run(1, &["site", "promote", "east"]).await?.expect_code(0)?;
         cluster.metric_becomes(1, "quartet_serving", 0).await?;
         sell(4).await?;
-        has_booked(home, 5 * EACH).await?;
+        until_booked(home, 5 * EACH).await?;
         cluster.agrees_and_is_drained().await?;
-        is_booked_once(home, 5 * EACH).await
+        expect_booked_once(home, 5 * EACH).await
     })
 }
 
@@ -147,14 +147,14 @@ async fn order(home: &Path, first: u64, count: u64) -> Result<u64> {
     sql(home, "shop", &format!("{numbers} INSERT INTO outbox (payload) SELECT 'order ' || i FROM n")).await
 }
 
-async fn has_booked(home: &Path, count: u64) -> Result<()> {
+async fn until_booked(home: &Path, count: u64) -> Result<()> {
     let booked = || async {
         Ok(sql(home, "books", "SELECT count(*) FROM books").await.is_ok_and(|booked| booked >= count))
     };
     until(&format!("{count} invoices are booked"), booked).await
 }
 
-async fn is_booked_once(home: &Path, orders: u64) -> Result<()> {
+async fn expect_booked_once(home: &Path, orders: u64) -> Result<()> {
     for counted in ["*", "DISTINCT invoice"] {
         let booked = sql(home, "books", &format!("SELECT count({counted}) FROM books")).await?;
         ensure!(booked == orders, "count({counted}) is {booked} of {orders} orders");

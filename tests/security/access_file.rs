@@ -41,7 +41,7 @@ impl Knocking {
     }
 
     /// Waits until the ACL has denied one of this client's messages, and checks that none was ever accepted.
-    async fn was_never_let_in(self) -> Result<()> {
+    async fn expect_never_let_in(self) -> Result<()> {
         until("a list refuses", || async { Ok(self.refused.load(Ordering::Relaxed) > 0) }).await?;
         self.task.abort();
         let admitted = self.admitted.load(Ordering::Relaxed);
@@ -73,7 +73,7 @@ fn no_client_is_served_before_the_acl_file_is_in_force() -> Result<()> {
         }
         cluster.serves().await?;
         for one in knocking {
-            one.was_never_let_in().await?;
+            one.expect_never_let_in().await?;
         }
         ensure!(publish(cluster.address(0), "first/x").await? < 0x80);
 
@@ -82,14 +82,14 @@ fn no_client_is_served_before_the_acl_file_is_in_force() -> Result<()> {
         fs::write(file(1, &cluster), "allow everyone all second/#\n")?;
         let knocking = Knocking::at(cluster.address(1), "first/x");
         cluster.restart(1)?;
-        knocking.was_never_let_in().await?;
+        knocking.expect_never_let_in().await?;
 
         // A joining node's ACL file does not replace the cluster's ACL. Only a later edit of that file does.
         cluster.configure(3, NAMES_IT)?;
         fs::write(file(3, &cluster), "allow everyone all first/#\n")?;
         let knocking = Knocking::at(cluster.address(3), "first/x");
         cluster.add(3).await?.expect_code(0)?;
-        knocking.was_never_let_in().await?;
+        knocking.expect_never_let_in().await?;
         cluster.run(3, &["status"]).await?.says(&["its access.file differs"])?;
         fs::write(file(3, &cluster), "allow everyone all third/#\n")?;
         until("the edit is in force", || async { Ok(publish(cluster.address(1), "third/x").await? < 0x80) })

@@ -21,7 +21,7 @@ async fn absent(cluster: &Cluster, name: &str, filter: &str) -> Result<Subscribe
     subscriber.join(cluster.address(0)).await?;
     subscriber.subscribe(filter, 2).await?;
     drop(subscriber.detach());
-    cluster.has_left(name).await?;
+    cluster.until_left(name).await?;
     Ok(subscriber)
 }
 

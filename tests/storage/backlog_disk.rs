@@ -46,7 +46,7 @@ impl Waiting {
         subscriber.join(cluster.address(0)).await?;
         subscriber.subscribe(&topic, 2).await?;
         drop(subscriber.detach());
-        cluster.has_left(subscriber.name()).await?;
+        cluster.until_left(subscriber.name()).await?;
         let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("p")));
         publisher.join(cluster.address(0)).await?;
         Ok(Self { subscriber, publisher, topic, sent: 0 })
@@ -150,7 +150,7 @@ fn mebibytes(files: &[PathBuf]) -> f64 {
     files.iter().flat_map(fs::metadata).map(|about| about.len()).sum::<u64>() as f64 / MIB
 }
 
-async fn has_on_disk(cluster: &Cluster, node: usize, least: f64) -> Result<()> {
+async fn until_on_disk(cluster: &Cluster, node: usize, least: f64) -> Result<()> {
     until("the backlog is in files", || async { Ok(mebibytes(&message_files(cluster, node)) >= least) }).await
 }
 
@@ -256,7 +256,7 @@ fn snapshot_transfer_skips_messages_that_the_node_already_has_on_disk() -> Resul
         let (mut cluster, _relay) = Relay::in_cluster().await?;
         let mut waiting = Waiting::begin(&cluster).await?;
         waiting.add(12).await?;
-        has_on_disk(&cluster, FAR, 10.0).await?;
+        until_on_disk(&cluster, FAR, 10.0).await?;
         let stopped_at = kill_far(&mut cluster).await?;
         waiting.add(4).await?;
         purges(&cluster, stopped_at).await?;
@@ -322,7 +322,7 @@ fn damaged_and_missing_message_files_are_repaired_from_a_peer() -> Result<()> {
         let mut waiting = Waiting::begin(&cluster).await?;
         for mebibytes in [2.0, 4.0, 6.0] {
             waiting.add(2).await?;
-            has_on_disk(&cluster, 1, mebibytes - 1.0).await?;
+            until_on_disk(&cluster, 1, mebibytes - 1.0).await?;
         }
         // In the first round nobody reads, so the background checks must find the damaged and the missing file. In the second round a
         // subscriber may hit them first.
@@ -357,7 +357,7 @@ fn cluster_recover_loses_only_the_messages_in_a_damaged_block() -> Result<()> {
         let mut cluster = Cluster::start_with(options(1)).await?;
         let mut waiting = Waiting::begin(&cluster).await?;
         waiting.add(4).await?;
-        has_on_disk(&cluster, 0, 3.0).await?;
+        until_on_disk(&cluster, 0, 3.0).await?;
         cluster.kill(0)?;
         let damaged = message_files(&cluster, 0).into_iter().min().context("no file")?;
         let mut bytes = fs::read(&damaged)?;

@@ -20,7 +20,7 @@ pub(crate) async fn leave(cluster: &Cluster, connect: &Connect, filter: &str) ->
     let mut client = Client::connect(cluster.address(0), connect).await?;
     client.subscribe(1, &[(filter, 1)]).await?;
     drop(client);
-    cluster.has_left(&connect.client_id).await
+    cluster.until_left(&connect.client_id).await
 }
 
 /// Publishes messages of `size` bytes that begin with their number, and returns how many were refused.

@@ -260,7 +260,7 @@ async fn only_voter_is_set_back(switches_over: bool) -> Result<()> {
     let mut cluster = sites::start(&[sites::EAST, sites::WEST]).await?;
     let snapshot = take_snapshot(&mut cluster, 0).await?;
     let ledger = Ledger::open(&cluster, 0).await?;
-    sites::has_caught_up(&cluster, 1).await?;
+    sites::until_caught_up(&cluster, 1).await?;
     if switches_over {
         cluster.run(0, &["site", "promote", "west"]).await?.expect_code(0)?;
     }

@@ -32,7 +32,7 @@ fn last_release_reads_the_log_that_was_written_under_a_heavy_load() -> Result<()
         reader.join(cluster.address(0)).await?;
         reader.subscribe("t", 2).await?;
         drop(reader.detach());
-        cluster.has_left("away").await?;
+        cluster.until_left("away").await?;
         replace_all(&mut cluster).await?;
 
         let leader = cluster.leader().await?;

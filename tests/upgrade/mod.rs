@@ -144,11 +144,11 @@ async fn upgraded(cluster: &Cluster) -> Result<()> {
 async fn set_sessions(cluster: &Cluster, most: usize) -> Result<()> {
     let assignment = format!("maximum_sessions={most}");
     cluster.run(0, &["settings", "set", &assignment]).await?.expect_code(0)?;
-    has_sessions(cluster, most).await
+    expect_maximum_sessions(cluster, most).await
 }
 
 /// Checks that `maximum_sessions` is `most`, and that the cluster is healthy.
-async fn has_sessions(cluster: &Cluster, most: usize) -> Result<()> {
+async fn expect_maximum_sessions(cluster: &Cluster, most: usize) -> Result<()> {
     let shown = cluster.run(0, &["settings", "show", "maximum_sessions", "--json"]).await?;
     ensure!(shown.stdout.contains(&format!("\"{most}\"")), "it is not {most}: {shown:?}");
     cluster.healthy().await
@@ -275,7 +275,7 @@ fn mixed_release_cluster_forms_and_upgrades_itself_once_all_nodes_are_new() -> R
         }
         cluster.serves().await?;
         ensure!(cluster_version(&cluster).await? == [LAST; 3], "one of them does not know more");
-        has_sessions(&cluster, 1111).await?;
+        expect_maximum_sessions(&cluster, 1111).await?;
         packets::large_packets_pass(cluster.address(0), cluster.address(1)).await?;
         cluster.node(1).set_environment(vec![after]);
         stop(&mut cluster, 1).await?;
@@ -284,6 +284,6 @@ fn mixed_release_cluster_forms_and_upgrades_itself_once_all_nodes_are_new() -> R
         cluster.healthy().await?;
         upgraded(&cluster).await?;
         ensure!(begun.elapsed() > AFTER, "only {:?} were left to go back", begun.elapsed());
-        has_sessions(&cluster, 1111).await
+        expect_maximum_sessions(&cluster, 1111).await
     })
 }

@@ -34,7 +34,7 @@ fn full_session_queue_survives_upgrade_and_rollback_and_keeps_its_limit() -> Res
         reader.join(cluster.address(0)).await?;
         reader.subscribe("t", 2).await?;
         drop(reader.detach());
-        cluster.has_left("away").await?;
+        cluster.until_left("away").await?;
         publish(&cluster, "before", 1000).await?;
 
         for binary in [None, Some(old), None] {

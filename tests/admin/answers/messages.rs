@@ -72,7 +72,7 @@ fn queue_listing_and_publishers_of_retained_messages_survive_a_restart() -> Resu
                 .await?;
         away.subscribe(1, &[("orders", 1)]).await?;
         away.reset()?;
-        cluster.has_left("away").await?;
+        cluster.until_left("away").await?;
         let mut sender = Client::connect(cluster.address(0), &Connect::kept(Version::V5, "sender")).await?;
         sender.send(&frame::publish_with(Version::V5, "state/a", "on", 1, Some(1), false, true, &[])).await?;
         sender.receive_ack(AckKind::PubAck, 1).await?;

@@ -104,10 +104,10 @@ async fn the_bytes_of_a_packet_count(stage: Stage) -> Result<()> {
     client.send(&[0x30, 0x7f, 0x00, 0x70]).await?;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(5) {
-        ensure!(is_open(&mut client, Duration::from_millis(700)).await?, "closed while it sends a packet");
+        ensure!(stays_open(&mut client, Duration::from_millis(700)).await?, "closed while it sends a packet");
         client.send(b"x").await?;
     }
-    ensure!(!is_open(&mut client, Duration::from_secs(30)).await?, "half a packet keeps a client alive");
+    ensure!(!stays_open(&mut client, Duration::from_secs(30)).await?, "half a packet keeps a client alive");
     Ok(())
 }
 
@@ -116,14 +116,14 @@ async fn keep_alive_0_turns_it_off(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&Connect { keep_alive: 0, ..stage.kept("for ever") }).await?;
     stage.step([&mut client]).await?;
     ensure!(
-        is_open(&mut client, Duration::from_secs(4)).await?,
+        stays_open(&mut client, Duration::from_secs(4)).await?,
         "closed although it asked for no keep alive"
     );
     client.ping().await
 }
 
 /// Whether the connection stays open for this time.
-async fn is_open(client: &mut Client, limit: Duration) -> Result<bool> {
+async fn stays_open(client: &mut Client, limit: Duration) -> Result<bool> {
     Ok(match client.next(limit).await? {
         Event::Closed | Event::Packet(Packet::Disconnect { .. }) => false,
         Event::Packet(_) | Event::Quiet => true,

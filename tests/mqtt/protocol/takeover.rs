@@ -16,7 +16,7 @@ pub(crate) const CASES: &[Case] = cases![
 ];
 
 /// Checks that the old connection is closed, in 5.0 with the right code.
-async fn is_told_and_closed(mut old: Client) -> Result<()> {
+async fn expect_told_and_closed(mut old: Client) -> Result<()> {
     let v5 = old.version().is_v5();
     match old.next(Duration::from_secs(20)).await? {
         Event::Packet(Packet::Disconnect { code: 0x8e, .. }) if v5 => {}
@@ -41,7 +41,7 @@ async fn a_second_connection_takes_over(stage: Stage) -> Result<()> {
     ensure!(!second.lacks_session(), "the session was not taken over");
     second.publish(&topic, "to the new one", 1, 1).await?;
     ensure!(second.receive_publish().await?.payload == b"to the new one", "not to the new one");
-    is_told_and_closed(first).await?;
+    expect_told_and_closed(first).await?;
     second.ping().await
 }
 
@@ -55,7 +55,7 @@ async fn a_clean_start_takes_over_too(stage: Stage) -> Result<()> {
     stage.step([&mut first]).await?;
     let mut second = stage.connect(&Connect { clean: true, ..connect }).await?;
     ensure!(!second.session_present(), "a clean start found a session");
-    is_told_and_closed(first).await?;
+    expect_told_and_closed(first).await?;
     second.publish(&topic, "nobody listens", 1, 1).await?;
     second.silence().await
 }
@@ -68,7 +68,7 @@ async fn another_version_takes_over(stage: Stage) -> Result<()> {
         stage.step([&mut first]).await?;
         let mut second = stage.connect(&Connect { version: other, ..connect }).await?;
         ensure!(!second.lacks_session(), "{other} did not find the session");
-        is_told_and_closed(first).await?;
+        expect_told_and_closed(first).await?;
         second.ping().await?;
     }
     Ok(())
@@ -96,7 +96,7 @@ async fn open_handshakes_are_taken_over(stage: Stage) -> Result<()> {
     second.finish(&again).await?;
     second.send(&frame::pubrel(7)).await?;
     ensure!(second.receive_ack(AckKind::PubComp, 7).await? == 0, "PUBREL 7 was refused");
-    is_told_and_closed(first).await?;
+    expect_told_and_closed(first).await?;
     second.silence().await?;
     second.publish(&outgoing, "marker", 1, 8).await?;
     for payload in ["out", "marker"] {
@@ -118,7 +118,7 @@ async fn a_takeover_publishes_the_will(stage: Stage) -> Result<()> {
         watcher.subscribe(1, &[(&topic, 1)]).await?;
         let mut second = stage.connect(&Connect { will: None, clean, ..connect }).await?;
         ensure!(watcher.receive_publish().await?.payload == b"will", "no will at a takeover, clean {clean}");
-        is_told_and_closed(first).await?;
+        expect_told_and_closed(first).await?;
         second.send(&frame::disconnect()).await?;
         second.closed().await?;
     }
@@ -145,7 +145,7 @@ async fn a_delayed_will_waits_for_the_end_of_its_session(stage: Stage) -> Result
         // The will may arrive after the marker, which is published at about the same time, so their order is ignored.
         came.sort_by_key(|payload| payload == b"marker");
         ensure!(came == expected, "clean {clean}: {came:?}");
-        is_told_and_closed(first).await?;
+        expect_told_and_closed(first).await?;
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ async fn a_will_does_not_outlive_its_session(stage: Stage) -> Result<()> {
     let second = stage.connect(&Connect { will: None, ..connect }).await?;
     ensure!(!second.session_present(), "a session without expiry was taken over");
     ensure!(watcher.receive_publish().await?.payload == b"will", "no will at the end of the session");
-    is_told_and_closed(first).await
+    expect_told_and_closed(first).await
 }
 
 /// When many connections with one client id race on all nodes, exactly one survives and receives the session's messages `[MQTT-3.1.4-3]`

@@ -35,7 +35,7 @@ fn promotion_that_served_clients_can_be_undone_keeping_the_messages_of_both_site
             publisher.publish(&topic, numbered("p", number, 0), 2).await?;
             publisher.finish_down_to(0).await
         };
-        has_caught_up(&cluster, 1).await?;
+        until_caught_up(&cluster, 1).await?;
         cluster.kill(0)?;
         promote_with_loss(&cluster, 1).await?;
         publish(cluster.address(1), 3).await?;
@@ -68,7 +68,7 @@ fn node_that_died_during_its_promotion_joins_the_node_promoted_after_it() -> Res
         let mut cluster = start(&[EAST, WEST, WEST]).await?;
         let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
         for node in [1, 2] {
-            has_caught_up(&cluster, node).await?;
+            until_caught_up(&cluster, node).await?;
         }
         cluster.kill_all()?;
         for (node, without) in [(1, "node-3"), (2, "node-2")] {
@@ -97,7 +97,7 @@ fn promotion_uses_the_witness_log_and_switching_back_restores_the_old_voters() -
         let mut cluster = start(&ROOMS).await?;
         cluster.kill(3)?;
         let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
-        has_caught_up(&cluster, 2).await?;
+        until_caught_up(&cluster, 2).await?;
         (0..2).try_for_each(|node| cluster.kill(node))?;
         cluster.restart(3)?;
         cluster.metric_becomes(2, "quartet_raft_has_leader", 0).await?;
@@ -145,7 +145,7 @@ fn standby_lag_is_reported_after_a_restart_and_a_wiped_main_forms_no_new_cluster
         let mut cluster = slow_line::with_joining_standby().await?;
         cluster.add(1).await?;
         let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
-        has_caught_up(&cluster, 1).await?;
+        until_caught_up(&cluster, 1).await?;
         cluster.kill(1)?;
         run(&cluster, 0, "settings set events=true").await?;
         status_says(&cluster, 0, &["a standby site is behind"]).await?;

@@ -33,7 +33,7 @@ fn republished_message_keeps_its_age_and_publisher_and_overwrites_nothing_newer(
         run(&cluster, 0, "link add by --filter in --to local:// --topic out/{client}").await?;
         publish(&cluster, 0, &["r/stale", "r/newer", "r/deleted"].map(|topic| (topic, "old", true, &[][..])))
             .await?;
-        has_caught_up(&cluster, 1).await?;
+        until_caught_up(&cluster, 1).await?;
         cluster.kill(1)?;
         publish(
             &cluster,
@@ -162,7 +162,7 @@ fn each_message_of_an_unreplicated_http_batch_is_saved_with_its_idempotency_key(
             "Authorization: Bearer {}",
             run(&cluster, 0, "token add ops --role write").await?.stdout.trim()
         );
-        has_caught_up(&cluster, 1).await?;
+        until_caught_up(&cluster, 1).await?;
         cluster.kill(1)?;
         let send = async |address, messages: &str| {
             let told = http::request(

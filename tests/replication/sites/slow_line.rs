@@ -80,7 +80,7 @@ fn snapshot_and_large_entry_are_each_sent_only_once_over_a_slow_line() -> Result
         cluster.node_serves(0).await?;
         mistakes::run(&cluster, 0, &format!("cluster add node-2 {address}")).await?;
         retain().await?;
-        has_caught_up(&cluster, 1).await?;
+        until_caught_up(&cluster, 1).await?;
         ensure!(transfers.load(Ordering::Relaxed) == 2, "{transfers:?} transfers");
         Ok(())
     })

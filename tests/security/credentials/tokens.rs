@@ -156,7 +156,7 @@ fn failed_job_is_kept_if_its_only_dead_letter_subscriber_is_an_offline_jwt_clien
             ["queue", "add", "jobs", "--filter", "jobs", "--attempts", "1", "--dead-letters", "failed/jobs"];
         known.cluster.run(0, &add).await?.expect_code(0)?;
         limited(&known, 0, "away", &["failed/other"]).await?.subscribe(1, &[("failed/#", 1)]).await?;
-        known.cluster.has_left("away").await?;
+        known.cluster.until_left("away").await?;
         let mut worker = limited(&known, 0, "worker", &["#"]).await?;
         worker.publish("jobs", "work", 1, 1).await?;
         worker.subscribe(2, &[("$queue/jobs", 1)]).await?;

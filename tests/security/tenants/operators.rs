@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Hosting, gets};
 use crate::security::users::backends::publish;
-use crate::security::users::{NOT_AUTHORIZED, is_thrown_out};
+use crate::security::users::{NOT_AUTHORIZED, expect_thrown_out};
 
 #[test]
 fn tenant_add_rejects_a_prefix_in_use_and_warns_of_wildcards_that_cover_it() -> Result<()> {
@@ -44,7 +44,7 @@ fn disabled_tenant_keeps_its_data_and_a_recreated_tenant_inherits_nothing() -> R
         client.subscribe(1, &[("t", 1)]).await?;
         client.publish("$delayed/3600/t", "x", 1, 1).await?;
         hosting.plant.run("tenant disable acme").await?;
-        is_thrown_out(client).await?;
+        expect_thrown_out(client).await?;
         hosting.plant.refuses(&hosting.login(0, "plc"), NOT_AUTHORIZED).await?;
         let told = publish(&hosting.plant, 0, &hosting.basic(0), "1", message.clone()).await?;
         ensure!(told.starts_with("403") && told.contains("the tenant of this user is disabled"), "{told}");
@@ -131,7 +131,7 @@ fn moving_a_user_to_another_tenant_requires_ending_its_sessions() -> Result<()> 
         hosting.fails("user change acme --tenant none", "no tenant").await?;
         hosting.fails("user change acme --tenant bolt", "--end-sessions").await?;
         hosting.plant.run("user change acme --tenant bolt --end-sessions").await?;
-        is_thrown_out(client).await?;
+        expect_thrown_out(client).await?;
         ensure!(!hosting.connect(0, "plc").await?.session_present());
         hosting.plant.run("tenant remove acme").await?;
         hosting.plant.tries("user export --csv").await?.says(&["no_secret,tenant", "false,bolt"])

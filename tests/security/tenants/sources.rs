@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::Hosting;
 use crate::security::credentials::answer;
 use crate::security::users::backends::publish;
-use crate::security::users::{NOT_AUTHORIZED, WRONG_PASSWORD, is_thrown_out, login};
+use crate::security::users::{NOT_AUTHORIZED, WRONG_PASSWORD, expect_thrown_out, login};
 
 const KEY: &str = "a key for tests that is long enough";
 
@@ -90,7 +90,7 @@ fn client_is_rejected_unless_user_listener_and_jwt_claim_agree_on_its_tenant() -
         plant.run("tenant add late").await?;
         let client = Client::connect(of_late, &with("ann", json!("late"))).await?;
         plant.run("ban add --user ann").await?;
-        is_thrown_out(client).await
+        expect_thrown_out(client).await
     })
 }
 
@@ -104,7 +104,7 @@ fn removed_tenant_user_cannot_log_in_by_jwt_as_a_client_without_a_tenant() -> Re
             let connect = login("plc", "-", &token(user, &json!(null)));
             let client = plant.connect(0, &connect).await?;
             plant.run(removal).await?;
-            is_thrown_out(client).await?;
+            expect_thrown_out(client).await?;
             plant.refuses(&connect, NOT_AUTHORIZED).await?;
         }
         Ok(())

@@ -38,7 +38,7 @@ fn changing_a_users_groups_changes_its_acl_rights_immediately() -> Result<()> {
 
         // Once ann has left the group `operators`, she gets neither the message already queued for her nor later ones.
         drop(ann);
-        plant.cluster.has_left("desk").await?;
+        plant.cluster.until_left("desk").await?;
         press.publish("presses/press-7", "queued", 1, 2).await?;
         plant.run("user change ann --group visitors").await?;
         let mut ann = plant.connect(1, &desk).await?;

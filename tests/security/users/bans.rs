@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Connect, LIMIT, Version, story, until};
 use serde_json::{Value, json};
 
-use super::{Plant, is_thrown_out, login};
+use super::{Plant, expect_thrown_out, login};
 use crate::security::credentials::answer;
 
 const BANNED: u8 = 0x8a;
@@ -22,7 +22,7 @@ fn ban_disconnects_and_rejects_clients_until_it_is_removed_or_expires() -> Resul
             plant.run(&format!("ban add {whom} --reason floods")).await?;
             plant.refuses(&ann, BANNED).await?;
             plant.refuses(&Connect { version: Version::V311, ..ann.clone() }, 5).await?;
-            is_thrown_out(client).await?;
+            expect_thrown_out(client).await?;
             ensure!(other.ping().await.is_err() == whom.starts_with("--ip"), "{whom} and another client");
             ensure!(plant.ask(2, "GET bans", Value::Null, 200).await?["bans"][0]["reason"] == "floods");
             plant.run(&format!("ban remove {whom}")).await?;
@@ -39,7 +39,7 @@ fn ban_disconnects_and_rejects_clients_until_it_is_removed_or_expires() -> Resul
             plant.ask(0, "POST bans", wrong, 400).await?;
         }
         plant.run("ban add --user ann --until 2s").await?;
-        is_thrown_out(client).await?;
+        expect_thrown_out(client).await?;
         until("the ban has ended", || async { Ok(answer(plant.cluster.address(2), &ann).await? == 0) })
             .await?;
         ensure!(plant.ask(2, "GET bans", Value::Null, 200).await?["bans"] == json!([]));

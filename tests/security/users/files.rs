@@ -12,7 +12,7 @@ use quartet_tests::{
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::{Plant, WRONG_PASSWORD, has_registry, is_thrown_out, login};
+use super::{Plant, WRONG_PASSWORD, expect_thrown_out, login, until_registry};
 use crate::security::credentials::{answer, passwd};
 
 #[test]
@@ -73,7 +73,7 @@ fn revoking_a_certificate_or_deleting_a_password_entry_disconnects_the_client() 
              client_authority = {authority:?}\nclient_revocation_list = {list:?}\n[authentication.password_file]\npath = {passwords:?}\n"
         ))?;
         cluster.restart_all().await?;
-        has_registry(&cluster).await?;
+        until_registry(&cluster).await?;
         let (mut tunnels, mut presses, mut people) = (Vec::new(), Vec::new(), Vec::new());
         for (port, name) in [(7001, "press-7"), (7002, "press-8")] {
             let issued = Issued {
@@ -89,8 +89,8 @@ fn revoking_a_certificate_or_deleting_a_password_entry_disconnects_the_client() 
         }
         certificates.cert(&["revoke", "press-7"])?;
         passwd(&[Path::new("-D"), &passwords, Path::new("ann")], "").await?;
-        is_thrown_out(presses.remove(0)).await?;
-        is_thrown_out(people.remove(0)).await?;
+        expect_thrown_out(presses.remove(0)).await?;
+        expect_thrown_out(people.remove(0)).await?;
         presses[0].publish("t", "still in", 1, 1).await?;
 
         // With this setting off, as in clusters formed by 0.3.0, a user removed from the password file stays connected.
@@ -105,7 +105,7 @@ fn revoking_a_certificate_or_deleting_a_password_entry_disconnects_the_client() 
         for (name, client) in [("press-8", presses.remove(0)), ("cy", people.remove(1))] {
             cluster.run(0, &["user", "add", name, "--no-secret"]).await?.expect_code(0)?;
             cluster.run(0, &["user", "disable", name]).await?.expect_code(0)?;
-            is_thrown_out(client).await?;
+            expect_thrown_out(client).await?;
         }
         Ok(())
     })

@@ -34,7 +34,7 @@ impl Plant {
 
     pub(crate) async fn start_with(options: ClusterOptions) -> Result<Self> {
         let cluster = Cluster::start_with(options).await?;
-        has_registry(&cluster).await?;
+        until_registry(&cluster).await?;
         let mut plant = Self { cluster, token: String::new() };
         plant.token = plant.run("token add ops --role write").await?;
         Ok(plant)
@@ -109,7 +109,7 @@ impl Plant {
 
 /// Waits until all nodes run cluster version (`behaviour`) 4 or later, which has the user registry. A new cluster gets there shortly after
 /// it starts to accept clients.
-async fn has_registry(cluster: &Cluster) -> Result<()> {
+async fn until_registry(cluster: &Cluster) -> Result<()> {
     until("every node has behaviour 4", || async {
         Ok(cluster.status_from(0).await?.iter().all(|node| node.all["behaviour"].as_u64() >= Some(4)))
     })
@@ -120,7 +120,7 @@ pub(super) fn login(client_id: &str, user: &str, secret: &str) -> Connect {
     Connect::kept(Version::V5, client_id).with_login(user, secret)
 }
 
-pub(super) async fn is_thrown_out(mut client: Client) -> Result<()> {
+pub(super) async fn expect_thrown_out(mut client: Client) -> Result<()> {
     let code = client.closed_within(SOON).await?;
     ensure!(code == Some(NOT_AUTHORIZED), "closed with {code:02x?}");
     Ok(())

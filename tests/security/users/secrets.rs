@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, quartet, story, until};
 use serde_json::{Value, json};
 
-use super::{NOT_AUTHORIZED, Plant, WRONG_PASSWORD, is_thrown_out, login};
+use super::{NOT_AUTHORIZED, Plant, WRONG_PASSWORD, expect_thrown_out, login};
 use crate::security::credentials::{answer, scram};
 
 const PASSWORD: &str = "correct horse battery";
@@ -32,7 +32,7 @@ fn adding_disabling_and_removing_a_user_take_effect_on_all_nodes_at_once() -> Re
             plant.run(&format!("user {verb} press-7")).await?;
             plant.refuses(&press(9), code).await?;
             for client in clients {
-                is_thrown_out(client).await?;
+                expect_thrown_out(client).await?;
             }
             plant.cluster.kill_all()?;
             plant.cluster.restart_all().await?;
@@ -63,14 +63,14 @@ fn old_secret_works_until_it_is_ended_and_an_expired_user_is_disconnected() -> R
         }
         plant.run("user passwd fleet --end-old").await?;
         plant.refuses(&login("again", "fleet", &old), WRONG_PASSWORD).await?;
-        is_thrown_out(early).await?;
-        is_thrown_out(others.remove(0)).await?;
+        expect_thrown_out(early).await?;
+        expect_thrown_out(others.remove(0)).await?;
         others[0].publish("t", "still in", 1, 1).await?;
         late.publish("t", "still in", 1, 1).await?;
 
         // The user must expire on time, even though no other command reaches the log by then.
         plant.run("user change fleet --until 2s").await?;
-        is_thrown_out(late).await?;
+        expect_thrown_out(late).await?;
         plant.refuses(&login("again", "fleet", &new), NOT_AUTHORIZED).await?;
         plant.run("user change fleet --until never").await?;
         plant.connect(0, &login("again", "fleet", &new)).await.map(drop)
@@ -83,7 +83,7 @@ fn client_id_reserved_for_a_user_is_denied_to_everyone_else() -> Result<()> {
         let plant = Plant::start().await?;
         let squatter = plant.connect(2, &Connect::clean(Version::V5, "press-7")).await?;
         let secret = plant.run("user add press-7 --client-id press-7 --only-own-client-ids").await?;
-        is_thrown_out(squatter).await?;
+        expect_thrown_out(squatter).await?;
         plant.refuses(&Connect::clean(Version::V5, "press-7"), NOT_AUTHORIZED).await?;
         plant.refuses(&login("other", "press-7", &secret), NOT_AUTHORIZED).await?;
         plant

@@ -10,7 +10,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::{NOT_AUTHORIZED, WRONG_PASSWORD, has_registry, is_thrown_out, login};
+use super::{NOT_AUTHORIZED, WRONG_PASSWORD, expect_thrown_out, login, until_registry};
 use crate::clients::browser::modules;
 use crate::security::credentials::{answer, answer_or_close};
 
@@ -97,11 +97,11 @@ fn oidc_logins_keep_working_through_key_rotation_and_an_issuer_outage() -> Resul
         let client = Client::connect(address, &with(&fourth)).await?;
         cluster.healthy().await?;
 
-        has_registry(&cluster).await?;
+        until_registry(&cluster).await?;
         for words in [&["user", "add", "press-7", "--no-secret"][..], &["user", "disable", "press-7"]] {
             cluster.run(0, words).await?.expect_code(0)?;
         }
-        is_thrown_out(client).await?;
+        expect_thrown_out(client).await?;
         ensure!(answer(address, &with(&fourth)).await? == NOT_AUTHORIZED);
 
         // The issuer withdraws all its keys. The first token's unknown key makes the node fetch them again, after which no token is

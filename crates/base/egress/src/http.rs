@@ -58,7 +58,7 @@ impl HttpConnection {
     }
 
     /// Waits until the connection can take another request; `false` if it is closed.
-    pub async fn is_ready(&mut self) -> bool {
+    pub async fn wait_until_ready(&mut self) -> bool {
         self.sender.ready().await.is_ok()
     }
 

@@ -101,7 +101,7 @@ impl<'a> PropertyBlock<'a> {
     }
 
     /// Whether no property is left. If so, the reader continues after the block.
-    pub(crate) fn is_empty(&mut self) -> bool {
+    pub(crate) fn leave_if_at_end(&mut self) -> bool {
         let is_empty = self.reader.is_at_end();
         if is_empty {
             self.reader.leave(self.outer_end);

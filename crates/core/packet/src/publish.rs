@@ -135,7 +135,7 @@ impl ReadProperties {
     fn read(role: DecoderRole, reader: &mut PacketReader) -> Result<Self, PacketProblem> {
         let mut properties = Self::default();
         let mut block = PropertyBlock::read(reader)?;
-        if block.is_empty() {
+        if block.leave_if_at_end() {
             return Ok(properties);
         }
         let mut forwarded = ForwardedReader::default();

@@ -112,7 +112,7 @@ impl CheckpointRule {
         outputs: &mut Vec<Output>,
     ) -> Duration {
         let has_freed =
-            report.waiting.is_some_and(|(at, waiting)| self.freed.is_due(at, waiting, report.checkpoint));
+            report.waiting.is_some_and(|(at, waiting)| self.freed.poll_due(at, waiting, report.checkpoint));
         if has_freed
             || self.is_replay_slow
             || self.log_bytes >= config.checkpoint_bytes

@@ -58,14 +58,14 @@ impl DigestVotes {
     }
 
     /// Whether every node must propose a hash of its state after the entry with this index and time.
-    fn is_due(&mut self, index: u64, time: u64) -> bool {
+    fn poll_vote_due(&mut self, index: u64, time: u64) -> bool {
         let span = time / VOTE_INTERVAL;
         let next_span = self.span.is_some_and(|before| before < span);
         self.span = Some(span);
         next_span || index.is_multiple_of(VOTE_ENTRIES)
     }
 
-    fn is_count_due(&mut self, index: u64, time: u64) -> bool {
+    fn poll_count_due(&mut self, index: u64, time: u64) -> bool {
         let due =
             index.is_multiple_of(COUNT_ENTRIES) || time >= self.counted_at.saturating_add(COUNT_INTERVAL);
         if due {
@@ -77,14 +77,18 @@ impl DigestVotes {
     /// Returns a command with the hash of this node's state, if the nodes compare their states at the entry just applied.
     pub(crate) fn vote(&mut self, node: NodeId, broker: &Broker) -> Option<VoteDigest> {
         let index = broker.index();
-        self.is_due(index.0, broker.time().0).then(|| VoteDigest { node, index, digest: broker.digest() })
+        self.poll_vote_due(index.0, broker.time().0).then(|| VoteDigest {
+            node,
+            index,
+            digest: broker.digest(),
+        })
     }
 
     /// Periodically compares the state hashes that the nodes have written into the log. Reports new results, and stops this node if its
     /// hash differs from the majority's.
     pub(crate) fn count_votes(&mut self, node: NodeId, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
-        if !self.is_count_due(broker.index().0, broker.time().0) {
+        if !self.poll_count_due(broker.index().0, broker.time().0) {
             return;
         }
         let voters = (entry.voters)();
@@ -112,7 +116,7 @@ mod tests {
         let entries = [(5, 9_000), (6, 9_999), (7, 10_000), (8, 19_000), (9, 45_000), (8192, 45_001)];
         let due = |from: usize| {
             let mut digests = DigestVotes::default();
-            let due = |(index, time): &&(u64, u64)| digests.is_due(*index, *time);
+            let due = |(index, time): &&(u64, u64)| digests.poll_vote_due(*index, *time);
             entries[from..].iter().filter(due).map(|(index, _)| *index).collect::<Vec<_>>()
         };
         assert_eq!(due(0), [7, 9, 8192]);

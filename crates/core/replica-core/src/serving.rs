@@ -189,7 +189,7 @@ impl ServingRule {
         let silent = self.led.map_or(Duration::MAX, |led| now - led);
         let is_leaderless = silent >= self.leaderless && now >= self.listens_until;
         let position = LogPosition { applied: applied.0, committed: report.committed.0, last: report.last.0 };
-        let is_behind = self.apply_lag.is_behind(position, now);
+        let is_behind = self.apply_lag.update_and_check(position, now);
         let lag = self.apply_lag.lag(now);
         // A node counts as unhealthy if it is far slower than the leader. Compare them only once the node has served clients, because
         // catching up after a start is normal.

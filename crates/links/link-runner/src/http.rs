@@ -111,7 +111,7 @@ impl<'a> HttpTarget<'a> {
     /// Sends a request, on a new connection if necessary.
     async fn exchange(&mut self, request: Request<Bytes>) -> Result<Exchanged, Failure> {
         if let Some(mut connection) = self.connection.take()
-            && connection.is_ready().await
+            && connection.wait_until_ready().await
         {
             // Servers close idle connections, and tinyproxy closes each after one answer, without notice. A request can cross that close,
             // which is no failure of the target.

@@ -109,7 +109,7 @@ impl FailedAttempts {
         self.keys(who).all(|(key, _, _)| records.get(key).is_none_or(|record| record.until <= now))
     }
 
-    pub(super) fn was_wrong(&self, who: AttemptKey<'_>, now: Instant) {
+    pub(super) fn note_failure(&self, who: AttemptKey<'_>, now: Instant) {
         let mut records = self.records.lock();
         let matters = |record: &Record| record.until > now || record.left(now) > 0.0;
         for (key, pace, free) in self.keys(who) {
@@ -121,7 +121,7 @@ impl FailedAttempts {
     }
 
     /// Clears the record of this client after correct credentials. The records of the user and the address stay.
-    pub(super) fn was_right(&self, who: AttemptKey<'_>) {
+    pub(super) fn note_success(&self, who: AttemptKey<'_>) {
         if let Some((own, _, _)) = self.keys(who).next() {
             self.records.lock().forget(own);
         }
@@ -160,7 +160,7 @@ mod tests {
         let mut now = Instant::now();
         let mut waits = Vec::new();
         for _ in 0..14 {
-            attempts.was_wrong(ann, now);
+            attempts.note_failure(ann, now);
             let before = now;
             while !attempts.admits(ann, now) {
                 now += Duration::from_millis(500);
@@ -169,14 +169,14 @@ mod tests {
         }
         assert!(waits[..5].iter().all(|wait| *wait == 0) && waits[5] == 1, "{waits:?}");
         assert!(waits.is_sorted() && waits.last() == Some(&60), "{waits:?}");
-        attempts.was_wrong(ann, now);
+        attempts.note_failure(ann, now);
         assert!(!attempts.admits(ann, now));
         for other in [who(THERE, "ann", "desk"), who(HERE, "bob", "desk"), who(HERE, "ann", "phone")] {
             assert!(attempts.admits(other, now), "{other:?} is free");
         }
-        attempts.was_right(ann);
+        attempts.note_success(ann);
         assert!(attempts.admits(ann, now), "it remembered");
-        attempts.was_wrong(ann, now);
+        attempts.note_failure(ann, now);
         assert!(attempts.admits(ann, now), "and begins anew");
     }
 
@@ -187,7 +187,7 @@ mod tests {
         let many = |attempts: &FailedAttempts| {
             for guess in 0..60_u32 {
                 let user = guess.to_string();
-                attempts.was_wrong(AttemptKey { address: HERE, user: &user, client_id: "" }, now);
+                attempts.note_failure(AttemptKey { address: HERE, user: &user, client_id: "" }, now);
             }
         };
         many(&attempts);
@@ -204,7 +204,7 @@ mod tests {
         let attempts = FailedAttempts::default();
         let now = Instant::now();
         for address in 0..100 {
-            attempts.was_wrong(who(IpAddr::from([10, 1, 0, address]), "ann", "guess"), now);
+            attempts.note_failure(who(IpAddr::from([10, 1, 0, address]), "ann", "guess"), now);
         }
         assert!(!attempts.admits(who(THERE, "ann", "desk"), now));
         assert!(attempts.admits(who(THERE, "ann", "desk"), now + Duration::from_secs(2)), "never for long");
@@ -215,10 +215,10 @@ mod tests {
         let attempts = FailedAttempts::default();
         let now = Instant::now();
         for user in 0..MOST {
-            attempts.was_wrong(AttemptKey { address: HERE, user: &user.to_string(), client_id: "" }, now);
+            attempts.note_failure(AttemptKey { address: HERE, user: &user.to_string(), client_id: "" }, now);
         }
         let is_kept = |now| {
-            (0..6).for_each(|_| attempts.was_wrong(who(THERE, "new", ""), now));
+            (0..6).for_each(|_| attempts.note_failure(who(THERE, "new", ""), now));
             !attempts.admits(who(THERE, "new", ""), now)
         };
         assert!(!is_kept(now), "there is no place");

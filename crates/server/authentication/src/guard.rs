@@ -69,12 +69,12 @@ impl Guard {
     }
 
     /// Clears the client's own failures after correct credentials.
-    pub(super) fn was_right(&self, address: IpAddr, user: &str) {
-        self.attempts.was_right(AttemptKey { address, user, client_id: "" });
+    pub(super) fn note_success(&self, address: IpAddr, user: &str) {
+        self.attempts.note_success(AttemptKey { address, user, client_id: "" });
     }
 
-    pub(super) fn was_wrong(&self, address: IpAddr, user: &str) {
-        self.attempts.was_wrong(AttemptKey { address, user, client_id: "" }, Instant::now());
+    pub(super) fn note_failure(&self, address: IpAddr, user: &str) {
+        self.attempts.note_failure(AttemptKey { address, user, client_id: "" }, Instant::now());
     }
 
     /// Creates the state that tracks one login attempt.
@@ -159,9 +159,9 @@ impl LoginAttempt<'_> {
     /// Records the attempt's outcome for throttling. Only wrong credentials count as a failure, not an error in the check itself.
     pub(super) fn end(self, answer: &Result<ClientIdentity, ReasonCode>) {
         match answer {
-            Ok(_) if self.has_begun => self.guard.attempts.was_right(self.who),
+            Ok(_) if self.has_begun => self.guard.attempts.note_success(self.who),
             Err(ReasonCode::BadUserNameOrPassword) if self.has_begun => {
-                self.guard.attempts.was_wrong(self.who, Instant::now());
+                self.guard.attempts.note_failure(self.who, Instant::now());
             }
             Ok(_) | Err(_) => {}
         }

@@ -173,10 +173,10 @@ impl ScramExchange {
         let Some((keys, identity)) =
             begun.keys.into_iter().find(|(keys, _)| keys.are_proven(&said, &last.proof))
         else {
-            self.guard.was_wrong(self.peer.address.ip(), begun.user.as_str());
+            self.guard.note_failure(self.peer.address.ip(), begun.user.as_str());
             return Err(ReasonCode::BadUserNameOrPassword);
         };
-        self.guard.was_right(self.peer.address.ip(), begun.user.as_str());
+        self.guard.note_success(self.peer.address.ip(), begun.user.as_str());
         // A client with a certificate cannot become another user with a password.
         if self.peer.certificate.as_ref().is_some_and(|name| *name != begun.user) {
             return Err(ReasonCode::BadUserNameOrPassword);

@@ -147,7 +147,7 @@ async fn address_is_throttled_after_many_wrong_passwords_except_for_verified_log
         assert_eq!(answer(&known, login(Some(&format!("user-{guess}")), Some("x"))).await, Err(0x86));
     }
     for guess in 20..60 {
-        known.guard.was_wrong(Ipv4Addr::LOCALHOST.into(), &guess.to_string());
+        known.guard.note_failure(Ipv4Addr::LOCALHOST.into(), &guess.to_string());
     }
     assert_eq!(answer(&known, login(Some("bob"), Some("secret"))).await, Err(0x9f));
     assert_eq!(answer(&known, login(Some("ann"), Some("secret"))).await, Ok("ann".to_owned()));

@@ -103,7 +103,7 @@ impl<'a> HttpSender<'a> {
     }
 
     /// Counts a received message in the metrics like an MQTT PUBLISH and, if it was published, adds it to the topic statistics.
-    pub fn has_sent(&self, message: &Message, is_published: bool) {
+    pub fn note_sent(&self, message: &Message, is_published: bool) {
         let traffic = ConnectionTraffic {
             publishes_received: 1,
             payload_received: message.payload.len() as u64,
@@ -124,14 +124,14 @@ impl<'a> HttpSender<'a> {
     }
 
     /// Records for `quartet why` that the sender has published this number of messages.
-    pub fn has_published(&self, messages: u64) {
+    pub fn note_published(&self, messages: u64) {
         if messages > 0 {
             self.remember(Happened::PublishedOverHttp, None, messages);
         }
     }
 
     /// Reports the refusal of the request, or of its message to `topic`.
-    pub fn is_refused(&self, refusal: HttpRefusal, topic: Option<&str>) {
+    pub fn note_refusal(&self, refusal: HttpRefusal, topic: Option<&str>) {
         let [id, user] = [format!("{HTTP_PUBLISHER}{}", self.user), self.user.clone()]
             .map(|text| Utf8String::try_from(text).ok());
         let client = LoggedClient {

@@ -161,7 +161,7 @@ impl Qos0Router {
         let Some(own) = *origin.borrow() else { return };
         let mut here = Vec::new();
         let routes = routes.read();
-        let was_elsewhere = routed_at.map(|entry| replica.was_elsewhere(entry));
+        let was_elsewhere = routed_at.map(|entry| replica.test_for_departures_after(entry));
         routes.route(&message.topic, None, |session, merged, connection| {
             if connection.origin() == own && !was_elsewhere.as_ref().is_some_and(|was| was(session)) {
                 here.push((connection.serial, merged.subscription_identifiers));

@@ -86,7 +86,7 @@ pub(crate) struct CheckedDirectory {
 /// Locks and checks a directory. `open` lists the errors.
 pub(crate) fn check(dir: &Path, cluster_id: Option<u128>) -> Result<CheckedDirectory, Error> {
     let io = |e: io::Error| explain(dir, "opening it", &e);
-    is_formatted(dir)?;
+    check_formatted(dir)?;
     let lock = lock(dir)?;
     let damaged = |why: &str| Error::Damaged { dir: dir.to_owned(), why: why.to_owned() };
 
@@ -121,7 +121,7 @@ pub(crate) struct ReadOnlyDirectory {
 
 /// Opens a consistent view of a directory without locking it.
 pub(crate) fn open_read_only(dir: &Path) -> Result<ReadOnlyDirectory, Error> {
-    is_formatted(dir)?;
+    check_formatted(dir)?;
     let path = dir.join(DATABASE);
     let opened = open_consistently(&path, || {
         // Read the durable mark before the database, so that concurrent writes cannot put the mark ahead of the database.
@@ -140,7 +140,7 @@ pub(crate) fn open_read_only(dir: &Path) -> Result<ReadOnlyDirectory, Error> {
     Ok(ReadOnlyDirectory { database, identity, durable })
 }
 
-fn is_formatted(dir: &Path) -> Result<(), Error> {
+fn check_formatted(dir: &Path) -> Result<(), Error> {
     if dir.join(DATABASE).try_exists().map_err(|e| explain(dir, "opening it", &e))? {
         return Ok(());
     }

@@ -64,7 +64,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
         if !Weak::ptr_eq(&maintenance.database, &Arc::downgrade(&database)) {
             maintenance = Maintenance::of(Arc::downgrade(&database));
         }
-        let is_due = maintenance.is_due(&formed, &database);
+        let is_due = maintenance.poll_due(&formed, &database);
         if !is_due && !maintenance.scrub.is_due() && !formed.checkpoints.has_reception() {
             continue;
         }
@@ -118,7 +118,7 @@ impl Maintenance {
     }
 
     /// Whether it is time for another round of sweeping and compacting.
-    fn is_due(&mut self, formed: &Formed, database: &Database) -> bool {
+    fn poll_due(&mut self, formed: &Formed, database: &Database) -> bool {
         if self.seen == Self::news(formed, database) && !self.is_unfinished {
             return false;
         }

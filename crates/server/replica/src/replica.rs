@@ -183,7 +183,7 @@ impl Replica {
 
     /// Returns a watch on whether the cluster has any links (bridges to other systems).
     #[must_use]
-    pub fn has_links(&self) -> watch::Receiver<bool> {
+    pub fn watch_for_links(&self) -> watch::Receiver<bool> {
         self.parts.view.has_links.subscribe()
     }
 

@@ -66,7 +66,7 @@ impl Cluster {
                     .and_then(|()| deliveries::losses_are_counted(history, || counted(self)));
                 let right = deliveries::none_comes_twice(history)
                     .and_then(|()| deliveries::none_is_sent_after_the_close(history))
-                    .and_then(|()| order::is_kept(history))
+                    .and_then(|()| order::check(history))
                     .and_then(|()| wills::none_is_false(history, &self.monitor));
                 (complete, right)
             });

@@ -96,13 +96,13 @@ impl NodeProcess {
         let reading = connection.driven.connection.reading();
         let outputs = match reading {
             Reading::Closed | Reading::Paused => return Ok(false),
-            Reading::Ahead if connection.has_gone(socket) => connection.handle(Input::PeerClosed),
+            Reading::Ahead if connection.poll_client_gone(socket) => connection.handle(Input::PeerClosed),
             Reading::Ahead => return Ok(false),
             Reading::Open | Reading::Buffered if !has_room => return Ok(false),
             Reading::Open if !socket.up.is_empty() => {
                 connection.take_packets(socket, most);
                 if !connection.driven.connection.is_connected() && socket.end_arrived {
-                    connection.has_gone(socket);
+                    connection.poll_client_gone(socket);
                 }
                 connection.driven.read(connection.now, applied)
             }
@@ -147,7 +147,7 @@ impl NodeProcess {
             return Ok(false);
         };
         let Some(socket) = sockets.get(connection.socket) else { return Ok(false) };
-        let has_gone = connection.has_gone(socket);
+        let has_gone = connection.poll_client_gone(socket);
         let Some(PendingConnect { connect, is_held, .. }) = &mut connection.pending else { return Ok(false) };
         let is_lasting = self.broker.inspect().has_lasting_session(&connect.client_id);
         // Refresh the connection id, because the node's boot number may have changed while the CONNECT was held back.
@@ -197,7 +197,7 @@ impl NodeProcess {
         if let Input::Delivered { packet: ServerPacket::ConnAck { .. }, .. } = &input {
             connection.pending = None;
             // Like a real node, check whether the client has closed the socket before the connection handles CONNACK.
-            if socket.as_deref_mut().is_some_and(|socket| connection.has_gone(socket)) {
+            if socket.as_deref_mut().is_some_and(|socket| connection.poll_client_gone(socket)) {
                 outputs = connection.handle(Input::PeerClosed);
             }
         }
@@ -216,7 +216,7 @@ impl NodeProcess {
         if let Some(connection) =
             self.connections.get_mut(&serial).filter(|_| reason == CloseReason::Superseded)
             && let Some(socket) = sockets.get(connection.socket).filter(|socket| socket.node_open)
-            && !connection.has_gone(socket)
+            && !connection.poll_client_gone(socket)
             && let Some(pending) = &mut connection.pending
             && connection.driven.connection.try_begin_retry(!connection.driven.buffer.is_empty())
         {
@@ -377,7 +377,7 @@ impl NodeConnection {
     }
 
     /// Reads ahead before CONNACK. Returns whether the client has closed, with nothing left to handle.
-    fn has_gone(&mut self, socket: &mut Socket) -> bool {
+    fn poll_client_gone(&mut self, socket: &mut Socket) -> bool {
         self.take_packets(socket, usize::MAX);
         if socket.end_arrived {
             self.driven.connection.note_client_left();

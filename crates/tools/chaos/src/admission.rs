@@ -45,7 +45,7 @@ async fn refusal(run: &RunState, Target { url, transport, .. }: &Target) -> Opti
     }
     // A stream or a work queue would keep this message, and hand it to the run's subscribers.
     let is_denied = run.load.passage.is_none()
-        && is_denied(&mut connection, &format!("{}-check/0/0", run.name.prefix())).await?;
+        && probe_for_denial(&mut connection, &format!("{}-check/0/0", run.name.prefix())).await?;
     let _left = connection.disconnect().await;
     is_denied.then(|| {
         format!(
@@ -55,7 +55,7 @@ async fn refusal(run: &RunState, Target { url, transport, .. }: &Target) -> Opti
     })
 }
 
-async fn is_denied(connection: &mut Connection, topic: &str) -> Option<bool> {
+async fn probe_for_denial(connection: &mut Connection, topic: &str) -> Option<bool> {
     let empty = Publish::new(topic.try_into().ok()?, bytes::Bytes::new());
     connection
         .send(&[Packet::Publish(Publish { qos: QoS::AtLeastOnce, packet_id: Some(PacketId::MIN), ..empty })])

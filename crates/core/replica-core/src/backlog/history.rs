@@ -93,7 +93,7 @@ impl Search {
                 if found.len() as u64 == count {
                     return Ok(position);
                 }
-                match self.is_match(&item, source)? {
+                match self.try_match(&item, source)? {
                     Some(true) => found.push(Delivery { mark: Mark::Position(position), ..item }),
                     Some(false) => {}
                     None => return Ok(position),
@@ -150,7 +150,7 @@ impl Search {
             };
             for position in (first.max(unread.start)..end).rev() {
                 let item = &items[(position - first) as usize];
-                let Some(is_wanted) = self.is_match(item, source)? else { return Ok(false) };
+                let Some(is_wanted) = self.try_match(item, source)? else { return Ok(false) };
                 let count = if let Mark::Topic(signature) = item.mark
                     && is_wanted
                 {
@@ -201,7 +201,7 @@ impl Search {
 
     /// Whether a stream item matches the reader's topic filter and start time. Returns `None` if the search must pause: this step has
     /// reached its work limit, or the message cannot be read now.
-    fn is_match<S: BacklogSource>(
+    fn try_match<S: BacklogSource>(
         &mut self,
         item: &Delivery,
         source: &mut S,

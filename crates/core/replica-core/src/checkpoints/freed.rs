@@ -53,7 +53,7 @@ pub(crate) struct FreedRule {
 
 impl FreedRule {
     /// Returns whether a checkpoint is due to free the disk space of messages that are gone.
-    pub(crate) fn is_due(&mut self, now: Moment, waiting: Waiting, checkpoint: Option<LogIndex>) -> bool {
+    pub(crate) fn poll_due(&mut self, now: Moment, waiting: Waiting, checkpoint: Option<LogIndex>) -> bool {
         match self.seen.replace((waiting, checkpoint)) {
             // This is the first check after a start. Replaying the log may have removed messages that are still on disk, so schedule a
             // checkpoint to free their space.
@@ -82,13 +82,13 @@ impl FreedRule {
 mod tests {
     use super::*;
 
-    fn is_due(
+    fn poll_due(
         rule: &mut FreedRule,
         seconds: u64,
         (messages, mebibytes): (u64, u64),
         checkpoint: Option<u64>,
     ) -> bool {
-        rule.is_due(
+        rule.poll_due(
             Moment(Duration::from_secs(seconds)),
             Waiting { messages, bytes: mebibytes * MANY_BYTES },
             checkpoint.map(LogIndex),
@@ -99,25 +99,25 @@ mod tests {
     fn checkpoint_is_due_after_messages_on_disk_leave_their_queues() {
         let rule = &mut FreedRule::default();
         for (seconds, waiting) in [(0, (0, 0)), (1, (9, 9)), (2, (5, 5)), (60, (5, 5))] {
-            assert!(!is_due(rule, seconds, waiting, None), "they were never on disk");
+            assert!(!poll_due(rule, seconds, waiting, None), "they were never on disk");
         }
         rule.begun();
-        assert!(!is_due(rule, 61, (7, 7), Some(1)), "it may have written these too");
-        assert!(!is_due(rule, 62, (6, 6), Some(1)));
-        assert!(is_due(rule, 65, (8, 8), Some(1)), "what came since does not undo it");
+        assert!(!poll_due(rule, 61, (7, 7), Some(1)), "it may have written these too");
+        assert!(!poll_due(rule, 62, (6, 6), Some(1)));
+        assert!(poll_due(rule, 65, (8, 8), Some(1)), "what came since does not undo it");
         rule.begun();
         assert_eq!(
-            [66, 70, 86].map(|seconds| is_due(rule, seconds, (7, 8), Some(2))),
+            [66, 70, 86].map(|seconds| poll_due(rule, seconds, (7, 8), Some(2))),
             [false, false, true],
             "one in flight"
         );
         rule.begun();
-        assert_eq!([87, 200].map(|seconds| is_due(rule, seconds, (7, 8), Some(3))), [false, false]);
+        assert_eq!([87, 200].map(|seconds| poll_due(rule, seconds, (7, 8), Some(3))), [false, false]);
     }
 
     #[test]
     fn checkpoint_is_due_soon_after_a_restart() {
         let rule = &mut FreedRule::default();
-        assert_eq!([0, 20].map(|seconds| is_due(rule, seconds, (0, 0), Some(1))), [false, true]);
+        assert_eq!([0, 20].map(|seconds| poll_due(rule, seconds, (0, 0), Some(1))), [false, true]);
     }
 }

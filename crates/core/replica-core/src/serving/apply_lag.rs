@@ -68,7 +68,7 @@ impl ApplyLag {
     }
 
     /// Records the current log indexes, and returns whether the node is too far behind to accept clients.
-    pub(super) fn is_behind(&mut self, position: LogPosition, now: Moment) -> bool {
+    pub(super) fn update_and_check(&mut self, position: LogPosition, now: Moment) -> bool {
         let LogPosition { applied, committed, last } = position;
         self.known.update(applied, committed.max(last), now);
         self.committed.update(applied, committed, now);
@@ -88,7 +88,7 @@ mod tests {
         let (mut apply_lag, mut now) = (ApplyLag::new(Duration::from_secs(10)), Moment::START);
         positions.map(|(applied, committed, last)| {
             now = now + Duration::from_secs(6);
-            apply_lag.is_behind(LogPosition { applied, committed, last }, now)
+            apply_lag.update_and_check(LogPosition { applied, committed, last }, now)
         })
     }
 

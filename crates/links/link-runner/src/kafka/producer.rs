@@ -246,7 +246,7 @@ impl Producer {
                 code == RDKafkaErrorCode::MessageSizeTooLarge && !std::mem::replace(&mut has_measured, true);
             match largest.filter(|_| is_size) {
                 Some(record) if records.len() == 1 || self.send_or_abort(&[record])? == Some(code) => {
-                    self.topics.is_too_large(record)
+                    self.topics.note_too_large(record)
                 }
                 _ => return self.abort().map(|()| Err(Rejection::new(Hint::Open, code.to_string()))),
             }

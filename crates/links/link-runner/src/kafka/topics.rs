@@ -89,7 +89,7 @@ impl Topics {
     }
 
     /// Remembers that Kafka rejected this record as too large, so that `check` rejects records of at least this size for its topic.
-    pub(super) fn is_too_large(&mut self, record: &KafkaRecord) {
+    pub(super) fn note_too_large(&mut self, record: &KafkaRecord) {
         self.too_large.insert(record.topic.clone(), (record.size(), Instant::now()));
     }
 

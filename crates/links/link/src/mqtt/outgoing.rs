@@ -60,7 +60,7 @@ impl BridgeHistory {
     }
 
     /// Records that the other broker is full for this record, and returns whether it has long been so for the record's tenant.
-    fn is_full_for_long(&mut self, record: &Record) -> bool {
+    fn note_full_and_check_hold(&mut self, record: &Record) -> bool {
         let Some(tenant) = record.tenant() else { return false };
         self.now >= *self.full_since.entry(tenant.to_owned()).or_insert(self.now) + FULL_TENANT_HOLD
     }
@@ -278,7 +278,7 @@ impl Outgoing {
         let record = self.open.remove(&packet_id)?.record;
         let is_tenant_full = reason == ReasonCode::QuotaExceeded
             && self.plan.isolates_tenants
-            && record.as_ref().is_some_and(|record| self.history.is_full_for_long(record));
+            && record.as_ref().is_some_and(|record| self.history.note_full_and_check_hold(record));
         match (reason, record) {
             (ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse, _) if !is_tenant_full => {
                 return Some(BridgeError::RemoteFull { reason });

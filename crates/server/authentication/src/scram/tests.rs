@@ -105,7 +105,7 @@ async fn scram_login_is_throttled_after_repeated_failures() {
     let mut opened_earlier = begin(&scram, peer());
     assert!(say(&mut opened_earlier, FIRST).await.is_ok());
     for _ in 0..10 {
-        scram.1.was_wrong(peer().address.ip(), "user");
+        scram.1.note_failure(peer().address.ip(), "user");
     }
     assert_eq!(say(&mut begin(&scram, peer()), FIRST).await, Err(0x9f));
     assert_eq!(say(&mut opened_earlier, LAST).await, Err(0x9f));

@@ -48,7 +48,7 @@ impl Task {
             update = self.count_proposed(publish);
         }
         if let ConnectionCommand::PublishSuperseded(publish) = &command {
-            if !self.may_publish(&publish.message) {
+            if !self.authorize_qos0(&publish.message) {
                 return;
             }
             self.count_topic(&publish.message);

@@ -89,7 +89,7 @@ impl Rights {
         &self.access
     }
 
-    fn may_publish(&mut self, replica: &Replica, topic: &Topic) -> bool {
+    fn check_publish(&mut self, replica: &Replica, topic: &Topic) -> bool {
         !self.reads_only && self.ask(replica, |rights| rights.publish(topic))
     }
 
@@ -114,7 +114,7 @@ impl Task {
     pub(super) fn check_will(&mut self, connect: &Connect) {
         if let Some(will) = &connect.will
             && self.context.replica.drops_denied_wills()
-            && !self.rights.may_publish(&self.context.replica, &will.message.topic)
+            && !self.rights.check_publish(&self.context.replica, &will.message.topic)
         {
             self.report_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
         }
@@ -123,8 +123,8 @@ impl Task {
     }
 
     /// Whether the ACL allows this QoS 0 message, which gets no answer. A denied one is logged, and counted as dropped.
-    pub(super) fn may_publish(&mut self, message: &Message) -> bool {
-        let may = self.rights.may_publish(&self.context.replica, &message.topic);
+    pub(super) fn authorize_qos0(&mut self, message: &Message) -> bool {
+        let may = self.rights.check_publish(&self.context.replica, &message.topic);
         if !may {
             self.trace(|| packet_text::DENIED.to_owned());
             self.context.metrics.denied(DeniedAction::Publish, 1);
@@ -138,7 +138,8 @@ impl Task {
     /// Checks a PUBLISH against the ACL. A denied one is marked as rejected and stripped of its content, to keep that out of the Raft log.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
         let topic = &publish.message.topic;
-        if publish.verdict != PublishVerdict::Admit || self.rights.may_publish(&self.context.replica, topic) {
+        if publish.verdict != PublishVerdict::Admit || self.rights.check_publish(&self.context.replica, topic)
+        {
             return;
         }
         publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);

@@ -15,7 +15,7 @@ impl Task {
         permit: Option<&mut ProposalPermit>,
     ) {
         self.trace(|| packet_text::of_qos0(&message));
-        if !self.may_publish(&message) {
+        if !self.authorize_qos0(&message) {
             return;
         }
         // A message with RETAIN gets here only while disk space is low. Keep the flag only if the topic has a retained value, which would

@@ -72,7 +72,7 @@ impl Supervisor {
     }
 
     async fn supervise(mut self) {
-        let mut has_links = self.context.replica.has_links();
+        let mut has_links = self.context.replica.watch_for_links();
         // Changing a link changes its key in this map, which restarts its task. A cluster upgrade does the same for links that decode
         // Sparkplug.
         let mut supervised: BTreeMap<(Utf8String, LogIndex, Option<u16>), Supervised> = BTreeMap::new();

@@ -106,7 +106,7 @@ impl TlsIdentity {
                 self.key("client_certificate"),
                 self.authority()
             ),
-            Error::InvalidCertificate(error) => self.certificate(error, shown),
+            Error::InvalidCertificate(error) => self.explain_certificate_error(error, shown),
             Error::InvalidCertRevocationList(error) => format!(
                 "the revocation list of its CA in {} cannot be used ({error:?}); have it made again",
                 self.key("client_revocation_list")
@@ -134,7 +134,11 @@ impl TlsIdentity {
     }
 
     /// Explains an error in the client's certificate.
-    fn certificate(&self, error: &CertificateError, shown: Option<&X509Certificate<'_>>) -> String {
+    fn explain_certificate_error(
+        &self,
+        error: &CertificateError,
+        shown: Option<&X509Certificate<'_>>,
+    ) -> String {
         let anew = "`quartet cert client NAME` makes one";
         if let Some(defect) = shown.and_then(CertificateDefect::of) {
             return format!(

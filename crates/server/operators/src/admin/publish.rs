@@ -187,7 +187,7 @@ impl Service {
         Ok(match publisher {
             HttpPublisher::Operator(name) => {
                 let is_recorded = Capability::Relay.is_in(replica.cluster_version())
-                    && (message.retain || *replica.has_links().borrow());
+                    && (message.retain || *replica.watch_for_links().borrow());
                 message.published_by = if is_recorded { by("", name) } else { None };
                 None
             }

@@ -89,8 +89,8 @@ impl Service {
         );
         message.id =
             message_id.map(|id| MessageId::parse(&id).ok_or("its message_id is not valid")).transpose()?;
-        let place =
-            hashed(&key).unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).hash_key(key.as_bytes())));
+        let place = parse_key_hash(&key)
+            .unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).hash_key(key.as_bytes())));
         let key = original_key.map(|key| scoped(key).ok_or("its original_key is not valid")).transpose()?;
         Ok(SavedMessage { position_hash: place, key, has_known_user: is_judged, message })
     }
@@ -170,7 +170,7 @@ fn failed(key: &str, why: &str) -> Status {
     refused(format!("the message {key}: {why}"))
 }
 
-fn hashed(text: &str) -> Option<PublishKey> {
+fn parse_key_hash(text: &str) -> Option<PublishKey> {
     u128::from_str_radix(text, 16)
         .ok()
         .filter(|_| text.len() == 32)
@@ -182,6 +182,6 @@ fn scoped(key: OriginalKey) -> Option<(PublishKey, KeyScope)> {
         OriginalKey::Mqtt { user, key } => {
             (PublishKey([0; 16]), KeyScope::Mqtt { user: user.try_into().ok()?, key: key.try_into().ok()? })
         }
-        OriginalKey::Http(hash) => (hashed(&hash)?, KeyScope::Http),
+        OriginalKey::Http(hash) => (parse_key_hash(&hash)?, KeyScope::Http),
     })
 }

@@ -163,7 +163,7 @@ impl Perform<ListSubscriptions> for Service {
             kind: kind(one.kind),
             node: one.connection.map(|owner| node_name(&members, owner.node.0)),
             subscription: subscription(&one.filter, &one.subscription, one.group.as_ref()),
-            access: topic.as_ref().and_then(|topic| may_receive(&replica, one, topic)),
+            access: topic.as_ref().and_then(|topic| decide_receiving(&replica, one, topic)),
         };
         // Check access on a blocking thread: finding the line of the deciding rule is slow in a large ACL.
         let subscriptions = scan::in_turn(move || page.items.iter().map(of_client).collect()).await?;
@@ -171,7 +171,7 @@ impl Perform<ListSubscriptions> for Service {
     }
 }
 
-fn may_receive(replica: &Replica, one: &SubscriptionSummary, topic: &Topic) -> Option<Decision> {
+fn decide_receiving(replica: &Replica, one: &SubscriptionSummary, topic: &Topic) -> Option<Decision> {
     let Some(principal) = &one.principal else {
         return Some(Decision { allowed: true, reason: format!("since it is a {}", one.kind.name()) });
     };

@@ -64,7 +64,7 @@ impl Recent {
         for reading in readings {
             let reading = match reading {
                 Reading::CountAfterChange { alarm, total, version }
-                    if self.has_just_changed(version, now) =>
+                    if self.poll_recent_change(version, now) =>
                 {
                     Reading::Count(alarm, total)
                 }
@@ -114,7 +114,7 @@ impl Recent {
         alarms
     }
 
-    fn has_just_changed(&mut self, version: u64, now: Instant) -> bool {
+    fn poll_recent_change(&mut self, version: u64, now: Instant) -> bool {
         if std::mem::replace(&mut self.version, version) != version && self.has_served {
             self.changed = Some(now);
         }

@@ -14,7 +14,7 @@ const LAST_HOLD: Duration = Duration::from_secs(1);
 impl Replica {
     /// A test of whether a session may have been connected to another node after `entry`. If so, it may have got the QoS 0 messages of
     /// that time. The test holds a lock: take it after that of the routes, and drop it soon.
-    pub fn was_elsewhere(&self, entry: LogIndex) -> impl Fn(SessionSlot) -> bool {
+    pub fn test_for_departures_after(&self, entry: LogIndex) -> impl Fn(SessionSlot) -> bool {
         let departures = self.parts.view.departures.read();
         move |session| departures.was_elsewhere(session, entry)
     }

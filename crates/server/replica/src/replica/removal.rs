@@ -48,7 +48,7 @@ impl Replica {
                     client_id: client_id.clone(),
                     last_connect,
                 }));
-                if timeout(RETRY_INTERVAL, is_ended(&mut ended, &client_id)).await.is_ok() {
+                if timeout(RETRY_INTERVAL, wait_until_ended(&mut ended, &client_id)).await.is_ok() {
                     return true;
                 }
             }
@@ -101,7 +101,7 @@ impl Replica {
     }
 }
 
-async fn is_ended(ended: &mut Receiver<Utf8String>, client_id: &Utf8String) {
+async fn wait_until_ended(ended: &mut Receiver<Utf8String>, client_id: &Utf8String) {
     loop {
         match ended.recv().await {
             Ok(ended) if ended == *client_id => return,

@@ -40,7 +40,7 @@ async fn publish(cluster: &Cluster, publisher: &mut Client, numbers: std::ops::R
     until("all are acknowledged", async || (publisher.pubacks(node) == end).then_some(())).await;
 }
 
-async fn has_all(cluster: &Cluster, count: usize) {
+async fn assert_has_all(cluster: &Cluster, count: usize) {
     let back = Client::connect(cluster.node(0), 9, "away").await;
     assert!(back.take(cluster.node(0), count).await.into_iter().eq((0..count).map(payload)));
 }
@@ -65,7 +65,7 @@ async fn crash_between_writing_message_files_and_the_checkpoint_loses_no_message
     restart(&mut cluster).await;
     assert!(!left.exists());
     cluster.node(0).replica.checkpoint().await.unwrap();
-    has_all(&cluster, 200).await;
+    assert_has_all(&cluster, 200).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +79,7 @@ async fn recovery_keeps_queued_messages_from_both_backlog_files_and_the_log() {
     fs::remove_dir_all(cluster.dir(0).join("before-recovery")).unwrap();
     cluster.start_node(0).await;
     cluster.node(0).serving().await;
-    has_all(&cluster, 150).await;
+    assert_has_all(&cluster, 150).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -87,7 +87,7 @@ async fn offline_replay_loads_payloads_from_backlog_files() {
     let (mut cluster, mut publisher) = with_absent_subscriber(on_disk).await;
     publish(&cluster, &mut publisher, 0..5).await;
     cluster.node(0).replica.checkpoint().await.unwrap();
-    has_all(&cluster, 5).await;
+    assert_has_all(&cluster, 5).await;
     cluster.abort(0).await;
     let look = DiskInspector::open(cluster.dir(0)).unwrap();
     let mut replay = look.replay(look.replay_start(LogIndex(u64::MAX)).unwrap()).unwrap();
@@ -110,7 +110,7 @@ async fn apply_waits_when_backlogs_grow_faster_than_checkpoints_write_them() {
     let replica = &cluster.node(0).replica;
     let (written, waits) = (replica.backlog_files().bytes, replica.status().counters.backlog_waits);
     assert!(waits > 0 && written > 8 << 20, "{waits} waits, and {written} of 16 MB are in files");
-    has_all(&cluster, 4000).await;
+    assert_has_all(&cluster, 4000).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +123,7 @@ async fn sweep_merges_small_backlog_files_and_reports_their_live_bytes() {
     }
     let is_measured = || replica.backlog_files().measure.is_some_and(|measure| measure.live == 12 * 4009);
     until("they are swept", async || (files(&cluster).len() < 6 && is_measured()).then_some(())).await;
-    has_all(&cluster, 12).await;
+    assert_has_all(&cluster, 12).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -150,5 +150,5 @@ async fn unrepaired_backlog_damage_is_reported_and_makes_backups_fail() {
         (replica.backlog_files().damaged == 0).then_some(())
     })
     .await;
-    has_all(&cluster, 20).await;
+    assert_has_all(&cluster, 20).await;
 }

@@ -16,7 +16,7 @@ enum Flow<'a> {
     Connection(usize),
 }
 
-pub(super) fn is_kept(history: &History) -> Result<(), Finding> {
+pub(super) fn check(history: &History) -> Result<(), Finding> {
     for client in history.clients.iter().filter(|client| !is_shared(client)) {
         let (mut seen, mut newest) = (BTreeSet::new(), BTreeMap::new());
         for delivery in

@@ -48,7 +48,7 @@ impl Left {
         Ok(Self { connect, since })
     }
 
-    async fn is_there(&self, asking: &mut Client) -> Result<bool> {
+    async fn look_for_session(&self, asking: &mut Client) -> Result<bool> {
         let topic = &self.connect.client_id;
         asking.send(&frame::publish(Version::V5, topic, "are you there", 1, Some(1), false)).await?;
         Ok(asking.receive_ack(AckKind::PubAck, 1).await? != 0x10)
@@ -80,7 +80,7 @@ fn session_expiry_keeps_running_while_all_nodes_are_down() {
         let mut asking =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("asks"))).await?;
         ensure!(!short.is_present(cluster, 2).await?, "a session that ended while all were down came back");
-        ensure!(long.is_there(&mut asking).await?, "a session that had an hour left is gone");
+        ensure!(long.look_for_session(&mut asking).await?, "a session that had an hour left is gone");
         ensure!(long.is_present(cluster, 0).await?, "a session that had an hour left is not found");
         // The 20 s session has at most 14 s left, so it must expire before a session that disconnects now with 16 s.
         let fresh = Left::leave(cluster, 2, 16, &mut watching, &topic).await?;
@@ -88,8 +88,8 @@ fn session_expiry_keeps_running_while_all_nodes_are_down() {
         let asking = &mut asking;
         let until = Instant::now() + LATEST;
         loop {
-            let fresh_is_there = fresh.is_there(asking).await?;
-            if !middle.is_there(asking).await? {
+            let fresh_is_there = fresh.look_for_session(asking).await?;
+            if !middle.look_for_session(asking).await? {
                 break;
             }
             ensure!(fresh_is_there, "a session got a fresh expiry when the nodes came back");
@@ -118,7 +118,7 @@ fn session_that_expired_while_its_node_was_paused_stays_expired() {
         let mut asking = Client::connect(cluster.address(other), &asks).await?;
         let left = Left { connect: connect.clone(), since: Instant::now() };
         let until = Instant::now() + LATEST;
-        while left.is_there(&mut asking).await? {
+        while left.look_for_session(&mut asking).await? {
             ensure!(Instant::now() < until, "the session outlives its node by {LATEST:?}");
             sleep(Duration::from_millis(100)).await;
         }

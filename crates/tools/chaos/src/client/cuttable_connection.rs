@@ -85,7 +85,7 @@ impl CuttableConnection {
     }
 
     /// Cuts the connection if it is planned to end after this packet is processed and before it is answered.
-    pub(crate) fn was_read(&mut self, packet: PacketType) -> Result<(), ConnectionEnd> {
+    pub(crate) fn note_read(&mut self, packet: PacketType) -> Result<(), ConnectionEnd> {
         self.pass(PacketMoment::Read, packet)
     }
 

@@ -198,7 +198,7 @@ impl Participant {
             }
         };
         let resumed = self.accepted(first, &connack);
-        connection.was_read(PacketType::ConnAck)?;
+        connection.note_read(PacketType::ConnAck)?;
         for packet in resumed {
             connection.send(&packet).await?;
         }
@@ -349,7 +349,7 @@ impl Participant {
             None => {}
         }
         self.update_handshakes();
-        connection.was_read(packet_type)?;
+        connection.note_read(packet_type)?;
         match received.reply {
             Some(reply) => connection.send(&reply).await,
             None => Ok(()),

@@ -271,7 +271,7 @@ impl Program {
                 return Err(ConnectionEnd::Lost(format!("a refusal: {reason:?}")));
             }
             Some(SessionEvent::Acknowledged(publish, _)) => {
-                life.connection.was_read(packet_type)?;
+                life.connection.note_read(packet_type)?;
                 self.acknowledged(&publish);
                 reply = life.jobs.remove(&publish.packet_id);
             }
@@ -283,12 +283,12 @@ impl Program {
                     }
                     reply = Some(result);
                 }
-                life.connection.was_read(packet_type)?;
+                life.connection.note_read(packet_type)?;
             }
             Some(other @ (SessionEvent::IdentifierReused(_) | SessionEvent::Unexpected(_))) => {
                 return Err(ConnectionEnd::Forbidden(format!("{other:?}")));
             }
-            None => life.connection.was_read(packet_type)?,
+            None => life.connection.note_read(packet_type)?,
         }
         match reply {
             Some(reply) => life.connection.send(&reply).await,

@@ -140,7 +140,7 @@ impl Api {
             Err(refused) => {
                 // Do not record a missing login as a refusal: many clients first send each request without one, to get the challenge.
                 if refused.why != HttpRefusal::NoLogin {
-                    sender.is_refused(refused.why, None);
+                    sender.note_refusal(refused.why, None);
                 }
                 body::discard(body).await;
                 refused.answer()
@@ -289,15 +289,15 @@ impl Api {
                 verdict = Err(HttpRefusal::TenantDisabled.into());
             }
             if let Some(message) = &message {
-                sender.has_sent(message, results::is_new(&verdict));
+                sender.note_sent(message, results::is_new(&verdict));
             }
             if let Err(refused) = &verdict {
-                sender.is_refused(refused.why, message.as_ref().map(|message| message.topic.as_str()));
+                sender.note_refusal(refused.why, message.as_ref().map(|message| message.topic.as_str()));
             }
             self.admin.handle.metrics.http.message(results::status(&verdict));
             verdicts.push(verdict);
         }
-        sender.has_published(verdicts.iter().filter(|verdict| results::is_new(verdict)).count() as u64);
+        sender.note_published(verdicts.iter().filter(|verdict| results::is_new(verdict)).count() as u64);
         verdicts
     }
 }

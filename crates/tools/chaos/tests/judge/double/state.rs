@@ -80,7 +80,7 @@ impl State {
         let undelivered = self.sessions.get(&client_id).is_some_and(|session| {
             !session.queue.is_empty() || session.outgoing.iter().any(|outgoing| !outgoing.released)
         });
-        if connect.clean_start || undelivered && self.has_bug_now(PlantedBug::ForgetsSessions, 4) {
+        if connect.clean_start || undelivered && self.roll_for_bug(PlantedBug::ForgetsSessions, 4) {
             self.sessions.remove(&client_id);
         }
         let session_present = self.sessions.contains_key(&client_id);
@@ -185,7 +185,7 @@ impl State {
             .and_then(|topic| Topic::try_from(topic.as_str().strip_prefix("$delayed/2/")?).ok())
         {
             publish.topic = Some(real);
-            match self.has_bug_now(PlantedBug::PublishesEarly, 100) {
+            match self.roll_for_bug(PlantedBug::PublishesEarly, 100) {
                 true => self.route(&publish),
                 false => self.delayed.push_back((Instant::now() + Duration::from_secs(2), publish)),
             }
@@ -193,7 +193,7 @@ impl State {
             self.jobs.push_back(publish);
         } else {
             let position =
-                self.stream.len() + usize::from(!self.has_bug_now(PlantedBug::RepeatsPositions, 100));
+                self.stream.len() + usize::from(!self.roll_for_bug(PlantedBug::RepeatsPositions, 100));
             if self.bug == PlantedBug::None || self.bug == PlantedBug::RepeatsPositions {
                 publish.properties =
                     publish.properties.with_user_properties(&[("stream-position", &position.to_string())]);
@@ -241,10 +241,10 @@ impl State {
             .collect();
         for id in ids {
             let mut publish = Publish { dup: false, packet_id: None, ..publish.clone() };
-            let loses = self.has_bug_now(PlantedBug::Loses, 100);
-            let doubles = self.has_bug_now(PlantedBug::Doubles, 100);
-            let reorders = self.has_bug_now(PlantedBug::Reorders, 10);
-            if self.has_bug_now(PlantedBug::Alters, 100) {
+            let loses = self.roll_for_bug(PlantedBug::Loses, 100);
+            let doubles = self.roll_for_bug(PlantedBug::Doubles, 100);
+            let reorders = self.roll_for_bug(PlantedBug::Reorders, 10);
+            if self.roll_for_bug(PlantedBug::Alters, 100) {
                 let mut payload = publish.payload.to_vec();
                 if let Some(last) = payload.last_mut() {
                     *last ^= 0x20;
@@ -269,7 +269,7 @@ impl State {
     }
 
     /// Whether to trigger `bug` now. If it is the planted bug, that is so on every `every`-th call.
-    fn has_bug_now(&mut self, bug: PlantedBug, every: u64) -> bool {
+    fn roll_for_bug(&mut self, bug: PlantedBug, every: u64) -> bool {
         if self.bug != bug {
             return false;
         }

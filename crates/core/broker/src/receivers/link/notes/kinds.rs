@@ -275,7 +275,12 @@ mod tests {
     use crate::values::timestamp::LogIndex;
 
     #[track_caller]
-    fn is_stored_as<T: NoteValue + PartialEq + Debug>(key: &NoteKey<T>, value: T, name: &str, bytes: &[u8]) {
+    fn assert_stored_as<T: NoteValue + PartialEq + Debug>(
+        key: &NoteKey<T>,
+        value: T,
+        name: &str,
+        bytes: &[u8],
+    ) {
         let note = key.note(&value);
         assert_eq!((note.key.as_str(), &note.value[..]), (name, bytes));
         assert!(is_readable(&note));
@@ -287,27 +292,32 @@ mod tests {
     fn notes_keep_their_released_bytes() {
         let tenant = TenantId(NonZeroU32::new(258).expect("not 0"));
         let one_and_two = b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02";
-        is_stored_as(&ADDED_NOTE, Timestamp(1200), "added", b"1200");
-        is_stored_as(&DEFINED_NOTE, Timestamp(0), "defined", b"0");
-        is_stored_as(&VERSION_NOTE, 7, "version", b"7");
-        is_stored_as(&RESERVED_NOTE, 90, "reserved", b"90");
-        is_stored_as(&SLOW_NOTE, Timestamp(7), "slow", b"7");
-        is_stored_as(&FIRST_NAME_NOTE, "erp".try_into().expect("a name"), "first-name", b"erp");
+        assert_stored_as(&ADDED_NOTE, Timestamp(1200), "added", b"1200");
+        assert_stored_as(&DEFINED_NOTE, Timestamp(0), "defined", b"0");
+        assert_stored_as(&VERSION_NOTE, 7, "version", b"7");
+        assert_stored_as(&RESERVED_NOTE, 90, "reserved", b"90");
+        assert_stored_as(&SLOW_NOTE, Timestamp(7), "slow", b"7");
+        assert_stored_as(&FIRST_NAME_NOTE, "erp".try_into().expect("a name"), "first-name", b"erp");
         for (direction, byte) in [(Direction::Out, 0), (Direction::Within, 1), (Direction::In, 2)] {
-            is_stored_as(&ISOLATION_NOTE, Isolation { direction, is_on: true }, "isolation", &[byte, 1]);
+            assert_stored_as(&ISOLATION_NOTE, Isolation { direction, is_on: true }, "isolation", &[byte, 1]);
         }
-        is_stored_as(&TENANT_NOTE, tenant, "tenant", &[0, 0, 1, 2]);
-        is_stored_as(&TOTAL_NOTE, Tally { last: 1, weight: 2 }, "total", one_and_two);
-        is_stored_as(&TALLY_NOTES.key(tenant.0), Tally { last: 1, weight: 2 }, "tally/258", one_and_two);
-        is_stored_as(&REMOVAL_NOTES.key("acme"), Timestamp(5), "tenant/acme", b"5");
-        is_stored_as(&DropNote::Oldest.key(), Spans([[1, 2]].into()), "missed/oldest", one_and_two);
+        assert_stored_as(&TENANT_NOTE, tenant, "tenant", &[0, 0, 1, 2]);
+        assert_stored_as(&TOTAL_NOTE, Tally { last: 1, weight: 2 }, "total", one_and_two);
+        assert_stored_as(&TALLY_NOTES.key(tenant.0), Tally { last: 1, weight: 2 }, "tally/258", one_and_two);
+        assert_stored_as(&REMOVAL_NOTES.key("acme"), Timestamp(5), "tenant/acme", b"5");
+        assert_stored_as(&DropNote::Oldest.key(), Spans([[1, 2]].into()), "missed/oldest", one_and_two);
         let epoch = LinkEpoch {
             since: Timestamp(5),
             first_message: 6,
             definition: "{}".into(),
             subscriptions: ["a/#".into(), "b".into()].into(),
         };
-        is_stored_as(&epoch_key(LogIndex(42)), epoch, "epoch/00000000000000000042", b"5\x006\0{}\0a/#\0b");
+        assert_stored_as(
+            &epoch_key(LogIndex(42)),
+            epoch,
+            "epoch/00000000000000000042",
+            b"5\x006\0{}\0a/#\0b",
+        );
     }
 
     #[test]

@@ -181,7 +181,7 @@ impl Model {
         for (number, held) in self.held.clone() {
             match after.get(&number) {
                 None => {
-                    let may_go = self.may_go(number, held, act, used);
+                    let may_go = self.allow_removal(number, held, act, used);
                     require(
                         may_go,
                         "a stored message goes only by a plan or by its queue's rule",
@@ -221,7 +221,7 @@ impl Model {
             .is_some_and(|known| known.is_old || known.expires_at.is_some_and(|at| at <= self.now))
     }
 
-    fn may_go(&mut self, number: usize, held: Held, act: Act, used: u64) -> bool {
+    fn allow_removal(&mut self, number: usize, held: Held, act: Act, used: u64) -> bool {
         let is_aside = matches!(held.place, Place::Side(_));
         match act {
             Act::Delete => return true,
