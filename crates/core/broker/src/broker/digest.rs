@@ -77,7 +77,7 @@ impl Broker {
             ],
             Tables::Recomputed => [
                 sessions.iter().fold(0, |digest, (slot, session)| {
-                    digest ^ sessions::element(slot, session.recompute_digest())
+                    digest ^ sessions::digest_part(slot, session.recompute_digest())
                 }),
                 ends.recompute_digest(),
                 groups.recompute_digest(),
@@ -90,7 +90,7 @@ impl Broker {
             ],
         };
         let mut digest = calendar
-            .mix(DigestHasher::new(DigestKind::Header))
+            .add_to_digest(DigestHasher::new(DigestKind::Header))
             .word(*seed)
             .word(u64::from(*cluster_version))
             .word(index.0)
@@ -102,10 +102,10 @@ impl Broker {
             .word(of_groups)
             .word(retained.next_number())
             .word(of_retained)
-            .word(settings.element())
-            .word(counters.element())
-            .word(system.element())
-            .word(access.element(of_acl_text))
+            .word(settings.digest_part())
+            .word(counters.digest_part())
+            .word(system.digest_part())
+            .word(access.digest_part(of_acl_text))
             .optional(recheck_from.map(|id| id.0))
             .finish();
         for (node, CommandStream { boot, alive, cursor, short_of_disk }) in proposal_cursors.iter() {

@@ -89,7 +89,8 @@ impl Broadcasts {
 
     pub(crate) fn digest(&self) -> u64 {
         self.0.iter().fold(0, |digest, Broadcast { delivery, is_admitted, sample, slots }| {
-            let hasher = delivery.mix(DigestHasher::new(DigestKind::Queued).word(digest)).flag(*is_admitted);
+            let hasher =
+                delivery.add_to_digest(DigestHasher::new(DigestKind::Queued).word(digest)).flag(*is_admitted);
             let hasher = sample.iter().fold(hasher, |hasher, sample| hasher.word(sample.bytes.get()));
             slots.iter().fold(hasher, |hasher, word| hasher.word(*word)).finish()
         })

@@ -395,8 +395,8 @@ impl Collectors {
         for (slot, collector) in by_slot {
             let hasher = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
             digest ^= match &**collector {
-                Collector::Stream(stream) => stream.mix(hasher.word(1)).finish(),
-                Collector::Queue(queue) => queue.mix(hasher.word(2)).finish(),
+                Collector::Stream(stream) => stream.add_to_digest(hasher.word(1)).finish(),
+                Collector::Queue(queue) => queue.add_to_digest(hasher.word(2)).finish(),
             };
         }
         digest

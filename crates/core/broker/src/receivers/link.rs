@@ -83,7 +83,7 @@ impl LinkMarks {
         *self == Self::default()
     }
 
-    fn mix(&self, mut hasher: DigestHasher) -> DigestHasher {
+    fn add_to_digest(&self, mut hasher: DigestHasher) -> DigestHasher {
         let Self { skipped, dead_letters, offsets } = self;
         hasher = hasher.word(*skipped).word(length(dead_letters.len()));
         for position in dead_letters {
@@ -98,11 +98,11 @@ impl LinkMarks {
 
 impl Link {
     /// The link's hash in the digest. Sessions are hashed often, so `changed_at` is hashed instead of the long text of the definition.
-    pub(crate) fn element(&self) -> u64 {
+    pub(crate) fn digest_part(&self) -> u64 {
         let Self { definition, paused, added_at, changed_at, marks } = self;
         let hasher = DigestHasher::new(DigestKind::Link).word(length(definition.len())).flag(*paused);
         let hasher = hasher.word(added_at.0).word(changed_at.0);
         // The link's progress is hashed only if any is recorded, so that older releases get the same digest.
-        if marks.is_empty() { hasher.finish() } else { marks.mix(hasher).finish() }
+        if marks.is_empty() { hasher.finish() } else { marks.add_to_digest(hasher).finish() }
     }
 }

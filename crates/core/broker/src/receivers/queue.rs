@@ -159,7 +159,7 @@ impl Queue {
         if self.content.len == 0 {
             self.head_position = position;
         }
-        self.content.digest ^= element(position, &item);
+        self.content.digest ^= digest_part(position, &item);
         self.content.bytes += item.size();
         self.content.qos0 += u64::from(item.is_qos0());
         self.content.len += 1;
@@ -213,7 +213,7 @@ impl Queue {
 
     /// Updates the counters after an item was removed.
     fn record_removal(&mut self, position: u64, item: &QueueItem) {
-        self.content.digest ^= element(position, item);
+        self.content.digest ^= digest_part(position, item);
         self.content.bytes -= item.size();
         self.content.qos0 -= u64::from(item.is_qos0());
         self.content.len -= 1;
@@ -301,7 +301,7 @@ impl Queue {
     pub(crate) fn recompute_digest(&self) -> u64 {
         self.items_at(0)
             .fold(self.backlog().map_or(0, Backlog::recompute_digest), |digest, (position, item)| {
-                digest ^ element(position, item)
+                digest ^ digest_part(position, item)
             })
     }
 }
@@ -321,10 +321,10 @@ impl PartialEq for Queue {
 
 impl Eq for Queue {}
 
-fn element(position: u64, item: &QueueItem) -> u64 {
+fn digest_part(position: u64, item: &QueueItem) -> u64 {
     let mixer = DigestHasher::new(DigestKind::Queued).word(position).word(u64::from(item.kind()));
     match item {
-        QueueItem::Message(delivery) => delivery.mix(mixer).finish(),
+        QueueItem::Message(delivery) => delivery.add_to_digest(mixer).finish(),
     }
 }
 

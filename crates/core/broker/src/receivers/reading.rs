@@ -127,12 +127,12 @@ impl Reading {
 
     /// Adds the reader's progress to a hash. Only the first and last buffered item are hashed, so that the cost does not depend on the
     /// buffer's length.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { backlog, unread, since, last, takes_oldest, notifies, ahead } = self;
         let words = [backlog.0, unread.start, unread.end, since.0, (*last).into(), length(ahead.len())];
         let mixer = words.into_iter().fold(mixer.flag(*takes_oldest).flag(*notifies), DigestHasher::word);
         ahead.front().into_iter().chain(ahead.back()).fold(mixer, |mixer, past| match past {
-            HistoryItem::Message(delivery) => delivery.mix(mixer),
+            HistoryItem::Message(delivery) => delivery.add_to_digest(mixer),
             HistoryItem::Missed(position) => mixer.word(1).word(*position),
             HistoryItem::CaughtUp(position) => mixer.word(2).word(*position),
         })

@@ -368,13 +368,13 @@ impl Session {
             .word(outbound_digest)
             .word(filters_digest)
             .word(length(filters.len()))
-            .optional(will.as_ref().map(|will| will.element()));
+            .optional(will.as_ref().map(|will| will.digest_part()));
         // The following fields are hashed only when they are set, so that older releases get the same digest.
         let mixer = left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
-        let mixer = link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
+        let mixer = link.iter().fold(mixer, |mixer, link| mixer.word(link.digest_part()));
         let mixer = maximum_packet_size.iter().map(|size| size.get().into()).fold(mixer, DigestHasher::word);
         let mixer = deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
-        let mixer = login.mix(mix_counts(undelivered.as_deref(), mixer));
+        let mixer = login.add_to_digest(mix_counts(undelivered.as_deref(), mixer));
         let mixer = grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
         let mixer = if *missed_before > 0 { mixer.word(*missed_before) } else { mixer };
         let mixer = if *had_grants { mixer.flag(true) } else { mixer };
@@ -383,7 +383,7 @@ impl Session {
         } else {
             mixer
         };
-        let mixer = habits.mix(mixer);
+        let mixer = habits.add_to_digest(mixer);
         match *connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()

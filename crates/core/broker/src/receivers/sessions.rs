@@ -52,7 +52,7 @@ struct Slot {
     session: Arc<Session>,
     /// The hash that the digest currently contains for this session.
     element: u64,
-    /// False if the session has changed since its hash, `element`, was computed.
+    /// False if the session has changed since its hash, `digest_part`, was computed.
     is_hashed: bool,
     /// Whether the session has ever had a filter that can make it a worker of a work queue.
     may_be_worker: bool,
@@ -166,7 +166,7 @@ impl Sessions {
         stale_hashes.sort_unstable();
         stale_hashes.dedup();
         stale_hashes.into_iter().fold(*digest, |digest, slot| match slots.get(slot.index()) {
-            Some(Some(entry)) => digest ^ entry.element ^ element(slot, entry.session.digest()),
+            Some(Some(entry)) => digest ^ entry.element ^ digest_part(slot, entry.session.digest()),
             Some(None) | None => digest,
         })
     }
@@ -505,7 +505,7 @@ impl Sessions {
             if let Some(Some(entry)) = self.slots.get_mut(slot.index())
                 && !entry.is_hashed
             {
-                let element = element(slot, entry.session.digest());
+                let element = digest_part(slot, entry.session.digest());
                 self.digest ^= entry.element ^ element;
                 (entry.element, entry.is_hashed) = (element, true);
             }
@@ -513,7 +513,7 @@ impl Sessions {
     }
 
     fn put(&mut self, slot: SessionSlot, session: Arc<Session>, mark: SessionMark) {
-        let element = element(slot, session.digest());
+        let element = digest_part(slot, session.digest());
         self.digest ^= element;
         if !session.ending {
             self.by_client.insert(session.client_id.clone(), slot);
@@ -558,7 +558,7 @@ pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
 }
 
 /// A session's hash in the digest; includes its slot.
-pub(crate) fn element(slot: SessionSlot, session: u64) -> u64 {
+pub(crate) fn digest_part(slot: SessionSlot, session: u64) -> u64 {
     DigestHasher::new(DigestKind::Session).word(u64::from(slot.0)).word(session).finish()
 }
 

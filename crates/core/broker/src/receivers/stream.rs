@@ -179,7 +179,7 @@ impl MessageStream {
         }
     }
 
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { name, rules, items, last_time, evicted, gaps } = self;
         let StreamRules { filters, keep, maximum } = rules;
         let mixer =

@@ -294,7 +294,7 @@ impl WorkQueue {
         result
     }
 
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self {
             name,
             rules,
@@ -312,7 +312,7 @@ impl WorkQueue {
         let WorkProgress { done, failed: failures, is_behind, last_worker, served_at, last_request } =
             *progress;
         let mixer = rules
-            .mix(mixer.bytes(name.as_bytes()))
+            .add_to_digest(mixer.bytes(name.as_bytes()))
             .word(done)
             .word(failures)
             .flag(is_behind)
@@ -326,8 +326,8 @@ impl WorkQueue {
         });
         let answered = answered.iter().flat_map(|(worker, sequence)| [worker.0.into(), *sequence]);
         let barriers = barriers.iter().flat_map(|&Barrier { position, number }| [position, number]);
-        let mixer = answered.chain(barriers).fold(letters.mix(mixer), DigestHasher::word);
-        key_queues.iter().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(*key)))
+        let mixer = answered.chain(barriers).fold(letters.add_to_digest(mixer), DigestHasher::word);
+        key_queues.iter().fold(mixer, |mixer, (key, key_queue)| key_queue.add_to_digest(mixer.word(*key)))
     }
 
     /// The work queue's name without the tenant prefix, as the tenant's clients see it.
@@ -371,7 +371,7 @@ impl WorkQueue {
 
 impl AwaitedLetters {
     /// Adds the awaited dead letters to a digest. The default value adds nothing, so that older releases get the same digest.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { jobs, acknowledged } = self;
         let jobs = jobs.iter().flat_map(|(number, FailedJob { position, size: _ })| [*number, *position]);
         jobs.chain((*acknowledged > 0).then_some(*acknowledged)).fold(mixer, DigestHasher::word)

@@ -96,10 +96,10 @@ pub(crate) struct Acl {
 
 impl AccessState {
     /// The ACL's contribution to the hash by which replicas compare their states. `text` is the hash of the ACL's text.
-    pub(crate) fn element(&self, text: u64) -> u64 {
+    pub(crate) fn digest_part(&self, text: u64) -> u64 {
         let Self { list: _, loaded_at, checked_from, file, history } = self;
         history
-            .mix(DigestHasher::new(DigestKind::Access))
+            .add_to_digest(DigestHasher::new(DigestKind::Access))
             .word(text)
             .word(loaded_at.0)
             .word(checked_from.0)

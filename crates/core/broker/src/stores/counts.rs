@@ -63,7 +63,7 @@ pub struct EventCounters {
 
 impl EventCounters {
     /// The counters' contribution to the hash by which replicas compare their states.
-    pub(crate) fn element(&self) -> u64 {
+    pub(crate) fn digest_part(&self) -> u64 {
         let Self {
             overflowed,
             expired,
@@ -106,7 +106,7 @@ impl EventCounters {
             Some(reached.of_budget()).filter(|count| *count > 0).into_iter().fold(mixer, DigestHasher::word);
         let of_tenants = Some(reached.of_tenants()).filter(|counts| counts.iter().any(|count| *count > 0));
         let mixer = of_tenants.into_iter().flatten().copied().fold(mixer, DigestHasher::word);
-        let mixer = accounts.mix(mixer);
+        let mixer = accounts.add_to_digest(mixer);
         // The newer counters are left out while all are 0, so that older releases get the same digest.
         if *newer == NewerCounters::default() {
             return mixer.finish();
@@ -162,7 +162,7 @@ impl Accounts {
     }
 
     /// Hashes the totals. Adds nothing while they are 0, so that older releases get the same digest.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { matched, delivered, undelivered } = self;
         match *matched {
             0 => mixer,

@@ -111,13 +111,13 @@ impl DelayedMessage {
         Amount { messages: 1, bytes: self.size.into() }
     }
 
-    fn element(&self) -> u64 {
+    fn digest_part(&self) -> u64 {
         let Self { number, due, is_date, size, key, by } = self;
         let mut hasher =
             DigestHasher::new(DigestKind::Delayed).word(*number).word(due.0).word((*size).into());
         if let Some(DelayedBy { user, added, address, tenant }) = by.as_deref() {
             hasher = hasher.flag(*is_date).bytes(user.as_bytes()).optional(added.map(u64::from));
-            hasher = TenantId::mix(*tenant, hasher);
+            hasher = TenantId::add_to_digest(*tenant, hasher);
             if let Some(address) = address {
                 hasher = hasher.address(*address);
             }
@@ -220,7 +220,7 @@ impl DelayedMessages {
             self.by_key.insert(key, message.number);
         }
         self.size.replace_part(Amount::default(), message.amount());
-        self.digest ^= message.element();
+        self.digest ^= message.digest_part();
         self.by_number.insert(message.number, message);
     }
 
@@ -270,7 +270,7 @@ impl DelayedMessages {
         }
         self.size.replace_part(message.amount(), Amount::default());
         self.update_totals(&message, message.amount(), Amount::default());
-        self.digest ^= message.element();
+        self.digest ^= message.digest_part();
         self.changed.insert(number, None);
         Some(message)
     }
@@ -302,7 +302,7 @@ impl DelayedMessages {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.iter().fold(0, |digest, message| digest ^ message.element())
+        self.iter().fold(0, |digest, message| digest ^ message.digest_part())
     }
 }
 

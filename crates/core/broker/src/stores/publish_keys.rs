@@ -60,7 +60,7 @@ pub(crate) struct PublishKeys {
 impl UsedKey {
     /// The idempotency key's contribution to the hash by which replicas compare their states. `holder` identifies the client that used the
     /// key, and is `None` for a key from before cluster version 6.
-    pub(crate) fn element(self, key: PublishKey, holder: Option<NonZeroU64>) -> u64 {
+    pub(crate) fn digest_part(self, key: PublishKey, holder: Option<NonZeroU64>) -> u64 {
         let Self { content, at, user } = self;
         let mixer = DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(content).word(at.0);
         user.into_iter().chain(holder).map(NonZeroU64::get).fold(mixer, DigestHasher::word).finish()
@@ -89,8 +89,9 @@ impl PublishKeys {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let earlier = self.earlier.iter().map(|(key, used)| used.element(key, None));
-        let all = earlier.chain(self.table.iter().map(|(key, used, holder)| used.element(key, Some(holder))));
+        let earlier = self.earlier.iter().map(|(key, used)| used.digest_part(key, None));
+        let all =
+            earlier.chain(self.table.iter().map(|(key, used, holder)| used.digest_part(key, Some(holder))));
         all.fold(self.digest_of_counts(), |digest, element| digest ^ element)
     }
 

@@ -154,7 +154,7 @@ impl PartialEq for Registry {
 }
 
 impl Sweep {
-    pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(self, mixer: DigestHasher) -> DigestHasher {
         let Self { next, since, again } = self;
         let mixer = mixer.word(next.node.0).word(next.boot.0).word(next.serial);
         mixer.word(since.0).optional(again.map(|index| index.0))

@@ -106,7 +106,7 @@ impl RetainedMessage {
         }
     }
 
-    fn element(&self, key: &[u8]) -> u64 {
+    fn digest_part(&self, key: &[u8]) -> u64 {
         let Self { handle, qos, expires_at, size, number, publisher, user, set_at } = self;
         let hasher = DigestHasher::new(DigestKind::Retained)
             .bytes(key)
@@ -253,7 +253,7 @@ impl RetainedMessages {
                 (key, None)
             }
         };
-        self.digest ^= retained.element(&key);
+        self.digest ^= retained.digest_part(&key);
         match is_system(&key, SEPARATOR) {
             true => {
                 self.system += 1;
@@ -328,7 +328,7 @@ impl RetainedMessages {
     /// caller may be about to replace the message.
     fn take(&mut self, key: &[u8]) -> Option<(Key, MessageHandle)> {
         let (key, old) = self.by_topic.remove_entry(key)?;
-        self.digest ^= old.element(&key);
+        self.digest ^= old.digest_part(&key);
         match is_system(&key, SEPARATOR) {
             true => {
                 self.system -= 1;
@@ -399,7 +399,7 @@ impl RetainedMessages {
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let entries = self.by_topic.iter();
-        entries.fold(0, |digest, (key, retained)| digest ^ retained.element(key))
+        entries.fold(0, |digest, (key, retained)| digest ^ retained.digest_part(key))
     }
 
     /// Recomputes the total bytes from scratch. Returns the bytes of ordinary messages, and the bytes of `$SYS` messages.

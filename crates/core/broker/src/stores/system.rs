@@ -191,7 +191,7 @@ pub struct SysState {
 
 impl SysState {
     /// The `$SYS` state's contribution to the hash by which replicas compare their states.
-    pub(crate) fn element(&self) -> u64 {
+    pub(crate) fn digest_part(&self) -> u64 {
         let Self {
             term,
             leader,
@@ -211,7 +211,7 @@ impl SysState {
             .word(online_since.0)
             .word(*clients_maximum);
         mixer = totals.values().into_iter().fold(mixer, DigestHasher::word);
-        mixer = loads.mix(mixer.word(length(nodes.len())));
+        mixer = loads.add_to_digest(mixer.word(length(nodes.len())));
         for (node, NodeReport { boot, since, number, name, version, counts, gauges }) in nodes {
             let NodeGauges { uptime, clients, heap, heap_maximum } = *gauges;
             let words = [node.0, boot.0, since.0, *number, uptime, clients, heap, heap_maximum];

@@ -122,7 +122,7 @@ impl BacklogRun {
     }
 
     /// This range's contribution to the hash by which replicas compare their states.
-    fn element(&self) -> u64 {
+    fn digest_part(&self) -> u64 {
         let Self { first, count, bytes, since, expires_by, shared, sample } = self;
         let mut hasher = DigestHasher::new(DigestKind::Backlog).word(*first).word(*count).word(*bytes);
         if *shared > 0 {
@@ -150,7 +150,7 @@ impl Backlog {
             unsampled: 0,
             size: Amount { messages, bytes },
             expires_at: first_expiry(&runs),
-            digest: runs.iter().fold(0, |digest, run| digest ^ run.element()),
+            digest: runs.iter().fold(0, |digest, run| digest ^ run.digest_part()),
             runs,
         }
     }
@@ -275,7 +275,7 @@ impl Backlog {
         if delivery.qos == QoS::AtMostOnce {
             self.qos0_below = self.end;
         }
-        self.chain = delivery.mix(DigestHasher::new(DigestKind::Backlog).word(self.chain)).finish();
+        self.chain = delivery.add_to_digest(DigestHasher::new(DigestKind::Backlog).word(self.chain)).finish();
         position
     }
 
@@ -297,18 +297,18 @@ impl Backlog {
         else {
             return false;
         };
-        self.digest ^= run.element();
+        self.digest ^= run.digest_part();
         change(run);
-        self.digest ^= run.element();
+        self.digest ^= run.digest_part();
         true
     }
 
     /// Removes the first item, which was read from disk.
     pub(crate) fn take_first(&mut self, delivery: &Delivery) -> Removed {
         if let Some(run) = self.runs.first_mut() {
-            self.digest ^= run.element();
+            self.digest ^= run.digest_part();
             run.since = run.since.max(delivery.link_time);
-            self.digest ^= run.element();
+            self.digest ^= run.digest_part();
         }
         self.shorten_first_run(Amount { messages: 1, bytes: delivery.size.into() })
     }
@@ -406,7 +406,7 @@ impl Backlog {
     /// amount by which the queue has shrunk.
     fn replace_run(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
         let old = self.runs[at];
-        self.digest ^= old.element();
+        self.digest ^= old.digest_part();
         self.size = Amount { messages: self.size.messages - old.count, bytes: self.size.bytes - old.bytes };
         match new {
             Some(new) => {
@@ -430,7 +430,7 @@ impl Backlog {
     }
 
     fn add_to_totals(&mut self, run: &BacklogRun) {
-        self.digest ^= run.element();
+        self.digest ^= run.digest_part();
         self.size.messages += run.count;
         self.size.bytes += run.bytes;
         if let Some(expires_by) = run.expires_by {

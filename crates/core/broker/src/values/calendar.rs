@@ -76,7 +76,7 @@ impl Calendar {
     }
 
     /// Adds the corrections to the state digest. An empty calendar adds nothing, so that older releases compute the same digest.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         self.0.iter().fold(mixer, |mixer, (since, ahead)| mixer.word(since.0).word(ahead.cast_unsigned()))
     }
 }

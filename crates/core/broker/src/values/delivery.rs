@@ -115,7 +115,7 @@ impl Delivery {
     }
 
     /// Adds the delivery to a hash for the state digest.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self {
             handle,
             qos,
@@ -138,7 +138,7 @@ impl Delivery {
         for identifier in subscription_identifiers {
             mixer = mixer.word(u64::from(*identifier));
         }
-        let mixer = mark.mix(mixer);
+        let mixer = mark.add_to_digest(mixer);
         let mixer = if *passed_on { mixer.flag(true) } else { mixer };
         let mixer =
             if *extra_lifetime != ExtraLifetime::NONE { mixer.word(extra_lifetime.0.into()) } else { mixer };

@@ -13,7 +13,7 @@ pub struct Habits {
 
 impl Habits {
     /// Adds nothing for the default value, so that older releases get the same digest.
-    pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(self, mixer: DigestHasher) -> DigestHasher {
         let Self { batch, resends_aliases } = self;
         if self == Self::default() { mixer } else { mixer.word(batch.into()).flag(resends_aliases) }
     }

@@ -61,7 +61,7 @@ pub enum JobFailure {
 
 impl Mark {
     /// Adds the mark to the state digest. `Mark::None` adds nothing, so that older releases compute the same digest.
-    pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(self, mixer: DigestHasher) -> DigestHasher {
         match self {
             Self::None => mixer,
             Self::Topic(signature) => mixer.word(1).word(signature.levels()).word(signature.whole.into()),

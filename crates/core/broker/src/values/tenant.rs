@@ -78,7 +78,7 @@ pub enum Quota {
 
 impl TenantId {
     /// Adds a tenant id to the state digest. `None` adds nothing, so that older releases compute the same digest.
-    pub(crate) fn mix(id: Option<Self>, hasher: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(id: Option<Self>, hasher: DigestHasher) -> DigestHasher {
         match id {
             Some(id) => hasher.flag(true).word(id.0.get().into()),
             None => hasher,
@@ -99,9 +99,9 @@ impl Tenant {
         self.quotas.get(&quota).copied()
     }
 
-    pub(crate) fn mix(&self, mut hasher: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mut hasher: DigestHasher) -> DigestHasher {
         let Self { id, name, state, quotas, note, added } = self;
-        hasher = TenantId::mix(Some(*id), hasher);
+        hasher = TenantId::add_to_digest(Some(*id), hasher);
         hasher =
             hasher.bytes(name.as_bytes()).bytes(state.name().as_bytes()).bytes(note.as_bytes()).word(added.0);
         for (quota, max) in quotas {

@@ -132,7 +132,7 @@ impl Group {
 
     /// Takes back a message that a consumer has not acknowledged, in its original order. Returns false if the message was already there.
     pub(crate) fn give_back(&mut self, delivery: Delivery) -> bool {
-        self.returned_digest ^= element(&delivery);
+        self.returned_digest ^= digest_part(&delivery);
         self.returned_bytes += u64::from(delivery.size);
         self.record_expiry_change(&delivery, true);
         self.returned.insert(delivery.handle, delivery).is_none()
@@ -140,7 +140,7 @@ impl Group {
 
     /// Updates the digest, byte count and expiry changes after a message was removed from `returned`.
     fn record_removal(&mut self, delivery: &Delivery) {
-        self.returned_digest ^= element(delivery);
+        self.returned_digest ^= digest_part(delivery);
         self.returned_bytes -= u64::from(delivery.size);
         self.record_expiry_change(delivery, false);
     }
@@ -234,7 +234,7 @@ impl Group {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let returned = self.returned().fold(0, |digest, delivery| digest ^ element(delivery));
+        let returned = self.returned().fold(0, |digest, delivery| digest ^ digest_part(delivery));
         self.combine_digests(identity(&self.filter), self.queue.recompute_digest(), returned)
     }
 
@@ -290,6 +290,6 @@ fn identity(filter: &TopicFilter) -> u64 {
     DigestHasher::new(DigestKind::Identity).bytes(filter.as_bytes()).finish()
 }
 
-fn element(delivery: &Delivery) -> u64 {
-    delivery.mix(DigestHasher::new(DigestKind::Returned)).finish()
+fn digest_part(delivery: &Delivery) -> u64 {
+    delivery.add_to_digest(DigestHasher::new(DigestKind::Returned)).finish()
 }

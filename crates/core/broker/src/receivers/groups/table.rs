@@ -198,7 +198,7 @@ impl Groups {
         if !group.abandoned {
             self.by_filter.insert(group.filter.clone(), id);
         }
-        let element = element(id, group.digest());
+        let element = digest_part(id, group.digest());
         self.digest ^= element;
         let properties = IndexedProperties::of(&group);
         let expiries: BTreeSet<_> = group.expiries().collect();
@@ -219,7 +219,7 @@ impl Groups {
         let before = IndexedProperties::of(group);
         let result = change(group);
         let after = IndexedProperties::of(group);
-        let element = element(id, group.digest());
+        let element = digest_part(id, group.digest());
         self.digest ^= indexed.element ^ element;
         indexed.element = element;
         self.changed.insert(id);
@@ -468,7 +468,7 @@ impl Groups {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        let elements = self.iter().map(|(id, group)| element(id, group.recompute_digest()));
+        let elements = self.iter().map(|(id, group)| digest_part(id, group.recompute_digest()));
         self.combine_digests(elements.fold(0, |digest, element| digest ^ element))
     }
 
@@ -542,6 +542,6 @@ impl Groups {
 }
 
 /// One shared subscription's contribution to the state digest, by which nodes compare their replicas.
-fn element(id: GroupId, group: u64) -> u64 {
+fn digest_part(id: GroupId, group: u64) -> u64 {
     DigestHasher::new(DigestKind::Group).word(id.0).word(group).finish()
 }

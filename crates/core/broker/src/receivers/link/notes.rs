@@ -91,9 +91,9 @@ impl LinkNotes {
     /// Sets a link's key and value without marking them for the next checkpoint, as when they are loaded from disk.
     pub(crate) fn restore(&mut self, link: SessionSlot, LinkNote { key, value }: LinkNote) {
         let key = (link, key);
-        self.digest ^= self.all.remove(&key).map_or(0, |old| element(&key, &old));
+        self.digest ^= self.all.remove(&key).map_or(0, |old| digest_part(&key, &old));
         if !value.is_empty() {
-            self.digest ^= element(&key, &value);
+            self.digest ^= digest_part(&key, &value);
             self.all.insert(key, value);
         }
     }
@@ -124,10 +124,10 @@ impl LinkNotes {
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let Self { all, digest: _, changed: _ } = self;
-        all.iter().fold(0, |digest, (key, value)| digest ^ element(key, value))
+        all.iter().fold(0, |digest, (key, value)| digest ^ digest_part(key, value))
     }
 }
 
-fn element((link, key): &(SessionSlot, String), value: &[u8]) -> u64 {
+fn digest_part((link, key): &(SessionSlot, String), value: &[u8]) -> u64 {
     DigestHasher::new(DigestKind::LinkNote).word(link.0.into()).bytes(key.as_bytes()).bytes(value).finish()
 }

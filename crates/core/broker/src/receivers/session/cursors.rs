@@ -120,7 +120,7 @@ impl Cursors {
     }
 
     /// Adds the session's positions in streams to a hash. Adds nothing if there are none, so that older releases get the same digest.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         self.0.iter().fold(mixer, |mixer, Cursor { stream, next, queue_end, loss, joined }| {
             let mixer = mixer
                 .word(stream.0)

@@ -58,7 +58,7 @@ pub struct KnownMessage {
 }
 
 impl KnownMessage {
-    pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(self, mixer: DigestHasher) -> DigestHasher {
         let Self { content, begun, answered } = self;
         mixer.word(content.map_or(0, NonZeroU64::get)).word(begun).word(answered)
     }
@@ -266,7 +266,7 @@ impl Deduplication {
     }
 
     /// The hash of this deduplication state in the digest.
-    pub(super) fn element(&self) -> u64 {
+    pub(super) fn digest_part(&self) -> u64 {
         let Self { times, count, released, unconfirmed: _ } = self;
         let DeduplicationTimes {
             now,
@@ -281,8 +281,9 @@ impl Deduplication {
             [now, connected, fresh, count_connected, given_up, given_up_earlier, length(released.len())];
         let mixer = words.into_iter().fold(DigestHasher::new(DigestKind::Deduplication), DigestHasher::word);
         let released = released.iter();
-        let mixer = released.fold(mixer, |mixer, (id, message)| message.mix(mixer.word(id.get().into())));
+        let mixer =
+            released.fold(mixer, |mixer, (id, message)| message.add_to_digest(mixer.word(id.get().into())));
         // Hashed only when it is set, so that older releases get the same digest.
-        count.mix(if misused > 0 { mixer.word(misused) } else { mixer }).finish()
+        count.add_to_digest(if misused > 0 { mixer.word(misused) } else { mixer }).finish()
     }
 }

@@ -31,10 +31,10 @@ pub(crate) fn cost(filter: &TopicFilter) -> u64 {
 
 impl Filters {
     pub(crate) fn insert(&mut self, filter: TopicFilter, subscription: Subscription) -> Option<Subscription> {
-        self.digest ^= element(&filter, &subscription);
+        self.digest ^= digest_part(&filter, &subscription);
         let old = self.by_filter.get(&filter).copied();
         match &old {
-            Some(old) => self.digest ^= element(&filter, old),
+            Some(old) => self.digest ^= digest_part(&filter, old),
             None => {
                 self.shared += u32::from(filter.is_shared());
                 self.cost += cost(&filter);
@@ -47,7 +47,7 @@ impl Filters {
     /// Removes a filter by its bytes ([MQTT-3.10.4-1]).
     pub(crate) fn remove(&mut self, filter: &[u8]) -> Option<(TopicFilter, Subscription)> {
         let (filter, old) = self.by_filter.remove_entry(filter)?;
-        self.digest ^= element(&filter, &old);
+        self.digest ^= digest_part(&filter, &old);
         self.shared -= u32::from(filter.is_shared());
         self.cost -= cost(&filter);
         Some((filter, old))
@@ -109,11 +109,11 @@ impl Filters {
     pub(crate) fn recompute_digest(&self) -> u64 {
         let Self { by_filter, shared: _, cost: _, digest: _ } = self;
         let elements = by_filter.iter();
-        elements.fold(0, |digest, (filter, subscription)| digest ^ element(filter, subscription))
+        elements.fold(0, |digest, (filter, subscription)| digest ^ digest_part(filter, subscription))
     }
 }
 
-fn element(filter: &TopicFilter, subscription: &Subscription) -> u64 {
+fn digest_part(filter: &TopicFilter, subscription: &Subscription) -> u64 {
     let Subscription { options, identifier } = subscription;
     let SubscriptionOptions { qos, no_local, retain_as_published, retain_handling } = options;
     DigestHasher::new(DigestKind::Subscription)

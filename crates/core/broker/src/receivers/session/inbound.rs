@@ -98,16 +98,16 @@ impl Inbound {
     /// Reserves the identifier for this message until PUBREL. Returns false if the identifier was already held.
     pub(crate) fn hold(&mut self, packet_id: PacketId, message: KnownMessage) -> bool {
         let before = self.unreleased.insert(packet_id, message);
-        self.digest ^= element(packet_id, message);
+        self.digest ^= digest_part(packet_id, message);
         if let Some(before) = before {
-            self.digest ^= element(packet_id, before);
+            self.digest ^= digest_part(packet_id, before);
         }
         before.is_none()
     }
 
     fn free_packet_id(&mut self, packet_id: PacketId) -> Option<KnownMessage> {
         let held = self.unreleased.remove(&packet_id)?;
-        self.digest ^= element(packet_id, held);
+        self.digest ^= digest_part(packet_id, held);
         Some(held)
     }
 
@@ -270,7 +270,7 @@ impl Inbound {
     pub(crate) fn recompute_digest(&self) -> u64 {
         let mut digest = self.deduplication_digest();
         for (packet_id, message) in self.held_messages() {
-            digest ^= element(packet_id, message);
+            digest ^= digest_part(packet_id, message);
         }
         digest
     }
@@ -278,9 +278,9 @@ impl Inbound {
     /// The deduplication state is hashed on demand, since it changes with each packet.
     fn deduplication_digest(&self) -> u64 {
         let Self { unreleased: _, digest: _, repetitions, deduplication, outcomes } = self;
-        repetitions.as_deref().map_or(0, Repetitions::element)
-            ^ deduplication.as_deref().map_or(0, Deduplication::element)
-            ^ outcomes.element()
+        repetitions.as_deref().map_or(0, Repetitions::digest_part)
+            ^ deduplication.as_deref().map_or(0, Deduplication::digest_part)
+            ^ outcomes.digest_part()
     }
 }
 
@@ -298,8 +298,8 @@ pub(crate) fn content_hash(seed: u64, message: &Message) -> NonZeroU64 {
 }
 
 /// The hash of one held identifier. The digest is the XOR of all of them, so that it can be updated one identifier at a time.
-fn element(packet_id: PacketId, message: KnownMessage) -> u64 {
+fn digest_part(packet_id: PacketId, message: KnownMessage) -> u64 {
     let hasher = DigestHasher::new(DigestKind::Unreleased).word(u64::from(packet_id.get()));
     // A default `message` is not hashed, so that older releases get the same digest.
-    if message == KnownMessage::default() { hasher.finish() } else { message.mix(hasher).finish() }
+    if message == KnownMessage::default() { hasher.finish() } else { message.add_to_digest(hasher).finish() }
 }

@@ -127,7 +127,7 @@ impl InflightMessage {
         self.from.is_some() && matches!(self.step, Inflight::AwaitingPubAck(_))
     }
 
-    pub(crate) fn element(&self, packet_id: PacketId) -> u64 {
+    pub(crate) fn digest_part(&self, packet_id: PacketId) -> u64 {
         let Self { sequence, owed, from, step, is_resumed } = self;
         let mixer = DigestHasher::new(DigestKind::Inflight)
             .word(u64::from(packet_id.get()))
@@ -142,8 +142,8 @@ impl InflightMessage {
         // The flag is hashed only when it is set, so that older releases get the same digest.
         let mixer = if *is_resumed { mixer.flag(true) } else { mixer };
         match step {
-            Inflight::AwaitingPubAck(delivery) => delivery.mix(mixer.word(1)).finish(),
-            Inflight::AwaitingPubRec(delivery) => delivery.mix(mixer.word(2)).finish(),
+            Inflight::AwaitingPubAck(delivery) => delivery.add_to_digest(mixer.word(1)).finish(),
+            Inflight::AwaitingPubRec(delivery) => delivery.add_to_digest(mixer.word(2)).finish(),
             Inflight::AwaitingPubComp => mixer.word(3).finish(),
         }
     }

@@ -342,7 +342,7 @@ impl Outbound {
         let SentMessages { inflight, owed: _, held: _, freeing: _, digest: _ } = &*self.sent;
         let mut digest = 0;
         for (packet_id, message) in inflight.iter() {
-            digest ^= message.element(*packet_id);
+            digest ^= message.digest_part(*packet_id);
         }
         self.combine_digests(digest, self.queue.recompute_digest(), self.replays.recompute_digest())
     }
@@ -365,7 +365,9 @@ impl Outbound {
             faults: _,
         } = self;
         cursors
-            .mix(window_limits.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
+            .add_to_digest(
+                window_limits.add_to_digest(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))),
+            )
             .word(u64::from(*window))
             .word(u64::from(next_packet_id.get()))
             .word(*next_sequence)
@@ -475,7 +477,7 @@ impl Outbound {
     }
 
     fn insert_inflight(&mut self, packet_id: PacketId, message: InflightMessage) {
-        self.sent.digest ^= message.element(packet_id);
+        self.sent.digest ^= message.digest_part(packet_id);
         if message.owed {
             self.sent.owed.insert(message.sequence, packet_id);
         }
@@ -487,7 +489,7 @@ impl Outbound {
     fn remove_inflight(&mut self, packet_id: PacketId) -> Option<InflightMessage> {
         let message = self.sent.inflight.remove(&packet_id)?;
         self.sent.held.remove(&message);
-        self.sent.digest ^= message.element(packet_id);
+        self.sent.digest ^= message.digest_part(packet_id);
         if message.owed {
             self.faults.expect(self.sent.owed.remove(&message.sequence), FaultKind::Identifier);
         }

@@ -73,7 +73,7 @@ impl Replays {
     /// Schedules retained or stored stream messages for a filter, replacing any that were still pending for it.
     pub(crate) fn put(&mut self, filter: TopicFilter, replay: Replay, faults: &mut Faults) {
         self.remove(&filter, faults);
-        self.digest ^= element(&filter, &replay);
+        self.digest ^= digest_part(&filter, &replay);
         self.positions.insert(filter.clone(), replay.position);
         self.due.insert((replay.position, filter), replay);
     }
@@ -85,7 +85,7 @@ impl Replays {
         };
         let due = self.due.remove_entry(&(position, filter.clone()));
         if let Some(((_, filter), replay)) = faults.expect(due, FaultKind::Index) {
-            self.digest ^= element(&filter, &replay);
+            self.digest ^= digest_part(&filter, &replay);
         }
         self.shrink_if_empty();
         true
@@ -101,7 +101,7 @@ impl Replays {
         let entry = self.due.first_entry().filter(|entry| entry.key().0 <= queue_front)?;
         let ((_, filter), replay) = entry.remove_entry();
         faults.expect(self.positions.remove(&filter), FaultKind::Index);
-        self.digest ^= element(&filter, &replay);
+        self.digest ^= digest_part(&filter, &replay);
         self.shrink_if_empty();
         Some((filter, replay))
     }
@@ -168,17 +168,17 @@ impl Replays {
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let elements = self.iter();
-        let digest = elements.fold(0, |digest, (filter, replay)| digest ^ element(filter, replay));
+        let digest = elements.fold(0, |digest, (filter, replay)| digest ^ digest_part(filter, replay));
         DigestHasher::new(DigestKind::Replay).flag(self.writing).word(digest).finish()
     }
 }
 
-fn element(filter: &TopicFilter, replay: &Replay) -> u64 {
+fn digest_part(filter: &TopicFilter, replay: &Replay) -> u64 {
     let Replay { position, below, from, reading } = replay;
     let mixer = DigestHasher::new(DigestKind::Replay)
         .bytes(filter.as_bytes())
         .word(*position)
         .word(*below)
         .bytes(from);
-    reading.iter().fold(mixer, |mixer, reading| reading.mix(mixer)).finish()
+    reading.iter().fold(mixer, |mixer, reading| reading.add_to_digest(mixer)).finish()
 }

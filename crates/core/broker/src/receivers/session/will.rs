@@ -30,7 +30,7 @@ pub struct SessionWill {
 }
 
 impl SessionWill {
-    pub(crate) fn element(&self) -> u64 {
+    pub(crate) fn digest_part(&self) -> u64 {
         let Self { message, delay_interval, due_at } = self;
         let StoredMessage { handle, topic, qos, retain, message_expiry, size, has_payload } = message;
         DigestHasher::new(DigestKind::Will)

@@ -52,7 +52,7 @@ impl EndedSessions {
     /// Remembers the last CONNECT of a client whose session has ended.
     pub(crate) fn remember(&mut self, client_id: Utf8String, last_connect: LogIndex) {
         self.remove(client_id.as_bytes());
-        self.digest ^= element(&client_id, last_connect);
+        self.digest ^= digest_part(&client_id, last_connect);
         self.by_index.insert((last_connect, client_id.clone()));
         self.changed.insert(client_id.clone(), Some(last_connect));
         self.last_connect.insert(client_id, last_connect);
@@ -77,7 +77,7 @@ impl EndedSessions {
     /// Forgets a client. This is safe when the client has a new session, because a session records its last CONNECT itself.
     pub(crate) fn remove(&mut self, client_id: &[u8]) {
         if let Some((client_id, last_connect)) = self.last_connect.remove_entry(client_id) {
-            self.digest ^= element(&client_id, last_connect);
+            self.digest ^= digest_part(&client_id, last_connect);
             self.changed.insert(client_id.clone(), None);
             let indexed = self.by_index.remove(&(last_connect, client_id));
             self.faults.require(indexed, FaultKind::Index);
@@ -93,7 +93,7 @@ impl EndedSessions {
             self.faults.expect(self.by_index.pop_first(), FaultKind::Index)
         {
             self.horizon = self.horizon.max(last_connect);
-            self.digest ^= element(&client_id, last_connect);
+            self.digest ^= digest_part(&client_id, last_connect);
             self.faults.expect(self.last_connect.remove(&client_id), FaultKind::Index);
             self.changed.insert(client_id, None);
         }
@@ -125,10 +125,10 @@ impl EndedSessions {
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let elements = self.iter();
-        elements.fold(0, |digest, (client_id, last_connect)| digest ^ element(client_id, last_connect))
+        elements.fold(0, |digest, (client_id, last_connect)| digest ^ digest_part(client_id, last_connect))
     }
 }
 
-fn element(client_id: &Utf8String, last_connect: LogIndex) -> u64 {
+fn digest_part(client_id: &Utf8String, last_connect: LogIndex) -> u64 {
     DigestHasher::new(DigestKind::EndedSession).bytes(client_id.as_bytes()).word(last_connect.0).finish()
 }

@@ -69,7 +69,7 @@ impl Turn {
 
 impl Handling {
     /// Adds nothing to the digest while all fields are empty, so that older releases get the same digest.
-    fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { since, late, is_done, denied, turn: Turn { silences, was_cleared, behind } } = self;
         if *self == Self::default() {
             return mixer;
@@ -165,7 +165,7 @@ impl KeyQueue {
         (None, dropped)
     }
 
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { jobs, backlog, stage, attempts, bytes: _, handling } = self;
         let mixer = mixer.word((*attempts).into()).optional(backlog.as_deref().map(Backlog::digest));
         let mixer = match *stage {
@@ -180,6 +180,6 @@ impl KeyQueue {
             Stage::Withheld(until) => mixer.word(4).word(until.0),
             Stage::Dead(failure) => mixer.word(3).bytes(failure.name().as_bytes()),
         };
-        jobs.iter().fold(handling.mix(mixer), |mixer, job| job.mix(mixer))
+        jobs.iter().fold(handling.add_to_digest(mixer), |mixer, job| job.add_to_digest(mixer))
     }
 }

@@ -133,7 +133,7 @@ impl WorkRules {
         (self.timeout != NEVER).then(|| now.plus_seconds(self.timeout))
     }
 
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { filter, key, window, one_in_doubt, attempts, pause, timeout, dead_letters } = self;
         let mixer = mixer.bytes(filter.as_bytes()).bytes(dead_letters.as_ref().map_or(&[], Topic::as_bytes));
         // The flag is hashed only when it is set, so that older releases get the same digest.

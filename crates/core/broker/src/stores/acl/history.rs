@@ -48,7 +48,7 @@ impl AccessHistory {
     }
 
     /// Hashes the history. An empty history adds nothing, so that older releases get the same digest.
-    pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         self.0.iter().fold(mixer, |mixer, EarlierAccess { text: _, loaded_at, until, digest }| {
             mixer.word(*digest).word(loaded_at.0).word(until.0)
         })

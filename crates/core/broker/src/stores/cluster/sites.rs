@@ -95,7 +95,7 @@ impl SiteState {
         let Standing { rank, inherited, decision } = *standing;
         let mixer =
             DigestHasher::new(DigestKind::Sites).word(rank).word(inherited).word(decision.number().into());
-        let mixer = values.iter().fold(mixer, |mixer, values| values.mix(mixer));
+        let mixer = values.iter().fold(mixer, |mixer, values| values.add_to_digest(mixer));
         gaps.iter()
             .fold(mixer, |mixer, (node, StandbyGap { reached, since })| {
                 mixer.word(node.0).word(reached.0).word(since.0)

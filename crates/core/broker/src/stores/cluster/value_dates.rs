@@ -57,7 +57,7 @@ impl ValueName<'_> {
 }
 
 impl ValueDates {
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { forked_at, first_retained, first_message, dates } = self;
         let mixer = mixer.word(forked_at.0).word(*first_retained).word(*first_message);
         dates.iter().fold(mixer, |mixer, (hash, date)| mixer.word(*hash).word(date.0))

@@ -48,7 +48,7 @@ impl EarlierKeys {
 
     /// Restores a key from its row.
     pub(crate) fn restore(&mut self, key: PublishKey, used: UsedKey) {
-        self.digest ^= used.element(key, None);
+        self.digest ^= used.digest_part(key, None);
         self.by_key.insert(key, used);
         self.by_age[used.user.map_or(OF_OPERATORS, |_| OF_USERS)].insert((used.at, key));
         if let Some(user) = used.user {
@@ -75,7 +75,7 @@ impl EarlierKeys {
             return false;
         };
         self.by_age[owners].pop_first();
-        self.digest ^= used.element(key, None);
+        self.digest ^= used.digest_part(key, None);
         self.changed.push((key, None));
         if let Some(user) = used.user
             && let Some(count @ 2..) = self.count_by_user.remove(&user)

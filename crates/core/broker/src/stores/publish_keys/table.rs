@@ -161,7 +161,7 @@ impl KeyTable {
     }
 
     fn remember(&mut self, key: PublishKey, used: UsedKey, holder: NonZeroU64) {
-        self.digest ^= used.element(key, Some(holder));
+        self.digest ^= used.digest_part(key, Some(holder));
         self.change(holder, used.user, |slots, holder| {
             slots.push(&mut holder.keys, key, used.content, used.at)
         });
@@ -216,7 +216,7 @@ impl KeyTable {
             while slots.oldest(holder.keys) == Some(oldest) {
                 let slot = slots.pop(&mut holder.keys)?;
                 digest ^= UsedKey { content: slot.content, at: slot.at, user: holder.user }
-                    .element(slot.key, Some(id));
+                    .digest_part(slot.key, Some(id));
             }
             Some(oldest)
         });

@@ -91,9 +91,9 @@ impl Login {
     }
 
     /// Hashes the login. An empty login adds nothing, so that older releases get the same digest.
-    pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(self, mixer: DigestHasher) -> DigestHasher {
         let Self { address, secret, tenant } = self;
-        let mixer = address.into_iter().fold(TenantId::mix(tenant, mixer), DigestHasher::address);
+        let mixer = address.into_iter().fold(TenantId::add_to_digest(tenant, mixer), DigestHasher::address);
         secret.iter().fold(mixer, |mixer, secret| mixer.word(secret.0))
     }
 }

@@ -68,7 +68,7 @@ pub enum NameUse {
 }
 
 impl Answer {
-    pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(self, mixer: DigestHasher) -> DigestHasher {
         let Self { index, outcome } = self;
         let mixer = mixer.word(index.0).flag(outcome.is_ok());
         match outcome {

@@ -75,7 +75,7 @@ impl AuditAction {
 }
 
 impl AuditRecord {
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { number, time, action, has_failed } = self;
         let mixer = mixer.word(*number).word(time.0).flag(*has_failed);
         action.fields().iter().fold(mixer, |mixer, (_, text)| mixer.bytes(text.as_bytes()))

@@ -61,7 +61,7 @@ impl BanTarget {
 }
 
 impl Ban {
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { target, reason, by, since, until } = self;
         let mixer = match target {
             BanTarget::ClientId(client_id) => mixer.word(1).bytes(client_id.as_bytes()),

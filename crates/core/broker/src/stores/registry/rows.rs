@@ -110,25 +110,27 @@ impl RegistryRow {
         }
     }
 
-    fn element(&self) -> u64 {
+    fn digest_part(&self) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Registry);
         match self {
             Self::Head(RegistryHead { has_had_users, regrouped_at, sweep, tenants_added }) => {
                 let mixer = mixer.word(0).flag(*has_had_users).word(regrouped_at.0);
                 let mixer = if *tenants_added > 0 { mixer.word((*tenants_added).into()) } else { mixer };
-                sweep.map_or(mixer, |sweep| sweep.mix(mixer))
+                sweep.map_or(mixer, |sweep| sweep.add_to_digest(mixer))
             }
-            Self::User(user) => user.mix(mixer.word(1)),
-            Self::Ban(ban) => ban.mix(mixer.word(2)),
-            Self::Token(token) => token.mix(mixer.word(3)),
+            Self::User(user) => user.add_to_digest(mixer.word(1)),
+            Self::Ban(ban) => ban.add_to_digest(mixer.word(2)),
+            Self::Token(token) => token.add_to_digest(mixer.word(3)),
             Self::SignOut(cookie, until) => mixer.word(4).bytes(&cookie.0).word(until.0),
-            Self::Answer(request, until, answer) => answer.mix(mixer.word(5).word(*request).word(until.0)),
-            Self::Audit(record) => record.mix(mixer.word(6)),
+            Self::Answer(request, until, answer) => {
+                answer.add_to_digest(mixer.word(5).word(*request).word(until.0))
+            }
+            Self::Audit(record) => record.add_to_digest(mixer.word(6)),
             Self::Annotation(AnnotationKey(kind, name), text) => {
                 mixer.word(7).word(kind.number().into()).bytes(name.as_bytes()).bytes(text.as_bytes())
             }
             Self::UsedName(hash, until) => mixer.word(8).word(*hash).word(until.0),
-            Self::Tenant(tenant) => tenant.mix(mixer.word(9)),
+            Self::Tenant(tenant) => tenant.add_to_digest(mixer.word(9)),
             Self::FormerMember(hash, date) => mixer.word(10).word(*hash).word(date.0),
         }
         .finish()
@@ -162,7 +164,7 @@ impl Registry {
     /// Inserts a row without marking it for the next checkpoint, as when loading from disk. Its key must be unused. Returns the row as it
     /// was inserted, so that the caller need not keep a second copy of a user.
     pub(crate) fn restore(&mut self, row: RegistryRow) -> RegistryRow {
-        self.journal.digest ^= row.element();
+        self.journal.digest ^= row.digest_part();
         match row {
             RegistryRow::User(user) => return RegistryRow::User(self.users.insert(user)),
             RegistryRow::Head(head) => self.head = head,
@@ -211,7 +213,7 @@ impl Registry {
                 self.used_names.remove(*hash).map(|(until, ())| RegistryRow::UsedName(*hash, until))
             }
         };
-        row.inspect(|row| self.journal.digest ^= row.element()).is_some()
+        row.inspect(|row| self.journal.digest ^= row.digest_part()).is_some()
     }
 
     /// All rows, in the order of their keys.
@@ -284,7 +286,7 @@ impl Registry {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.rows().fold(0, |digest, row| digest ^ row.element())
+        self.rows().fold(0, |digest, row| digest ^ row.digest_part())
     }
 }
 

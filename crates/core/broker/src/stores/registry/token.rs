@@ -94,13 +94,13 @@ impl ApiToken {
         !groups.is_empty() && groups.iter().all(|group| scope.contains(group))
     }
 
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { name, role, digest, cookie_digest, since, until, groups, prefix, tenant } = self;
         let mixer = mixer.bytes(name.as_bytes()).bytes(role.name().as_bytes());
         let mixer = mixer.bytes(&digest.0).bytes(&cookie_digest.0);
         let mixer = groups.iter().fold(mixer, |mixer, group| mixer.bytes(group.as_bytes()));
         let mixer = if prefix.is_empty() { mixer } else { mixer.flag(true).bytes(prefix.as_bytes()) };
-        TenantId::mix(*tenant, mixer).word(since.0).optional(until.map(|at| at.0))
+        TenantId::add_to_digest(*tenant, mixer).word(since.0).optional(until.map(|at| at.0))
     }
 }
 

@@ -144,7 +144,7 @@ impl User {
         Timestamp(u64::from(self.added) * 1000 + u64::from(self.added_milliseconds))
     }
 
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self {
             name,
             secret,
@@ -157,7 +157,7 @@ impl User {
             tenant,
             details,
         } = self;
-        let mixer = TenantId::mix(*tenant, mixer)
+        let mixer = TenantId::add_to_digest(*tenant, mixer)
             .bytes(name.as_bytes())
             .optional(secret.as_ref().map(|secret| secret.id().0))
             .texts(groups.names())

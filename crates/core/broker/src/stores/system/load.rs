@@ -54,7 +54,7 @@ impl LoadAverages {
         (self.at, self.counts) = (Some(now), counts);
     }
 
-    pub(crate) fn mix(&self, mut mixer: DigestHasher) -> DigestHasher {
+    pub(crate) fn add_to_digest(&self, mut mixer: DigestHasher) -> DigestHasher {
         let Self { at, counts, per_minute } = self;
         mixer = mixer.optional(at.map(|at| at.0));
         let words = counts.iter().chain(per_minute.iter().flatten());

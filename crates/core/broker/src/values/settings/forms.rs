@@ -98,7 +98,7 @@ impl Settings {
 
     /// The settings' contribution to the hash by which replicas compare their states. A setting newer than cluster version 3 is included
     /// only if it was changed, so that older releases compute the same hash.
-    pub(crate) fn element(&self) -> u64 {
+    pub(crate) fn digest_part(&self) -> u64 {
         let row = Setting::in_fixed_layout().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
         let later = self
@@ -118,10 +118,10 @@ mod tests {
     /// values.
     #[test]
     fn settings_hashes_match_release_0_3_0() {
-        assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
+        assert_eq!(Settings::default().digest_part(), 0x6b54_0efc_0ba7_2c97);
         let formed = Settings::of_new_clusters().for_formation(Capability::Policies.first_version());
-        assert_eq!(formed.element(), 0x91f4_51ba_69e3_443a);
-        assert_eq!(Settings { events: true, ..Settings::default() }.element(), 0x05e4_112b_d01c_ec3f);
+        assert_eq!(formed.digest_part(), 0x91f4_51ba_69e3_443a);
+        assert_eq!(Settings { events: true, ..Settings::default() }.digest_part(), 0x05e4_112b_d01c_ec3f);
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
             let (mut one, value) = (old.clone(), u64::from((setting.get)(&old) == 0));
             (setting.set)(&mut one, value);
             assert!(one.changed().map(|(changed, value)| (changed.key, value)).eq([(setting.key, value)]));
-            assert_ne!(one.element(), old.element(), "{}", setting.key);
+            assert_ne!(one.digest_part(), old.digest_part(), "{}", setting.key);
             assert_eq!(one.clone().known_to(setting.since), one);
             assert_eq!(one.known_to(setting.since - 1), old);
         }

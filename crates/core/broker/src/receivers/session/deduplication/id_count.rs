@@ -164,7 +164,7 @@ impl IdCount {
         self.known_since.is_some() && begun >= self.since && self.position(packet_id) > self.before.top
     }
 
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { now, before, length, since, idle, known_since, has_reused, has_been_dense } = *self;
         // Hashed only when it is set, so that older releases get the same digest.
         let mixer = if has_been_dense { mixer.flag(true) } else { mixer };

@@ -54,7 +54,7 @@ impl Outcomes {
     }
 
     /// The hash of the outcomes. It is 0 if none are recorded, so that older releases get the same digest.
-    pub(super) fn element(&self) -> u64 {
+    pub(super) fn digest_part(&self) -> u64 {
         let Self { accepted, refused } = self;
         if *self == Self::NONE {
             return 0;

@@ -58,14 +58,14 @@ impl Outbound {
             Inflight::AwaitingPubRec(delivery) => {
                 let handle = delivery.handle;
                 sent.held.remove(message);
-                sent.digest ^= message.element(packet_id);
+                sent.digest ^= message.digest_part(packet_id);
                 if core::mem::take(&mut message.owed) {
                     self.faults.expect(sent.owed.remove(&message.sequence), FaultKind::Identifier);
                 }
                 message.from = None;
                 message.step = Inflight::AwaitingPubComp;
                 sent.held.add(message);
-                sent.digest ^= message.element(packet_id);
+                sent.digest ^= message.digest_part(packet_id);
                 AckOutcome::Received(handle)
             }
             Inflight::AwaitingPubComp => AckOutcome::ReceivedBefore,

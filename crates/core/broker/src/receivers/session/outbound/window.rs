@@ -115,7 +115,7 @@ impl WindowLimits {
     }
 
     /// Adds the window's limits to a hash. Adds nothing for the default value, so that older releases get the same digest.
-    pub(super) fn mix(self, mut hasher: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(self, mut hasher: DigestHasher) -> DigestHasher {
         let Self { for_resumed, at_qos2, answer_window, byte_units, closed_to } = self;
         if self == Self::default() {
             return hasher;

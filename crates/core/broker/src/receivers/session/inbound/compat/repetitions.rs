@@ -229,7 +229,7 @@ impl Repetitions {
     }
 
     /// The hash of this deduplication state in the digest.
-    pub(crate) fn element(&self) -> u64 {
+    pub(crate) fn digest_part(&self) -> u64 {
         let Self { clock, connected, opening, messages, counting, unconfirmed: _ } = self;
         let mixer = DigestHasher::new(DigestKind::Repetitions)
             .word(*clock)
@@ -241,7 +241,7 @@ impl Repetitions {
             let mixer = content.into_iter().fold(mixer.word(u64::from(packet_id.get())), DigestHasher::word);
             mixer.word(begun).flag(released).word(answered)
         });
-        counting.mix(mixer).finish()
+        counting.add_to_digest(mixer).finish()
     }
 }
 

@@ -105,7 +105,7 @@ impl PacketIdRun {
         below.and_then(|below| 1_u64.checked_shl(u32::from(below))).unwrap_or(0)
     }
 
-    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+    pub(super) fn add_to_digest(&self, mixer: DigestHasher) -> DigestHasher {
         let Self { first, top, last, seen, since, open, idle } = self;
         let word = |packet_id: PacketId| u64::from(packet_id.get());
         let mixer = mixer.word(word(*first)).word(word(*top)).word(word(*last));
