@@ -47,7 +47,8 @@ build() {
   git -C "$clone" -c core.autocrlf=false archive "$commit" | tar -xm -C "$source"
   local unshared='quartet|openraft'
   ! grep -qxF "$(grep '^openraft =' "$clone/Cargo.toml")" "$source/Cargo.toml" || unshared=quartet
-  # Dependencies are shared only under the same profile.
+  # Dependencies are shared only in the same version, and under the same profile.
+  cp "$clone/Cargo.lock" "$source"
   sed -i '/^\[profile\.\(dev\|test\)[].]/,/^$/d' "$source/Cargo.toml"
   sed -n '/^\[profile\.dev[].]/,/^$/p' "$clone/Cargo.toml" | grep -vE "^($unshared)" >>"$source/Cargo.toml"
   # Its own crates are compiled for this test alone, so they are not optimised.
