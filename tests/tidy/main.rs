@@ -3,6 +3,7 @@
 
 mod host;
 mod modules;
+mod questions;
 mod statements;
 
 use std::collections::BTreeSet;
