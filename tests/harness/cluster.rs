@@ -47,8 +47,18 @@ impl Default for ClusterOptions {
 impl ClusterOptions {
     /// Options with long failure timeouts, for tests in which no node stays down. By default a node disconnects its clients after five
     /// seconds without a leader, and a busy disk can stall all nodes for that long.
+    ///
+    /// A client that does not read is given as long as a whole test may take. A subscriber of `#` gets the large messages of the tests
+    /// beside it, and on a busy machine its own test may not come to read for longer than the default `write_timeout`.
     pub fn patient() -> Self {
-        Self { toml: "no_leader_after = \"30s\"\nnode_down_after = \"60s\"".to_owned(), ..Self::default() }
+        Self {
+            toml: "no_leader_after = \"30s\"\nnode_down_after = \"60s\"".to_owned(),
+            environment: vec![(
+                "QUARTET__LIMITS__WRITE_TIMEOUT".to_owned(),
+                format!("{}s", crate::LIMIT.as_secs()),
+            )],
+            ..Self::default()
+        }
     }
 
     /// Options for nodes with so many threads for their peers, however many cores this machine has.
