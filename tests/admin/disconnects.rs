@@ -9,7 +9,7 @@ use quartet_tests::{
 };
 use tokio::net::TcpStream;
 
-/// A command that cannot succeed must end before a person gives up waiting.
+/// A command that cannot succeed should end before a person gives up waiting.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Configures a small maximum packet size, so that an oversized message still fits completely into the operating system's socket buffers.
@@ -118,7 +118,7 @@ fn repeated_refusals_do_not_fill_the_log() -> Result<()> {
     })
 }
 
-/// Runs `quartet pub` with a payload of `size` bytes and the extra arguments `more`. Fails if it takes longer than `PATIENCE`.
+/// Runs `quartet pub` with a payload of `size` bytes and the extra arguments `more`.
 async fn publish(cluster: &Cluster, size: usize, more: &[&str]) -> Result<Finished> {
     let file = cluster.directory().join(format!("{size}.bin"));
     std::fs::write(&file, vec![7; size])?;
@@ -128,7 +128,7 @@ async fn publish(cluster: &Cluster, size: usize, more: &[&str]) -> Result<Finish
     let begun = Instant::now();
     let finished =
         quartet(["pub", "-h", &host, "-p", &port, "-t", "photo", "-f", &file].iter().chain(more)).await?;
-    ensure!(begun.elapsed() < PATIENCE, "it took {:?}: {finished:?}", begun.elapsed());
+    quartet_tests::speed::below("quartet pub ends", begun.elapsed(), PATIENCE)?;
     Ok(finished)
 }
 

@@ -415,20 +415,17 @@ fn silent_clients_are_closed() -> Result<()> {
             client.publish(&topic, vec![b'x'; 64 << 10], 1, number).await?;
         }
         let mut trickle = Client::open(cluster.address(0), Version::V5, "trickle").await?;
-        let began = Instant::now();
         let bytes = Connect::clean(Version::V5, "t".repeat(200)).bytes();
-        for byte in &bytes[..bytes.len() - 1] {
+        let mut unsent = bytes[..bytes.len() - 1].iter();
+        // All bytes take four times the `connect_timeout`, and longer on a slow machine.
+        for byte in &mut unsent {
             trickle.send_regardless(&[*byte]).await;
             if !matches!(trickle.next(Duration::from_millis(100)).await?, Event::Quiet) {
                 break;
             }
         }
         trickle.closed().await?;
-        ensure!(
-            began.elapsed() < Duration::from_secs(40),
-            "a trickle was listened to for {:?}",
-            began.elapsed()
-        );
+        ensure!(unsent.len() > 0, "a trickle was listened to until its end");
 
         cluster.until_left(&connect.client_id).await?;
         drop(deaf);

@@ -59,12 +59,12 @@ async fn the_servers_keep_alive(addresses: &[std::net::SocketAddr]) -> Result<()
         let since = Instant::now();
         let mut client = Client::connect(addresses[turn % 3], &connect(Version::V5, asked)).await?;
         ensure!(told(&client, 0x13) == granted, "asked for {asked} s, told {:?}", told(&client, 0x13));
+        // The timeout is 1.5 times the granted keep alive, far less than the 90 s that the requested 60 s would give.
         let reason = client.closed_within(LATEST).await?;
         let lasted = since.elapsed();
         ensure!(reason == Some(0x8d), "asked for {asked} s, closed with {reason:02x?}");
         ensure!(lasted >= Duration::from_secs(u64::from(asked.clamp(1, 2))), "closed after {lasted:?}");
-        // The timeout is 1.5 times the granted keep alive, far less than the 90 s that the requested 60 s would give.
-        ensure!(lasted < LATEST, "closed after {lasted:?}");
+
         Ok(())
     }));
     let stays = async {

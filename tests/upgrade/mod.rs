@@ -279,8 +279,8 @@ fn mixed_release_cluster_forms_and_upgrades_itself_once_all_nodes_are_new() -> R
         packets::large_packets_pass(cluster.address(0), cluster.address(1)).await?;
         cluster.node(1).set_environment(vec![after]);
         stop(&mut cluster, 1).await?;
-        start(&mut cluster, 1, None)?;
         let begun = Instant::now();
+        start(&mut cluster, 1, None)?;
         cluster.healthy().await?;
         upgraded(&cluster).await?;
         ensure!(begun.elapsed() > AFTER, "only {:?} were left to go back", begun.elapsed());
