@@ -2,13 +2,17 @@
 # `make test-all`: all that a change must pass beyond `make test`. It installs what it needs, as root or with sudo.
 #
 #   --kubernetes   also runs the tests on Kubernetes
-#   --ci           the same without the longest runs, and with the short tests on Kubernetes; it names what it leaves out
+#   --ci           the same with only this commit's share of the longest runs (scripts/ci-share.bash), and of those on Kubernetes
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/steps.bash
+. scripts/ci-share.bash
 [[ $* == "" || $* == --kubernetes || $* == --ci ]] || { echo "usage: scripts/test-all.sh [--kubernetes | --ci]" >&2; exit 2; }
 mode=${1:-}
 is_whole() { [[ $mode != --ci ]]; }
+is_whole || { choose_share; describe_share; }
+runs_extra() { is_whole || [[ $share_extra == "$1" ]]; }
+runs_long_test() { is_whole || [[ " ${share_long_tests[*]} " == *" $1 "* ]]; }
 export PYTHONDONTWRITEBYTECODE=1
 
 # The test programs that `cargo test` leaves out, by `test = false` or by a feature. tests/tidy/main.rs checks that none is missing here.
@@ -36,13 +40,12 @@ choose_tests() {
   needs "test(/^clients::.*_more_libraries/)" "QUARTET_MORE_LIBRARIES=1, and much time" test -n "${QUARTET_MORE_LIBRARIES:-}"
   local name
   while read -r name; do
-    needs "test($name)" "more time, as in \`make test-all\`" is_whole
-  done < <(grep -v '^#' .config/long-tests.txt)
-  needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with|skipped_release::)/)" \
-    "a build of 0.3.0, as in \`make test-all\`" is_whole
-  needs "test(/^upgrade::faults_of_0_4::/)" "a build of 0.4.0, as in \`make test-all\`" is_whole
+    needs "test($name)" "another share" runs_long_test "$name"
+  done < <(long_tests)
+  needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with|skipped_release::)/)" "the share that builds 0.3.0" runs_extra 0.3.0
+  needs "test(/^upgrade::faults_of_0_4::/)" "the share that builds 0.4.0" runs_extra 0.4.0
   needs "test(/^upgrade::(keys|sparkplug|tenants|tokens)::/) | test(old_nodes_report_unsupported)" \
-    "a build of 0.5.0, as in \`make test-all\`" is_whole
+    "the share that builds 0.5.0" runs_extra 0.5.0
 }
 
 no_node_has_planted_bugs() {
@@ -52,19 +55,19 @@ no_node_has_planted_bugs() {
 }
 
 on_kubernetes() {
-  local code=0 parts=()
+  local code=0 chosen=()
   if ! is_whole; then
-    parts=(written chart)
-    not_run "the other faults and the single node on Kubernetes: \`make test-kubernetes\` runs them"
+    chosen=("${share_on_kubernetes[@]}")
+    not_run "the other tests on Kubernetes: \`make test-kubernetes\` runs them"
   fi
-  tests/deploy/kubernetes/run.sh "${parts[@]}" || code=$?
+  tests/deploy/kubernetes/run.sh "${chosen[@]}" || code=$?
   ((code == 3)) || return $code
   not_run "the tests on Kubernetes: they need root and namespaces"
 }
 
 protocol_as_tenants() {
   local ways=()
-  if ! is_whole; then
+  if ! runs_extra tenants; then
     ways=(round_robin::)
     not_run "the protocol as two tenants on one node, and across a kill: \`make test-all\` runs them"
   fi
@@ -73,12 +76,12 @@ protocol_as_tenants() {
 }
 
 habits() {
-  local share=()
+  local chosen=()
   if ! is_whole; then
-    share=(--share "$(git rev-parse HEAD)")
+    chosen=(--share "$(git rev-parse HEAD)")
     not_run "the habits outside this commit's share: \`make test-all\` runs them"
   fi
-  tests/clients/habits/run.py "${share[@]}"
+  tests/clients/habits/run.py "${chosen[@]}"
 }
 
 # Runs a function whose steps depend on no clock. It takes the processor time that the tests with processes leave.
@@ -93,24 +96,28 @@ compute() {
 }
 
 lints() {
-  if is_whole; then
+  if runs_extra rustdoc; then
     step "lints and documents" scripts/lint.sh
-    step "no node has planted bugs" no_node_has_planted_bugs
   else
     not_run "rustdoc: \`make lint\` runs it"
-    not_run "the check that no node compiles with planted bugs: \`make test-all\` runs it"
     step lints scripts/lint.sh --no-documents
+  fi
+  if runs_extra planted-bugs; then
+    step "no node has planted bugs" no_node_has_planted_bugs
+  else
+    not_run "the check that no node compiles with planted bugs: \`make test-all\` runs it"
   fi
 }
 
 simulation() {
-  local flags=() node_seeds=500
+  local seeds=() node_seeds=(QUARTET_NODE_SEEDS="$all_node_seeds")
   if ! is_whole; then
-    flags=(--ci) node_seeds=40
-    not_run "9,000 of the core's 10,000 seeds, and 460 of the 500 with whole nodes: \`make test-all\` runs them"
+    seeds=(QUARTET_SIM_FIRST="$share_first_seed" QUARTET_SIM_SEEDS="$share_seeds")
+    node_seeds=(QUARTET_NODE_FIRST="$share_first_node_seed" QUARTET_NODE_SEEDS="$share_node_seeds")
+    not_run "the seeds of the other shares: \`make test-all\` runs them"
   fi
-  step "the simulation" scripts/test-simulation.sh "${flags[@]}"
-  step "the simulation of whole nodes" env QUARTET_NODE_SEEDS=$node_seeds RUSTC_WRAPPER="$PWD/scripts/rustc-for-tests.sh" \
+  step "the simulation" env "${seeds[@]}" scripts/test-simulation.sh
+  step "the simulation of whole nodes" env "${node_seeds[@]}" RUSTC_WRAPPER="$PWD/scripts/rustc-for-tests.sh" \
     cargo test --locked --test node-sim
 }
 
@@ -122,9 +129,9 @@ set_up=$!
 required_step "the program" cargo build --locked --bin quartet
 required_step "the test programs" cargo test --locked --no-run --test protocol "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
-if is_whole; then
-  for version in 0.3.0 0.4.0 0.5.0; do step "release $version" tests/upgrade/setup.sh $version; done
-fi
+for version in 0.3.0 0.4.0 0.5.0; do
+  if runs_extra $version; then step "release $version" tests/upgrade/setup.sh $version; fi
+done
 wait $set_up
 [[ ! -s $steps/failed ]] || report
 
@@ -146,4 +153,5 @@ step "the protocol as two tenants" protocol_as_tenants
 step habits habits
 wait
 cat "$steps"/{lints,simulation}
+is_whole || describe_share
 report

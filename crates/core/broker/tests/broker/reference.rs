@@ -47,9 +47,10 @@ fn assert_no_finding(findings: &[(u64, String)]) {
     assert!(findings.is_empty(), "{} histories fail:\n{}", findings.len(), Vec::from_iter(lines).join("\n"));
 }
 
-/// Checks a property for as many seeds as `QUARTET_SIM_SEEDS` says.
+/// Checks a property for as many seeds as `QUARTET_SIM_SEEDS` says, from `QUARTET_SIM_FIRST` on.
 fn holds_for_all_seeds(history: impl Fn(u64) -> Result<(), String>) {
-    let seeds = 0..env_number("QUARTET_SIM_SEEDS").unwrap_or(300);
+    let first = env_number("QUARTET_SIM_FIRST").unwrap_or(0);
+    let seeds = first..first + env_number("QUARTET_SIM_SEEDS").unwrap_or(300);
     let failures = Vec::from_iter(seeds.filter_map(|seed| history(seed).err()));
     assert!(failures.is_empty(), "{} seeds fail: {:#?}", failures.len(), &failures[..failures.len().min(10)]);
 }

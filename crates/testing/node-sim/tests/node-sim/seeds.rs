@@ -1,4 +1,4 @@
-//! Runs the first seeds, and checks that a seed repeats.
+//! Runs `QUARTET_NODE_SEEDS` seeds from `QUARTET_NODE_FIRST` on, and checks that a seed repeats.
 
 use std::process::{Command, Output};
 
@@ -8,8 +8,10 @@ fn run(arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn first_seeds_have_no_finding() {
-    let run = run(&["seeds", &std::env::var("QUARTET_NODE_SEEDS").unwrap_or_else(|_| "40".to_owned())]);
+fn seeds_have_no_finding() {
+    let count = std::env::var("QUARTET_NODE_SEEDS").unwrap_or_else(|_| "40".to_owned());
+    let first = std::env::var("QUARTET_NODE_FIRST").unwrap_or_else(|_| "1".to_owned());
+    let run = run(&["seeds", &count, "--first", &first]);
     assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stdout));
 }
 

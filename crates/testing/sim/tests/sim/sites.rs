@@ -4,6 +4,10 @@
 use quartet_broker::Mutant;
 use quartet_sim::sites::run;
 
+fn first_seed() -> u64 {
+    std::env::var("QUARTET_SIM_FIRST").map_or(0, |first| first.parse().expect("a number"))
+}
+
 fn seeds() -> u64 {
     std::env::var("QUARTET_SIM_SEEDS").map_or(1000, |seeds| seeds.parse().expect("a number"))
 }
@@ -11,7 +15,7 @@ fn seeds() -> u64 {
 #[test]
 fn sites_simulation_finds_no_violation_in_many_seeds() {
     let (mut forks, mut yields, mut saved) = (0, 0, 0);
-    for seed in 0..seeds() {
+    for seed in first_seed()..first_seed() + seeds() {
         let tally = run(seed, None).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"));
         (forks, yields, saved) = (forks + tally.forks, yields + tally.yields, saved + tally.saved);
     }
