@@ -42,7 +42,7 @@ pub struct NumberedCommands {
 impl NumberedCommands {
     /// Returns an upper bound on the segment's encoded size in a batch, in bytes.
     #[must_use]
-    pub fn encoded_len(&self) -> usize {
+    pub fn max_encoded_len(&self) -> usize {
         SEGMENT_HEAD + self.commands.len()
     }
 
@@ -82,8 +82,8 @@ impl NumberedCommands {
             match command {
                 Ok((_, command)) if fits(&command) => count += 1,
                 Ok(_) => break,
-                // A decoding error cannot occur after `validate`. If it does, take all remaining commands so that they are not stuck here for
-                // ever. Applying them reports the error.
+                // A decoding error cannot occur after `validate`. If it does, take all remaining commands so that they are not stuck here
+                // for ever. Applying them reports the error.
                 Err(_) => {
                     count = self.count;
                     commands.rest = Reader::new("segment", Bytes::new());
@@ -169,7 +169,7 @@ pub enum Segment {
 }
 
 /// Appends one command with its length before it, as in [`NumberedCommands::commands`]; returns the number of bytes.
-pub fn append_numbered_command(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
+pub fn append_length_prefixed(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
     let payload =
         if let ConnectionCommand::Publish(publish) = command { publish.message.size() as usize } else { 0 };
     let before = out.len();

@@ -405,7 +405,7 @@ impl Connection {
             if self.may_hold_packets {
                 return;
             }
-            if (self.is_connected() || self.is_superseded()) && self.leaves_unread(now, buffer) {
+            if (self.is_connected() || self.continues_without_session()) && self.leaves_unread(now, buffer) {
                 self.may_hold_packets = true;
                 return;
             }

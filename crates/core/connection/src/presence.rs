@@ -29,7 +29,7 @@ pub(crate) struct Presence {
 
 impl Connection {
     /// Records a log index that this node had applied before the client connected.
-    pub fn set_arrived_after(&mut self, entry: LogIndex) {
+    pub fn set_applied_index_at_arrival(&mut self, entry: LogIndex) {
         self.presence.arrived_after = entry;
     }
 

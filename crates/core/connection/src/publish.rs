@@ -78,8 +78,8 @@ impl Objection {
         }
     }
 
-    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because `check_publish` already counts
-    /// those at every QoS.
+    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because `check_publish` already
+    /// counts those at every QoS.
     fn drop_reason(self) -> Option<DropReason> {
         match self {
             Self::ReservedTopic => Some(DropReason::DollarTopic),

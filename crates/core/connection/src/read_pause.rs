@@ -138,7 +138,7 @@ impl Connection {
 
     /// Whether the next packet in `buffer` must stay unread, for lack of storage or because of the tenant's rate limit.
     pub(crate) fn leaves_unread(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
-        if (self.skips_publishes() || self.is_superseded()) && begins_handshake(buffer) {
+        if (self.skips_publishes() || self.continues_without_session()) && begins_handshake(buffer) {
             return false;
         }
         if self.waits_for_room(now, buffer) {

@@ -160,7 +160,7 @@ impl ReaderWindow {
                 self.note_duration(handshake);
             }
             if !matches!(handshake.awaits, Awaits::PubAck | Awaits::Nothing) {
-                self.note_left_window();
+                self.count_window_exit();
             }
         } else if handshake.awaits == Awaits::PubRec {
             self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::PubRel(now), ..handshake }));
@@ -176,7 +176,7 @@ impl ReaderWindow {
             {
                 self.note_duration(handshake);
                 self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::Nothing, ..handshake }));
-                self.note_left_window();
+                self.count_window_exit();
             }
         }
     }
@@ -269,7 +269,7 @@ impl ReaderWindow {
         MonotonicTime(since.0.saturating_add(self.measuring_period()))
     }
 
-    fn note_left_window(&mut self) {
+    fn count_window_exit(&mut self) {
         let span = self.measuring_period() / PARTS;
         match self.left.back_mut() {
             Some((since, count)) if self.now.0 <= since.0 + span => *count += 1,

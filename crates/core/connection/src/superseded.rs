@@ -85,7 +85,7 @@ impl Connection {
         }
     }
 
-    pub(crate) fn is_superseded(&self) -> bool {
+    pub(crate) fn continues_without_session(&self) -> bool {
         matches!(self.phase, Phase::Superseded(_))
     }
 

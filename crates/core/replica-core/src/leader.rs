@@ -165,7 +165,7 @@ impl Leader {
     /// voters have answered.
     fn date_after_downtime(&self, clocks: &Clocks, facts: &StateFacts) -> Option<Timestamp> {
         match clocks.agreed() {
-            None if self.voters.has_heard_all() => Some(clocks.earliest_from(facts.date)),
+            None if self.voters.has_waited_for_all() => Some(clocks.earliest_from(facts.date)),
             agreed => agreed,
         }
     }

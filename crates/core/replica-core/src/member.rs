@@ -387,7 +387,8 @@ impl Member {
             leader.run_periodic_checks(now, report, &self.peers, &self.facts, &self.config, outputs);
             self.needs_turn |= !leader.queues.is_empty();
         }
-        let downloading_for = self.download.update_duration(now, self.is_downloading(), self.facts.applied);
+        let downloading_for =
+            self.download.track_time_arriving(now, self.is_downloading(), self.facts.applied);
         let local = self.local_state(now, report, downloading_for);
         let serving = self.serving.check(now, report, local, outputs);
         self.check_standbys(now, report, local.leader);
@@ -450,7 +451,7 @@ impl Member {
     }
 
     fn local_state(&self, now: Moment, report: &Report, downloading_for: Duration) -> LocalState {
-        let stall = self.window.time_without_movement(now).max(if self.leader.is_some() {
+        let stall = self.window.time_without_progress_or_bytes(now).max(if self.leader.is_some() {
             Duration::ZERO
         } else {
             report.unanswered

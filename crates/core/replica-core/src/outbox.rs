@@ -28,8 +28,8 @@ const MAX_PARCEL_BYTES: usize = 64 << 10;
 /// The maximum number of commands in one parcel (batch of commands).
 const MAX_PARCEL_COMMANDS: u32 = 1024;
 
-/// The maximum estimated work of applying one batch of commands, in [`estimate_steps`] (one step is one delivery). A more expensive command gets a
-/// batch of its own.
+/// The maximum estimated work of applying one batch of commands, in [`estimate_steps`] (one step is one delivery). A more expensive command
+/// gets a batch of its own.
 const MAX_PARCEL_STEPS: u64 = 4096;
 
 /// Applying a CONNECT, a disconnect or one subscription filter costs about as much as this many deliveries.

@@ -217,17 +217,17 @@ impl OwnDisk {
 
     /// Whether this node may help to elect a node whose log ends at `last`, be it itself or another.
     #[must_use]
-    pub fn permission_to_elect(&self, last: EntryId) -> Permission {
-        self.permission_unless(last < self.committed)
+    pub fn permission_to_vote_for(&self, last: EntryId) -> Permission {
+        self.permission_unless_stale_or_behind(last < self.committed)
     }
 
     /// Whether this node may confirm entries to a leader of `term`. An old copy may have forgotten that it has deposed that leader.
     #[must_use]
     pub fn permission_to_follow(&self, term: u64) -> Permission {
-        self.permission_unless(term < self.committed.term)
+        self.permission_unless_stale_or_behind(term < self.committed.term)
     }
 
-    fn permission_unless(&self, is_behind: bool) -> Permission {
+    fn permission_unless_stale_or_behind(&self, is_behind: bool) -> Permission {
         if self.stale.is_some() || is_behind {
             Permission::No
         } else if self.has_asked_members {
@@ -278,12 +278,12 @@ mod tests {
 
     #[test]
     fn node_asks_the_members_before_it_votes_and_elects_nobody_who_lacks_a_committed_entry() {
-        assert_eq!(after([]).permission_to_elect(entry(1, 1)), Permission::NotYet);
-        assert_eq!(after([MembersAsked]).permission_to_elect(EntryId::default()), Permission::Yes);
+        assert_eq!(after([]).permission_to_vote_for(entry(1, 1)), Permission::NotYet);
+        assert_eq!(after([MembersAsked]).permission_to_vote_for(EntryId::default()), Permission::Yes);
         let disk = after([Committed(entry(2, 50)), Committed(entry(2, 10)), MembersAsked]);
         assert_eq!(
             [entry(1, 99), entry(2, 49), entry(2, 50), entry(3, 51)]
-                .map(|last| disk.permission_to_elect(last)),
+                .map(|last| disk.permission_to_vote_for(last)),
             [Permission::No, Permission::No, Permission::Yes, Permission::Yes]
         );
     }
@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn commits_of_a_second_history_hold_up_no_election() {
         let holds_up = |(theirs, members_at)| {
-            report(theirs, members_at, None).permission_to_elect(entry(2, 50)) == Permission::No
+            report(theirs, members_at, None).permission_to_vote_for(entry(2, 50)) == Permission::No
         };
         assert_eq!(
             [(entry(3, 51), 10), (entry(3, 50), 10), (entry(3, 51), 9)].map(holds_up),
@@ -333,7 +333,7 @@ mod tests {
             let evidence = |(kind, n): (usize, u64)| [BootStored(Boot(n)), BootKnown(Boot(n)), Committed(entry(1, n)), MembersAsked][kind];
             let disk = after([ConfirmedEntryMissing(entry(1, 5))].into_iter().chain(later.into_iter().map(evidence)));
             prop_assert_eq!(disk.proof_of_staleness(), Some(Stale::Entry(entry(1, 5))));
-            prop_assert_eq!(disk.permission_to_elect(entry(9, 9)), Permission::No);
+            prop_assert_eq!(disk.permission_to_vote_for(entry(9, 9)), Permission::No);
         }
     }
 }

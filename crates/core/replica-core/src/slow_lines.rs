@@ -53,7 +53,12 @@ pub(crate) struct Download {
 
 impl Download {
     /// Returns how long bytes have been arriving since an entry was last applied.
-    pub(crate) fn update_duration(&mut self, now: Moment, is_arriving: bool, applied: LogIndex) -> Duration {
+    pub(crate) fn track_time_arriving(
+        &mut self,
+        now: Moment,
+        is_arriving: bool,
+        applied: LogIndex,
+    ) -> Duration {
         if self.applied != applied {
             *self = Self { arriving: Since::default(), applied };
         }
@@ -130,7 +135,7 @@ mod tests {
         let mut download = Download::default();
         let seen = [(true, 1), (true, 1), (true, 1), (true, 2), (true, 2), (false, 2)];
         let times = (0..).zip(seen).map(|(second, (is_arriving, applied))| {
-            download.update_duration(Moment(BEAT * second), is_arriving, LogIndex(applied)).as_secs()
+            download.track_time_arriving(Moment(BEAT * second), is_arriving, LogIndex(applied)).as_secs()
         });
         assert_eq!(Vec::from_iter(times), [0, 1, 2, 0, 1, 0]);
     }

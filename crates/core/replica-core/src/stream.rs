@@ -145,7 +145,7 @@ impl Stream {
     }
 
     pub(crate) fn has_stalled(&self, now: Moment, window: &Window) -> bool {
-        window.stalled_since().is_some_and(|since| now - since > self.stall_timeout)
+        window.stall_timer_start().is_some_and(|since| now - since > self.stall_timeout)
     }
 
     /// Closes the stream if it is open, and schedules its reopening after a backoff.

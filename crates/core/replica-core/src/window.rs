@@ -146,7 +146,7 @@ impl Window {
 
     /// The start of the timeout after which sent commands are presumed lost and sent again. Progress or a resend restarts it. `None` if no
     /// sent command is waiting to be applied.
-    pub(crate) fn stalled_since(&self) -> Option<Moment> {
+    pub(crate) fn stall_timer_start(&self) -> Option<Moment> {
         if self.sent <= self.applied {
             return None;
         }
@@ -164,7 +164,7 @@ impl Window {
     }
 
     /// How long commands have been waiting while none was applied and no bytes of a large message moved.
-    pub(crate) fn time_without_movement(&self, now: Moment) -> Duration {
+    pub(crate) fn time_without_progress_or_bytes(&self, now: Moment) -> Duration {
         self.time_without_progress(now).min(now - self.bytes_moved_at)
     }
 

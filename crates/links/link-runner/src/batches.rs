@@ -254,7 +254,7 @@ impl Carrier<'_> {
     }
 
     fn step_aside(&self, record: &Record) -> RelayStep {
-        let mut step = side_queue::move_aside(record, self.session.date(), self.batches.rest_after_move());
+        let mut step = side_queue::move_aside(record, self.session.date(), self.batches.delay_after_move());
         if self.batches.is_moved_for_slowness(record) {
             step.sink = RelaySink::SlowSideQueue(record.delivery.time);
         }
@@ -403,7 +403,7 @@ impl Carrier<'_> {
         let progress = &*self.runner.progress;
         let began = Instant::now();
         let mut request = std::pin::pin!(watched(progress, target.stage(records)));
-        if !self.batches.has_side_queues() {
+        if !self.batches.allows_side_queues() {
             return Ok(Some(request.await));
         }
         let mut pause = WATCH_INTERVAL;

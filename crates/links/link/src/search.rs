@@ -70,9 +70,10 @@ struct Round {
 }
 
 impl Search {
-    /// Records the rejection of a single message. Returns a refusal if that was its last try. Otherwise [`count_failed_step`](Self::count_failed_step) must follow.
+    /// Records the rejection of a single message. Returns a refusal if that was its last try. Otherwise
+    /// [`count_failed_step`](Self::count_failed_step) must follow.
     pub(crate) fn note_rejection(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        if self.has_last_try(position) || mutant!(self.mutants, BlamedAtFirstFailure) {
+        if self.is_on_last_try(position) || mutant!(self.mutants, BlamedAtFirstFailure) {
             return Some(rejection.into_refusal());
         }
         self.round.first.get_or_insert((position, rejection));
@@ -162,7 +163,7 @@ impl Search {
         self.mark.tried
     }
 
-    pub(crate) fn has_last_try(&self, position: u64) -> bool {
+    pub(crate) fn is_on_last_try(&self, position: u64) -> bool {
         self.is_suspect(position) && position < self.proven
     }
 

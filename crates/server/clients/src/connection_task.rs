@@ -94,7 +94,7 @@ pub(crate) fn spawn(
     let config = Arc::clone(reloadable.connection(listener));
     let mut task =
         Task::new(Arc::clone(context), reloadable, &config, Arrival::at_listener(listener, address));
-    task.connection.set_arrived_after(arrived_after);
+    task.connection.set_applied_index_at_arrival(arrived_after);
     task.half_open = Some(context.half_open.enter(address.ip()));
     let over = move |orphan: Option<UnansweredConnect>| {
         drop(permit);

@@ -143,7 +143,7 @@ impl Mailboxes {
     }
 
     /// Returns the handle for draining a connection's input before a takeover, or `None` if the connection no longer exists.
-    pub(crate) fn finish_handle(&self, serial: u64) -> Option<Arc<FinishHandle>> {
+    pub(crate) fn drain_handle_of(&self, serial: u64) -> Option<Arc<FinishHandle>> {
         self.by_serial.read().get(&serial).map(|mailbox| Arc::clone(&mailbox.finish))
     }
 

@@ -51,14 +51,14 @@ impl Sink for ReplicaSink {
     }
 
     fn finish_connection(&self, connection: u64) -> BoxFuture<'static, ()> {
-        match self.mailboxes.finish_handle(connection) {
+        match self.mailboxes.drain_handle_of(connection) {
             Some(finish) => Box::pin(finish.request()),
             None => Box::pin(std::future::ready(())),
         }
     }
 
     fn keeps_sending(&self, connection: u64) -> bool {
-        self.mailboxes.finish_handle(connection).is_some_and(|finish| finish.keeps_sending())
+        self.mailboxes.drain_handle_of(connection).is_some_and(|finish| finish.keeps_sending())
     }
 
     fn close_all(&self, why: CloseAllReason) {

@@ -138,7 +138,7 @@ impl Maintenance {
         ended.elapsed() >= rest
     }
 
-    /// Cleans up abandoned snapshot transfers, sweeps and compacts if `is_due`, and advances the scrub. Blocks the thread.
+    /// Cleans up abandoned snapshot transfers, sweeps and compacts if that is due, and advances the scrub. Blocks the thread.
     fn work(&mut self, formed: &Formed, database: &Database, is_due: bool) -> Result<(), Error> {
         formed.checkpoints.tidy_reception()?;
         if is_due {

@@ -121,7 +121,7 @@ impl NodeProcess {
         socket.serial = Some(self.serials);
         let (id, config) = (self.connection_id(self.serials), Arc::clone(&self.connection_config));
         let mut driven = DrivenConnection::new(id, Utf8String::default(), config, BEGINNING);
-        driven.connection.set_arrived_after(socket.arrived);
+        driven.connection.set_applied_index_at_arrival(socket.arrived);
         let ClientPlan { version, takes_large, has_user, .. } = *plan;
         let connection = NodeConnection {
             socket: socket.id,

@@ -204,7 +204,7 @@ impl Handshakes<'_> {
                     Some((group, delivery)) => self.return_to_group(group, delivery, counted),
                     None => self.release_message(handle, counted),
                 }
-                self.outcomes.note_taken(ack, handle);
+                self.outcomes.note_delivered_handle(ack, handle);
                 // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in bytes, as it
                 // is for links and for the clients of tenants.
                 if session.link.is_some() || session.outbound.window_limits.byte_units.is_some() {
@@ -214,7 +214,7 @@ impl Handshakes<'_> {
             Step::Done(handle) => {
                 if let Some(handle) = handle {
                     self.release_message(handle, counted);
-                    self.outcomes.note_taken(ack, handle);
+                    self.outcomes.note_delivered_handle(ack, handle);
                 }
                 self.outcomes.next = Next::SendMore;
             }
@@ -274,7 +274,7 @@ struct MessageOutcomes {
 }
 
 impl MessageOutcomes {
-    fn note_taken(&mut self, ack: Ack, handle: MessageHandle) {
+    fn note_delivered_handle(&mut self, ack: Ack, handle: MessageHandle) {
         if let Some(taken) = &mut self.taken
             && ack.undelivered().is_none()
             && ack.reason != Ack::FILTERED

@@ -210,7 +210,7 @@ impl Broker {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
         if replays_retained {
-            self.send_awaits_retained(slot, true, effects);
+            self.set_qos0_hold(slot, true, effects);
         }
         self.queues().count_matched(work.replayed);
         self.queues().count_delivered(work.sent_at_qos0);

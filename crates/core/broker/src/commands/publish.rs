@@ -113,7 +113,7 @@ impl Publish {
             PublishVerdict::StaleAlias => PublishVerdict::STALE_ALIAS_CODE,
             PublishVerdict::Admit => match broker.admit_from_session(self.session, self.message, effects) {
                 Ok(accepted) => return Decision::Accept(accepted),
-                Err(refusal) => count_and_encode_refusal(refusal, is_v5(self.session, broker), broker),
+                Err(refusal) => count_refusal_and_pick_code(refusal, is_v5(self.session, broker), broker),
             },
         };
         // MQTT 3.x can reject a message only by closing the connection, and the client would then reconnect and resend it forever.
@@ -148,7 +148,7 @@ fn is_v5(slot: SessionSlot, broker: &Broker) -> bool {
 }
 
 /// The reason code for a rejected PUBLISH. Also counts the rejection if a limit on retained messages caused it.
-fn count_and_encode_refusal(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
+fn count_refusal_and_pick_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
     match refusal {
         Refusal::Denied => ReasonCode::NotAuthorized,
         Refusal::Limit(limit) => {

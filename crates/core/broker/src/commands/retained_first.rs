@@ -40,10 +40,10 @@ impl Broker {
                 LookupStep::Match { .. } => break,
             }
         }
-        self.send_awaits_retained(slot, true, effects);
+        self.set_qos0_hold(slot, true, effects);
     }
 
-    pub(crate) fn send_awaits_retained(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
+    pub(crate) fn set_qos0_hold(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
         let client = self.receivers.sessions.get(slot).filter(|session| session.link.is_none());
         if let Some(to) = client.and_then(|session| self.cluster.live(session))
             && self.cluster.has(Capability::RetainedFirst)

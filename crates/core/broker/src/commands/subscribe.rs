@@ -54,7 +54,7 @@ impl Subscribe {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        broker.receivers.record_other_packet(self.session, self.packet_id, false, &broker.cluster);
+        broker.receivers.note_non_qos2_packet_id(self.session, self.packet_id, false, &broker.cluster);
         let mut codes = Vec::with_capacity(self.filters.len());
         // A session that joins a shared subscription may take messages that are already queued there.
         let mut pulls = false;

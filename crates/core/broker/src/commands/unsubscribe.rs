@@ -30,7 +30,7 @@ impl Unsubscribe {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        broker.receivers.record_other_packet(self.session, self.packet_id, false, &broker.cluster);
+        broker.receivers.note_non_qos2_packet_id(self.session, self.packet_id, false, &broker.cluster);
         let mut codes = Vec::with_capacity(self.filters.len());
         let mut ended = false;
         let mut removed = Vec::new();
@@ -86,7 +86,7 @@ impl Broker {
         if had_replay == Some(true)
             && self.receivers.sessions.get(slot).is_some_and(|session| !session.outbound.replays_retained())
         {
-            self.send_awaits_retained(slot, false, effects);
+            self.set_qos0_hold(slot, false, effects);
         }
         if filter.is_shared() {
             self.shared_groups().settle_group(&filter);

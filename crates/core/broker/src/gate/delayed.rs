@@ -72,7 +72,7 @@ impl Broker {
         {
             return Err(limit);
         }
-        let owner_weight = self.store.delayed.size_of_user(&owner.user).weight();
+        let owner_weight = self.store.delayed.size_of_owner(&owner.user).weight();
         let mut limit = Limit::BacklogBudget;
         for _ in 0..MAX_EVICTIONS {
             let Some(excess) = self.ledger().delayed_excess(user, &owner, size, replaced) else {

@@ -145,7 +145,7 @@ enum Retention {
 
 impl Retention {
     /// Records when the retained value changed, so that an older message recovered from a lost site cannot overwrite it.
-    fn note_date(&self, message: Option<&Message>, broker: &mut Broker) {
+    fn record_change_date(&self, message: Option<&Message>, broker: &mut Broker) {
         let cluster = &mut broker.cluster;
         let (topic, ended) = match self {
             Self::Unchanged => return,
@@ -347,7 +347,7 @@ impl FanOut {
         self.send_replaced(broker, effects);
         let is_spread = self.is_spread(broker);
         let (handle, unstored) = self.bytes.assign_handle(broker);
-        self.retention.note_date(unstored.as_ref(), broker);
+        self.retention.record_change_date(unstored.as_ref(), broker);
         let expires_at = match self.moved {
             Some(lifetime) if !mutant!(broker.cluster.mutants, MoveAgesAnew) => lifetime.expires_at,
             _ => self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds)),

@@ -225,7 +225,7 @@ impl Broker {
                     return Err(Refusal::Denied);
                 }
                 if let Some(user) = self.user_for_limits(publisher, &message)
-                    && let Some(limit) = self.check_message_limits(&message, user, effects)
+                    && let Some(limit) = self.make_room_or_find_limit(&message, user, effects)
                     && !(limit == Limit::TenantRetained && self.isolates_tenants(publisher))
                 {
                     self.count_limit(limit, &message.topic);
@@ -254,13 +254,13 @@ impl Broker {
 
     /// Makes the check for full queues that a link's message would have to pass, and returns true if a queue of the message's own tenant
     /// rejects it. The message is not published, but the check may evict others.
-    pub(crate) fn check_for_full_tenant_queue(
+    pub(crate) fn evict_or_find_tenant_full(
         &mut self,
         link: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> bool {
-        self.find_receivers(Publisher::Link(link), message.clone()).check_for_full_tenant_queue(self, effects)
+        self.find_receivers(Publisher::Link(link), message.clone()).evict_or_find_tenant_full(self, effects)
     }
 
     /// Whether this is a link that keeps tenants apart. At a tenant's quota of retained messages it delivers without retaining: waiting
@@ -349,7 +349,7 @@ impl Broker {
     }
 
     /// The hash of the user whose limits on retained messages apply to this message. `None` if this publisher's messages are not rejected
-    /// for those limits or for a disk shortage ([`check_message_limits`](Self::check_message_limits)).
+    /// for those limits or for a disk shortage ([`make_room_or_find_limit`](Self::make_room_or_find_limit)).
     fn user_for_limits(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
             // MQTT 3.x clients are exempt, because their messages could be rejected only by closing the connection. Instead, the node stops
@@ -374,18 +374,23 @@ impl Broker {
     }
 
     /// The limit that keeps a client's message from being retained now, if any.
-    pub(crate) fn check_retained_room(
+    pub(crate) fn make_retained_room_or_find_limit(
         &mut self,
         slot: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> Option<Limit> {
         let user = self.receivers.sessions.get(slot)?.user;
-        self.check_message_limits(message, user, effects)
+        self.make_room_or_find_limit(message, user, effects)
     }
 
     /// Returns the limit that a new message would exceed, if any: the disk reserve, or a limit on retained messages.
-    fn check_message_limits(&mut self, message: &Message, user: u64, effects: &mut Effects) -> Option<Limit> {
+    fn make_room_or_find_limit(
+        &mut self,
+        message: &Message,
+        user: u64,
+        effects: &mut Effects,
+    ) -> Option<Limit> {
         let is_short = self.cluster.proposal_cursors.short_of_disk();
         if (message.retain && message.payload.is_empty()) || !(message.retain || is_short) {
             return None;

@@ -25,7 +25,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let awaits_refill = outbound.queue().front().is_none()
             && broker.receivers.sessions.indexes().needing_refill().contains(&slot);
         let awaits_history = session.reading_to_refill().is_some_and(|(_, reading)| reading.ahead.is_empty());
-        let will_resume = session.unpumped || outbound.awaits_writing() || awaits_refill || awaits_history;
+        let will_resume =
+            session.unpumped || outbound.is_blocked_by_qos0_batch() || awaits_refill || awaits_history;
         let stalls = broker.cluster.live(session).is_some() && can_send && waits && !will_resume;
         require(!stalls, INVARIANT.id, || {
             format!(

@@ -171,7 +171,7 @@ impl Receivers {
     }
 
     /// Records, for QoS 2 duplicate detection, that the client has used `packet_id` in a packet other than a QoS 2 PUBLISH.
-    pub(crate) fn record_other_packet(
+    pub(crate) fn note_non_qos2_packet_id(
         &mut self,
         slot: SessionSlot,
         packet_id: PacketId,
@@ -185,7 +185,7 @@ impl Receivers {
                 if cluster.has(Capability::StandardFirst) {
                     inbound.note_reuse_of_held_id(packet_id);
                 }
-                inbound.record_other_packet(packet_id, dup, connected);
+                inbound.note_non_qos2_packet_id(packet_id, dup, connected);
             });
         }
     }

@@ -171,7 +171,7 @@ impl Collector {
 impl CollectorRules {
     /// Whether all filters and the dead-letter topic are inside a tenant's namespace.
     #[must_use]
-    pub fn are_inside(&self, namespace: Namespace<'_>) -> bool {
+    pub fn are_inside_namespace(&self, namespace: Namespace<'_>) -> bool {
         let dead_letters = match self {
             Self::Stream(_) => None,
             Self::Queue(rules) => rules.dead_letters.as_ref(),
@@ -184,9 +184,9 @@ impl CollectorRules {
     /// and owns all topics in the rules.
     pub(crate) fn are_allowed_for(&self, name: &str, tenants: &Tenants) -> bool {
         !name.contains(':')
-            || tenants
-                .of_name(name)
-                .is_some_and(|tenant| tenants.is_live(tenant.id) && self.are_inside(tenant.namespace()))
+            || tenants.of_name(name).is_some_and(|tenant| {
+                tenants.is_live(tenant.id) && self.are_inside_namespace(tenant.namespace())
+            })
     }
 
     /// Whether these rules are for a stream or for a work queue.

@@ -123,7 +123,7 @@ impl Sessions {
 
     /// The number of a session's messages in flight. `None` if the session cannot be sent another message now.
     pub(crate) fn load(&self, slot: SessionSlot) -> Option<u64> {
-        self.get(slot)?.outbound.load_if_ready()
+        self.get(slot)?.outbound.inflight_if_ready()
     }
 
     /// The possible workers whose sessions have changed, and which work queues must therefore rank again.
@@ -343,7 +343,7 @@ impl Sessions {
         let expired = self.change(slot, |session| {
             session.unpumped |=
                 session.connection.is_some() && session.outbound.queue().head_position() == position;
-            session.outbound.remove_expired(position)
+            session.outbound.remove_queued(position)
         });
         if let Some(Some(entry)) = self.slots.get_mut(slot.index()) {
             entry.mark.expired(position, &entry.session);
@@ -548,7 +548,7 @@ pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
     match session.connection {
         Some(connection) => ConsumerState {
             boot: Some(connection.origin()),
-            load: session.outbound.load_if_ready().filter(|_| !is_unranked),
+            load: session.outbound.inflight_if_ready().filter(|_| !is_unranked),
             is_unranked,
             user: session.user,
             grants: session.grants.as_ref().map_or(0, |grants| grants.digest),

@@ -163,7 +163,7 @@ impl MessageStream {
         self.last_time = now;
         // A stream keeps expired messages, so that its positions stay consecutive. Pass the arrival time as the expiry time instead, so
         // that the summary of each range of messages (`expires_by`) records when its last message arrived.
-        self.items.push_with_run_limit(
+        self.items.push_or_start_run(
             &Delivery { expires_at: Some(now), ..item.clone() },
             now,
             (!is_old).then_some(SHORTEST_RUN),

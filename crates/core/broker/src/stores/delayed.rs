@@ -252,12 +252,12 @@ impl DelayedMessages {
         &self.tenants
     }
 
-    pub(crate) fn size_of_user(&self, user: &str) -> Amount {
+    pub(crate) fn size_of_owner(&self, user: &str) -> Amount {
         self.by_user.get(user).map(|(sum, _)| *sum).unwrap_or_default()
     }
 
     /// The users with delayed messages, in descending order of bytes.
-    pub(crate) fn largest_users(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn owners_by_size(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_size.iter().rev().map(|(_, user)| user)
     }
 

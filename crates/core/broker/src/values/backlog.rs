@@ -226,12 +226,12 @@ impl Backlog {
     /// Appends an item to the summary of the on-disk queue, and returns its position. The summary groups items into ranges, and does not
     /// consider a range full before it reaches the count or the bytes of `shortest_run`.
     pub(crate) fn push(&mut self, delivery: &Delivery, now: Timestamp, shortest_run: Amount) -> u64 {
-        self.push_with_run_limit(delivery, now, Some(shortest_run))
+        self.push_or_start_run(delivery, now, Some(shortest_run))
     }
 
     /// Appends an item like `push`, and returns its position. If `shortest_run` is `None`, the item begins a new range in the queue's
     /// summary instead of extending the last one.
-    pub(crate) fn push_with_run_limit(
+    pub(crate) fn push_or_start_run(
         &mut self,
         delivery: &Delivery,
         now: Timestamp,
@@ -374,7 +374,7 @@ impl Backlog {
     }
 
     /// Drops one whole range of consecutive items: the newest range that begins within `positions`.
-    pub(crate) fn drop_within(&mut self, positions: &Range<u64>) -> Removed {
+    pub(crate) fn drop_newest_run_starting_in(&mut self, positions: &Range<u64>) -> Removed {
         match self.runs.partition_point(|run| run.first < positions.end).checked_sub(1) {
             Some(at) if self.runs[at].first >= positions.start => self.replace_run(at, None),
             Some(_) | None => Removed::default(),
@@ -382,7 +382,7 @@ impl Backlog {
     }
 
     /// Drops the range of consecutive items that expires first. The caller checks that its time has come.
-    pub(crate) fn drop_expired_run(&mut self) -> Removed {
+    pub(crate) fn drop_first_expiring_run(&mut self) -> Removed {
         match self.runs.iter().position(|run| run.expires_by.is_some() && run.expires_by == self.expires_at) {
             Some(at) => self.replace_run(at, None),
             None => Removed::default(),
@@ -531,8 +531,14 @@ mod tests {
     fn range_of_queued_messages_expires_only_when_all_its_messages_have_expired() {
         let times = [Some(9), None, Some(1), Some(1), Some(5), Some(7), Some(6), Some(6), Some(8)];
         let mut backlog = backlog(times.map(|at| item(1, at)));
-        assert_eq!((backlog.expires_at(), backlog.drop_expired_run().size.messages), (Some(Timestamp(7)), 4));
-        assert_eq!((backlog.expires_at(), backlog.drop_expired_run().size.messages), (Some(Timestamp(8)), 1));
+        assert_eq!(
+            (backlog.expires_at(), backlog.drop_first_expiring_run().size.messages),
+            (Some(Timestamp(7)), 4)
+        );
+        assert_eq!(
+            (backlog.expires_at(), backlog.drop_first_expiring_run().size.messages),
+            (Some(Timestamp(8)), 1)
+        );
         assert_eq!((backlog.expires_at(), backlog.message_count()), (None, 4), "one never expires");
     }
 }

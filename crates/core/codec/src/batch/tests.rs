@@ -11,7 +11,7 @@ use crate::command::strategy::{ORIGIN, cluster_command, connection_command};
 fn numbered(first: u64, commands: &[ConnectionCommand]) -> NumberedCommands {
     let mut out = BytesMut::new();
     for command in commands {
-        append_numbered_command(command, &mut out);
+        append_length_prefixed(command, &mut out);
     }
     NumberedCommands {
         origin: ORIGIN,

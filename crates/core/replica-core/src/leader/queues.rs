@@ -55,7 +55,7 @@ impl NodeQueue {
     fn pop(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
         let EstimatedCommands { numbered, steps, urgency } = self.segments.front_mut()?;
         let taken = numbered.take_while_fits(|command| entry.try_add(command, true))?;
-        entry.add_segment(taken.encoded_len() - taken.commands.len(), *steps);
+        entry.add_segment(taken.max_encoded_len() - taken.commands.len(), *steps);
         self.bytes -= taken.commands.len();
         self.commands -= u64::from(taken.count);
         if numbered.count == 0 {

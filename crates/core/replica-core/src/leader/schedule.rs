@@ -140,7 +140,7 @@ struct Hold {
 impl Hold {
     /// Called when an entry is proposed, to score whether delaying its commands for batching paid off. `has_timed_out` means that it did
     /// not: the timer ended the wait, and not a new command.
-    fn score_delay(&mut self, has_timed_out: bool) {
+    fn update_credit(&mut self, has_timed_out: bool) {
         if self.is_active {
             self.is_active = false;
             self.credit = if has_timed_out {
@@ -174,7 +174,7 @@ impl Schedule {
         let until = self
             .delay_unawaited(now, waiting)
             .or_else(|| self.delay_for_spacing(now, waiting, spacing))
-            .or_else(|| self.delay_for_pause(now, waiting));
+            .or_else(|| self.pause_or_note_entry(now, waiting));
         if until.is_none() {
             self.unawaited_since = None;
             self.qos2_acks = 0;
@@ -204,7 +204,7 @@ impl Schedule {
     }
 
     /// Applies the third rule. If that does not delay the commands, notes that their entry is made.
-    fn delay_for_pause(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
+    fn pause_or_note_entry(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
         let mut next_request = None;
         if waiting.has_new_request {
@@ -234,8 +234,8 @@ impl Schedule {
         self.pause_ends = None;
         self.had_request = self.has_request;
         self.has_request = false;
-        self.for_request.score_delay(until.is_some());
-        self.for_ack.score_delay(until.is_some());
+        self.for_request.update_credit(until.is_some());
+        self.for_ack.update_credit(until.is_some());
         None
     }
 }
@@ -264,16 +264,16 @@ mod tests {
         let mut held = 0;
         for _ in 0..handshakes {
             *now = *now + ENTRY;
-            assert_eq!(schedule.delay_for_pause(*now, PUBLISH), None, "the pause is over");
+            assert_eq!(schedule.pause_or_note_entry(*now, PUBLISH), None, "the pause is over");
             *now = *now + ENTRY;
             schedule.note_all_applied(*now);
-            if let Some(until) = schedule.delay_for_pause(*now, PUBREL) {
+            if let Some(until) = schedule.pause_or_note_entry(*now, PUBREL) {
                 held += 1;
                 if !waits {
                     continue;
                 }
                 *now = until;
-                assert_eq!(schedule.delay_for_pause(*now, PUBREL), None);
+                assert_eq!(schedule.pause_or_note_entry(*now, PUBREL), None);
             }
             *now = *now + ENTRY;
             schedule.note_all_applied(*now);
@@ -298,16 +298,17 @@ mod tests {
             Schedule { for_request: Hold { credit: 1, ..Hold::default() }, ..Schedule::default() },
             Moment::START,
         );
-        schedule.delay_for_pause(start, PUBLISH);
+        schedule.pause_or_note_entry(start, PUBLISH);
         let applied = start + Duration::from_secs(1);
         schedule.note_all_applied(applied);
-        assert_eq!(Schedule { ..schedule }.delay_for_pause(applied, PUBLISH), None, "requests are rare");
+        assert_eq!(Schedule { ..schedule }.pause_or_note_entry(applied, PUBLISH), None, "requests are rare");
         schedule.last_request = Some(applied);
         for now in [applied, applied + ENTRY] {
-            assert_eq!(schedule.delay_for_pause(now, PUBLISH), Some(applied + MAX_PAUSE + HOLD));
+            assert_eq!(schedule.pause_or_note_entry(now, PUBLISH), Some(applied + MAX_PAUSE + HOLD));
         }
         assert_eq!(
-            schedule.delay_for_pause(applied + ENTRY, WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }),
+            schedule
+                .pause_or_note_entry(applied + ENTRY, WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }),
             None
         );
     }
@@ -362,10 +363,13 @@ mod tests {
     #[test]
     fn small_entry_waits_a_limited_time_for_the_entry_in_flight() {
         let (mut schedule, now) = (Schedule::default(), Moment::START);
-        assert_eq!(schedule.delay_for_pause(now, PUBLISH), None);
-        assert_eq!(schedule.delay_for_pause(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }), None);
-        assert_eq!(schedule.delay_for_pause(now, PUBLISH), Some(now + OVERLAP_AFTER));
-        assert_eq!(schedule.delay_for_pause(now + OVERLAP_AFTER, PUBLISH), None);
+        assert_eq!(schedule.pause_or_note_entry(now, PUBLISH), None);
+        assert_eq!(
+            schedule.pause_or_note_entry(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }),
+            None
+        );
+        assert_eq!(schedule.pause_or_note_entry(now, PUBLISH), Some(now + OVERLAP_AFTER));
+        assert_eq!(schedule.pause_or_note_entry(now + OVERLAP_AFTER, PUBLISH), None);
     }
 
     /// Simulates 1000 QoS 2 messages, one at a time, and returns how often the leader delayed the first of PUBREL and PUBREC. With
@@ -374,7 +378,7 @@ mod tests {
         let one = WaitingCommands { new_qos2_acks: 1, ..PUBREL };
         let handshake = |_: &u32| {
             *now = *now + ENTRY;
-            assert_eq!(schedule.delay_for_pause(*now, PUBLISH), None);
+            assert_eq!(schedule.pause_or_note_entry(*now, PUBLISH), None);
             schedule.note_all_applied(*now);
             let held = schedule.decide_delay(*now, one, Spacing::None);
             let is_paired =

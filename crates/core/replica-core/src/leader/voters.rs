@@ -76,7 +76,7 @@ pub(crate) struct Voters {
     all: Vec<(NodeId, Option<Vitals>)>,
     ranks: Vec<(NodeId, LeadRank)>,
     outranked: Since,
-    has_heard_all: bool,
+    has_waited_for_all: bool,
     term: Since,
     transfer: Since,
     /// Since when a majority is served, and whether that has ever lasted for longer than a stuck leader can hide.
@@ -91,13 +91,14 @@ pub(crate) struct Voters {
 
 impl Voters {
     pub(crate) fn update_vitals(&mut self, now: Moment, beat: Duration, all: Vec<(NodeId, Option<Vitals>)>) {
-        self.has_heard_all = self.term.update(true, now) >= Some(beat * ALL_HEARD_BEATS) || all.len() == 1;
+        self.has_waited_for_all =
+            self.term.update(true, now) >= Some(beat * ALL_HEARD_BEATS) || all.len() == 1;
         self.all = all;
     }
 
     /// Whether a voter is silent, although it has had the time to answer this leader.
     fn has_silent_voter(&self) -> bool {
-        self.has_heard_all && self.all.iter().any(|(_, vitals)| vitals.is_none())
+        self.has_waited_for_all && self.all.iter().any(|(_, vitals)| vitals.is_none())
     }
 
     pub(crate) fn set_ranks(&mut self, ranks: Vec<(NodeId, LeadRank)>) {
@@ -127,7 +128,7 @@ impl Voters {
             if self.lead_rank_of(leader) == LeadRank::Witness { Duration::ZERO } else { beat * STABLE_BEATS };
         // Wait for fresh reports from all voters, because older health data may come from a previous leader that has since died.
         let is_due = self.outranked.update(better.is_some(), now) >= Some(wait)
-            && self.has_heard_all
+            && self.has_waited_for_all
             && self.next_attempt <= now;
         if !is_due {
             return None;
@@ -142,11 +143,11 @@ impl Voters {
     pub(crate) fn can_spare(&self, node: NodeId) -> Option<bool> {
         let is_spared =
             self.is_majority(self.heard_voters_except(node).filter(|(_, vitals)| vitals.is_healthy).count());
-        if is_spared || self.has_heard_all { Some(is_spared) } else { None }
+        if is_spared || self.has_waited_for_all { Some(is_spared) } else { None }
     }
 
-    pub(crate) fn has_heard_all(&self) -> bool {
-        self.has_heard_all
+    pub(crate) fn has_waited_for_all(&self) -> bool {
+        self.has_waited_for_all
     }
 
     /// Returns a leadership transfer if this leader is unreachable, sick or far slower than a follower.
@@ -245,7 +246,7 @@ impl Voters {
             if self.has_served { self.all.len() - 1 } else { self.heard_voters_except(leader).count() };
         let may_elect = hangs_alone || self.is_majority(voting);
         // The delays that a new leader finds are the fault of the one before it.
-        if !is_stuck || !may_elect || !self.has_heard_all {
+        if !is_stuck || !may_elect || !self.has_waited_for_all {
             return None;
         }
         // Such a voter applies what it gets, so its own disk and processor are not the cause.

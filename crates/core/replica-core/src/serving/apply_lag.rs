@@ -83,7 +83,7 @@ impl ApplyLag {
 mod tests {
     use super::*;
 
-    /// Returns the result of `is_behind` for each (applied, committed, last), checked six seconds apart.
+    /// Returns the result of `update_and_check` for each (applied, committed, last), checked six seconds apart.
     fn behind<const N: usize>(positions: [(u64, u64, u64); N]) -> [bool; N] {
         let (mut apply_lag, mut now) = (ApplyLag::new(Duration::from_secs(10)), Moment::START);
         positions.map(|(applied, committed, last)| {

@@ -34,7 +34,7 @@ impl Batches {
     /// Handles the target's answer to a `Stage` step. `took` is how long the target needed.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
         self.pause = Duration::ZERO;
-        self.note_answer_for_failures(&answer, took);
+        self.update_failure_history(&answer, took);
         self.note_request_duration(&answer, took);
         match answer {
             Answer::Each(dispositions) => self.each(dispositions, took),
@@ -147,7 +147,7 @@ impl Batches {
             _ if has_shrunk => return,
             Verdict::SearchQuickly => rejection.hint = Hint::Open,
             // A later record has succeeded, so the wait that the target asks for would only hold up others.
-            Verdict::SearchNow if history.search.has_last_try(last) && !rejection.hint.wait().is_zero() => {
+            Verdict::SearchNow if history.search.is_on_last_try(last) && !rejection.hint.wait().is_zero() => {
                 rejection.hint = Hint::Busy(Duration::ZERO)
             }
             Verdict::SearchNow => history.divided = history.divided.max(last),
@@ -203,7 +203,7 @@ impl Batches {
 
     fn rejected_alone(&mut self, position: u64, rejection: Rejection) {
         let (history, hint) = (&mut self.history, rejection.hint);
-        let is_last = history.search.has_last_try(position);
+        let is_last = history.search.is_on_last_try(position);
         history.size.rejected_alone();
         let tries = match is_last {
             true => hint.last_tries(),

@@ -35,7 +35,8 @@ pub(super) struct Behind {
 pub enum Watch {
     /// Wait for the answer.
     Wait,
-    /// Find out whether somebody waits: add the session's records, and show those after this position to [`Batches::note_records_behind_window`].
+    /// Find out whether somebody waits: add the session's records, and show those after this position to
+    /// [`Batches::note_records_behind_window`].
     Look(u64),
     /// Others wait for a slow request. If the target allows it, call [`Batches::abandon_slow_request`].
     Leave,
@@ -96,12 +97,12 @@ impl Batches {
 
     /// Whether tenants can move, so that a request is worth watching.
     #[must_use]
-    pub fn has_side_queues(&self) -> bool {
+    pub fn allows_side_queues(&self) -> bool {
         self.tenants.most > 0
     }
 
     pub(super) fn note_request_duration(&mut self, answer: &Answer, took: Duration) {
-        if !self.has_side_queues() {
+        if !self.allows_side_queues() {
             return;
         }
         let now = self.history.patience.now;
@@ -123,7 +124,7 @@ impl Batches {
     /// Moves the slowest of those who hold up others. Call this only when all that is written is committed, or the side queue could
     /// overtake it.
     pub(super) fn move_slowest_tenant(&mut self) {
-        if !self.has_side_queues() {
+        if !self.allows_side_queues() {
             return;
         }
         let now = self.history.patience.now;

@@ -115,7 +115,7 @@ impl Batches {
 
     /// How long the records of the `MoveAside` step have to rest in their side queue.
     #[must_use]
-    pub fn rest_after_move(&self) -> Duration {
+    pub fn delay_after_move(&self) -> Duration {
         self.tenants.asked
     }
 
@@ -139,7 +139,7 @@ impl Batches {
         if records.is_empty() { None } else { Some(BatchStep::MoveAside(records)) }
     }
 
-    pub(super) fn note_answer_for_failures(&mut self, answer: &Answer, took: Duration) {
+    pub(super) fn update_failure_history(&mut self, answer: &Answer, took: Duration) {
         if self.tenants.most == 0 {
             return;
         }

@@ -77,7 +77,7 @@ impl BridgeHistory {
     /// A suspect is sent alone, because its answer decides which one is next.
     fn goes_alone(&self, position: u64) -> bool {
         position <= self.careful_until
-            || (self.search.is_suspect(position) && !self.search.has_last_try(position))
+            || (self.search.is_suspect(position) && !self.search.is_on_last_try(position))
     }
 
     fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
@@ -179,7 +179,7 @@ impl Outgoing {
             } else if let Some((_, refusal)) = self.history.at_fault.take_if(|(at, _)| *at == position) {
                 output.dead_letters.push((record, refusal));
             } else if position <= self.history.search.round_position()
-                && !self.history.search.has_last_try(position)
+                && !self.history.search.is_on_last_try(position)
             {
                 self.suspects.insert(position, record);
                 self.is_moving = false;
@@ -384,7 +384,7 @@ impl Outgoing {
         }
         let ends = if history.ended_at.0 == first { history.ended_at.1 + 1 } else { 1 };
         history.ended_at = (first, ends);
-        if ends < ENDS && !(is_careful && history.search.has_last_try(first)) {
+        if ends < ENDS && !(is_careful && history.search.is_on_last_try(first)) {
             return history;
         }
         history.ended_at = (0, 0);

@@ -79,11 +79,11 @@ impl ConnectWait {
         };
         timeout(LONGEST_LINE, turn).await.map_err(|_| ConnectRefusal::ConnectionRateExceeded)?;
         let place = self.wait_for_admission(until).await?;
-        Ok(ConnectPermit { place, ..self.wait_for_next_attempt().await? })
+        Ok(ConnectPermit { place, ..self.drain_and_take_permit().await? })
     }
 
     /// The wait of a CONNECT that is admitted.
-    pub(super) async fn wait_for_next_attempt(self) -> Result<ConnectPermit, ConnectRefusal> {
+    pub(super) async fn drain_and_take_permit(self) -> Result<ConnectPermit, ConnectRefusal> {
         let before =
             self.context.recent.last(self.client_id.as_bytes()).filter(|seen| seen.serial != self.serial);
         let finished = self.drain_other_connections(before.as_ref()).await;
@@ -134,8 +134,8 @@ impl ConnectWait {
         }
     }
 
-    /// Asks the client's other connections to propose their remaining input, as one round of `drain_other_connections`. Returns `Continue` if another
-    /// node must be asked again.
+    /// Asks the client's other connections to propose their remaining input, as one round of `drain_other_connections`. Returns `Continue`
+    /// if another node must be asked again.
     async fn ask_others_to_drain(
         &self,
         before: Option<&RecentConnection>,
@@ -150,7 +150,7 @@ impl ConnectWait {
         let mut finished = None;
         while let Some(owner) = replica.owner_of(&self.client_id).filter(|owner| finished != Some(*owner)) {
             let is_here = Some(owner.origin()) == context.origin();
-            let finish = if is_here { context.mailboxes.finish_handle(owner.serial) } else { None };
+            let finish = if is_here { context.mailboxes.drain_handle_of(owner.serial) } else { None };
             let is_over = is_here && finish.as_ref().is_none_or(|finish| finish.is_over());
             if Some(owner) != self.first_owner
                 && !is_over
@@ -185,8 +185,8 @@ impl ClientContext {
         None
     }
 
-    /// Like `connect_refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants, because
-    /// the client's session is not known yet.
+    /// Like `connect_refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants,
+    /// because the client's session is not known yet.
     pub(super) fn refusal_before_login(&self, client_id: &Utf8String) -> Option<ConnectRefusal> {
         let is_certain = |refusal: &ConnectRefusal| {
             *refusal != ConnectRefusal::Memory

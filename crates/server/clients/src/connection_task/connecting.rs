@@ -202,7 +202,7 @@ impl Task {
     }
 
     fn wait_again(&mut self, mut connecting: Box<PendingConnect>) {
-        connecting.waiting = Some(self.connect_wait(&connecting.connect).wait_for_next_attempt().boxed());
+        connecting.waiting = Some(self.connect_wait(&connecting.connect).drain_and_take_permit().boxed());
         self.connecting = Some(connecting);
     }
 }

@@ -36,8 +36,8 @@ const MAX_READS_AT_ONCE: usize = 64;
 /// receivers. Otherwise the client could use up the proposal capacity that all clients share.
 const MAX_WAITING_BYTES: usize = 256 << 10;
 
-/// The higher limit that replaces `AWAITING_TURN` while a new connection of the client waits for this one to drain. That wait lasts only
-/// while this connection has commands in the fair queue, so one scheduling round must not take them all.
+/// The higher limit that replaces `MAX_WAITING_BYTES` while a new connection of the client waits for this one to drain. That wait lasts
+/// only while this connection has commands in the fair queue, so one scheduling round must not take them all.
 const MAX_WAITING_BYTES_IN_TAKEOVER: usize = 4 << 20;
 
 /// How long to wait for data that TCP flow control has held back: one round trip to a distant client.

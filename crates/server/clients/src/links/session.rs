@@ -152,8 +152,11 @@ impl TakenLink {
                 if !finds_tenants {
                     continue;
                 }
-                record.tenant_since =
-                    broker.tenant_start_date(Some(link), &record.message.topic, record.delivery.time);
+                record.tenant_since = broker.previous_tenant_removed_at(
+                    Some(link),
+                    &record.message.topic,
+                    record.delivery.time,
+                );
                 let tenant = record
                     .tenant()
                     .filter(|_| self.masks_ids)

@@ -93,7 +93,7 @@ pub(super) fn check_name(name: &str, rules: &CollectorRules) -> Result<(), Statu
     let (tenant, own) = Namespace::split_name(name).filter(|(tenant, _)| tenant.is_valid()).unzip();
     quartet_link::check_name(word, own.unwrap_or(name))
         .map_err(|why| Status::invalid_argument(why.to_string()))?;
-    match tenant.filter(|tenant| !rules.are_inside(*tenant)) {
+    match tenant.filter(|tenant| !rules.are_inside_namespace(*tenant)) {
         Some(Namespace(tenant)) => Err(Status::invalid_argument(format!(
             "the {word} {name} belongs to the tenant {tenant}; let its filters and its topic of dead letters begin with {tenant}/"
         ))),

@@ -47,9 +47,9 @@ impl Perform<TestLink> for Service {
                 self.replica().era().map(|era| MessageId { era, number: 0 });
             record.is_key_judged = self.replica().uses_keys();
             let slot = link.as_ref().map(|link| link.slot);
-            record.tenant_since = self
-                .replica()
-                .read(|broker| broker.tenant_start_date(slot, &record.message.topic, record.delivery.time));
+            record.tenant_since = self.replica().read(|broker| {
+                broker.previous_tenant_removed_at(slot, &record.message.topic, record.delivery.time)
+            });
         }
         let is_wanted = |record: &Record| {
             plan.definition.from.is_some()

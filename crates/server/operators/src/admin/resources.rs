@@ -58,7 +58,7 @@ trait ResourceKind: Send + Sync {
     ) -> Result<(Value, Option<String>), Status>;
 
     /// Runs the checks that are cheaper for all resources of a request together. Returns the error messages by resource name.
-    fn check_together(
+    fn check_batch(
         &self,
         _replica: &Replica,
         _resources: &[Resource],
@@ -105,7 +105,7 @@ struct Outlook {
     notes: Annotations,
 }
 
-fn rules_of(kind: Kind) -> Box<dyn ResourceKind> {
+fn handler_for(kind: Kind) -> Box<dyn ResourceKind> {
     match kind {
         Kind::Acl => Box::new(acl::Acl),
         Kind::Setting => Box::new(settings::ClusterSettings),
@@ -120,7 +120,7 @@ fn rules_of(kind: Kind) -> Box<dyn ResourceKind> {
 
 impl Perform<ListResources> for Service {
     async fn perform(&self, ListResources { kind, from }: ListResources) -> Result<Resources, Status> {
-        let rules = rules_of(kind);
+        let rules = handler_for(kind);
         let Page { items, next } = self.replica().read(|broker| rules.list_names(broker, &from));
         let mut resources = Vec::new();
         for name in items {
@@ -139,7 +139,7 @@ impl Perform<ApplyResources> for Service {
         let kind = request.kind;
         let owner = request.owner.clone();
         let force = request.force;
-        let rules = rules_of(kind);
+        let rules = handler_for(kind);
         self.catch_up(&owner).await?;
         let compare::Changes { mut changes, before, after } = self.changes_of(request).await?;
         if !force
@@ -207,7 +207,7 @@ impl Service {
     }
 
     /// Fails with `UNAVAILABLE` unless this node is serving. That code makes the CLI try another node.
-    fn check_serving_or_redirect(&self) -> Result<(), Status> {
+    fn check_serving_or_unavailable(&self) -> Result<(), Status> {
         self.check_serving().map_err(|why| Status::unavailable(why.message()))
     }
 
@@ -218,7 +218,7 @@ impl Service {
     }
 
     async fn check_can_apply(&self, owner: &str) -> Result<(), Status> {
-        self.check_serving_or_redirect()?;
+        self.check_serving_or_unavailable()?;
         let deadline = Instant::now() + FIRST_UPGRADE;
         while !Capability::Annotations.is_in(self.replica().cluster_version()) && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(50)).await;

@@ -103,17 +103,17 @@ impl Connection {
             let moved = Arc::clone(&self);
             self.port.workers.spawn(async move {
                 moved
-                    .run_until_evicted_or_late(async {
+                    .run_until_evicted_or_timeout(async {
                         moved.serve(TcpStream::from_std(socket)?, first == [TLS_HANDSHAKE]).await
                     })
                     .await;
             });
             Ok(())
         };
-        self.run_until_evicted_or_late(sort).await;
+        self.run_until_evicted_or_timeout(sort).await;
     }
 
-    async fn run_until_evicted_or_late(&self, work: impl Future<Output = io::Result<()>>) {
+    async fn run_until_evicted_or_timeout(&self, work: impl Future<Output = io::Result<()>>) {
         let why = tokio::select! {
             biased;
             over = work => match over {

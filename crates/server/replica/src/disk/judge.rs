@@ -43,7 +43,7 @@ impl DiskJudge {
     /// Fails unless this node may help to elect a node whose log ends at `last`.
     pub(crate) async fn check_election(&self, last: Option<LogId>) -> Result<(), Status> {
         self.check(
-            |disk| disk.permission_to_elect(entry_id(last)),
+            |disk| disk.permission_to_vote_for(entry_id(last)),
             "a log in this election lacks committed entries",
         )
         .await

@@ -83,7 +83,7 @@ pub(crate) fn own_greeting(formed: &Formed, gates: &Gates) -> Greeting {
 pub(crate) fn handle_fence_notice(formed: &Formed, fence: Fence) {
     let own = Greeting { lineage: own_lineage(formed), ..Greeting::default() };
     let other = Greeting { lineage: fence.by.clone(), ..Greeting::default() };
-    match meet(&own, &other, meeting_terms(formed, false)) {
+    match meet(&own, &other, fork_context(formed, false)) {
         Verdict::Fence => formed.shutdown.fail(Error::Fenced(fence.into())),
         Verdict::Follow => {
             formed.has_met_successor.store(true, Ordering::Release);
@@ -113,7 +113,7 @@ async fn greet_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has
             unrelated.push((node, hello));
             continue;
         }
-        let verdict = meet(&own, &other, meeting_terms(formed, has_waited));
+        let verdict = meet(&own, &other, fork_context(formed, has_waited));
         has_met = true;
         may_serve &= verdict == Verdict::Continue;
         gates.has_met_relative.store(true, Ordering::Release);
@@ -159,7 +159,7 @@ fn own_lineage(formed: &Formed) -> Lineage {
     formed.view.roster.read().lineage(formed.identity.cluster_id)
 }
 
-fn meeting_terms(formed: &Formed, has_waited: bool) -> Meeting<'_> {
+fn fork_context(formed: &Formed, has_waited: bool) -> Meeting<'_> {
     Meeting { site: &formed.config.placement.site, has_waited, mutants: Mutants::default() }
 }
 

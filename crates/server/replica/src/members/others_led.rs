@@ -52,7 +52,7 @@ async fn keep_asking_peers(formed: &Formed) -> Result<(), Error> {
     // The highest missing entry that is noted on the disk, and the highest that was logged.
     let mut noted = EntryId::default();
     let mut logged = EntryId::default();
-    let mut are_others_led = ask_all_for_leader(formed, FIRST_ANSWER).await;
+    let mut are_others_led = exchange_status_with_members(formed, FIRST_ANSWER).await;
     // A member that has refused this node has made it fail. Such a node must not get in at the others.
     if formed.shutdown.has_failed() {
         return Ok(());
@@ -101,17 +101,18 @@ pub(crate) fn hears_leader(formed: &Formed) -> bool {
 }
 
 pub(crate) async fn ask_whether_peers_hear_leader(formed: &Formed) -> bool {
-    ask_all_for_leader(formed, LIVENESS / 2).await
+    exchange_status_with_members(formed, LIVENESS / 2).await
 }
 
 /// Asks all other members whether they hear a leader, and learns what they know to be committed. Returns true if one hears a leader.
-async fn ask_all_for_leader(formed: &Formed, patience: Duration) -> bool {
+async fn exchange_status_with_members(formed: &Formed, patience: Duration) -> bool {
     let request = &proto::IsLedRequest { commits: committed::known(formed), ..Default::default() };
     let members = formed.other_members().await;
     let addresses = members.iter().map(|(node, member)| formed.peers.address_of(*node, member));
     wait_for_any_name(&Vec::from_iter(addresses)).await;
     let answers = members.into_iter().map(|(node, member)| async move {
-        let answer = ask_member(formed, node, &member, |to| &to.control, request.clone(), patience).await?;
+        let answer =
+            ask_if_member_is_led(formed, node, &member, |to| &to.control, request.clone(), patience).await?;
         committed::hear(formed, answer.commits).await;
         Some(answer.is_led)
     });
@@ -119,7 +120,7 @@ async fn ask_all_for_leader(formed: &Formed, patience: Duration) -> bool {
 }
 
 /// One call. `None` if the member does not answer in time.
-pub(super) async fn ask_member(
+pub(super) async fn ask_if_member_is_led(
     formed: &Formed,
     node: NodeId,
     member: &MemberRecord,

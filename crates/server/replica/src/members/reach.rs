@@ -39,7 +39,7 @@ async fn keep_calling(formed: &Formed) {
         let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
         // A large packet can block its connection, so it does not take that of the votes.
         let answers = join_all(peers.iter().map(|(node, member)| {
-            ask_member(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)
+            ask_if_member_is_led(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)
         }))
         .await;
         let failed = peers
@@ -69,7 +69,7 @@ pub(crate) async fn reaches_majority_within(formed: &Formed, bytes: u64, within:
     let request = proto::IsLedRequest { commits: None, padding: vec![0; bytes as usize].into() };
     let peers = other_followers(formed);
     let mut answers = FuturesUnordered::from_iter(peers.iter().map(|(node, member)| {
-        ask_member(formed, *node, member, |to| &to.log, request.clone(), within)
+        ask_if_member_is_led(formed, *node, member, |to| &to.log, request.clone(), within)
             .map(|answer| answer.and(Some(*node)))
     }));
     let mut reached = BTreeSet::from([formed.node()]);

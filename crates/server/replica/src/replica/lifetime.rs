@@ -6,7 +6,7 @@
 //! That thread limits the whole cluster. So where there are cores to spare, the connections to peers have threads of their own, with their
 //! sockets, TLS and HTTP/2, and with the QoS 0 messages that bypass the log.
 //!
-//! A tokio runtime must not be dropped inside another runtime, where the server's tasks run. So a separate thread owns it and drops it.
+//! The end of a runtime waits for its blocking work, which a task must not do. So a separate thread owns the runtimes, and ends them.
 
 use std::fs::File;
 use std::time::Duration;

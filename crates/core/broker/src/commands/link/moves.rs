@@ -55,7 +55,7 @@ impl Broker {
             return Ok(());
         };
         let tally =
-            messages.first().and_then(|message| self.notes_counting_dead_letter(from, to, message, source));
+            messages.first().and_then(|message| self.dead_letter_count_notes(from, to, message, source));
         let ledger = self.ledger();
         let now = self.cluster.time;
         let size = messages.iter().map(Message::size).fold(0, u32::saturating_add);
@@ -80,7 +80,7 @@ impl Broker {
     }
 
     /// The notes that count a dead letter for its tenant. Call this before it is queued in `letters`.
-    fn notes_counting_dead_letter(
+    fn dead_letter_count_notes(
         &self,
         from: SessionSlot,
         letters: SessionSlot,

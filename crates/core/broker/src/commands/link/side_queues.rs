@@ -119,7 +119,7 @@ impl Broker {
         let isolation = self.receivers.isolation(link)?;
         let tenant = tenant_name(message);
         let has_to_wait = self.receivers.used_side_queue(link, tenant).is_some()
-            || (isolation.is_on && self.check_for_full_tenant_queue(link, message, effects));
+            || (isolation.is_on && self.evict_or_find_tenant_full(link, message, effects));
         if has_to_wait { self.open_side_queue(link, tenant, effects) } else { None }
     }
 

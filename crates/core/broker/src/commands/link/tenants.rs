@@ -35,7 +35,7 @@ impl Broker {
     /// Returns `None` if the message belongs to no tenant. Otherwise returns the date at which the previous tenant of that name was
     /// removed, or 0 if the link knows of no such removal before the message.
     #[must_use]
-    pub fn tenant_start_date(
+    pub fn previous_tenant_removed_at(
         &self,
         link: Option<SessionSlot>,
         topic: &Topic,
@@ -102,7 +102,7 @@ impl Broker {
 
     /// Keeps all that links hold under these names from their new tenants. That includes what came after the removal, since it may be a
     /// copy that another link has made. Runners with such messages stop, because they have judged those while the names were free.
-    pub(crate) fn note_reused_tenant_names(&mut self, names: &[Box<str>], effects: &mut Effects) {
+    pub(crate) fn fence_reused_tenant_names(&mut self, names: &[Box<str>], effects: &mut Effects) {
         if !self.cluster.has(Capability::Moves) || mutant!(self.cluster.mutants, SuccessorUnnoticed) {
             return;
         }

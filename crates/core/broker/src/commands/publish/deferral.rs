@@ -77,14 +77,14 @@ impl Publish {
                 Ok(_) | Err(KeyRefusal::OtherContent) => {}
             }
         }
-        let Some(limit) = self.find_blocking_limit(own_waiting, broker, effects) else { return true };
+        let Some(limit) = self.make_room_or_find_limit(own_waiting, broker, effects) else { return true };
         broker.queues().count_refused(limit);
         false
     }
 
     /// Finds the limit that has no room for the message. One that will be refused needs none. `own_waiting` is the number of messages in
     /// the publisher's own queue.
-    fn find_blocking_limit(
+    fn make_room_or_find_limit(
         &self,
         own_waiting: u64,
         broker: &mut Broker,
@@ -93,7 +93,7 @@ impl Publish {
         if broker.cluster.settings.wait_for_room
             && self.message.retain
             && self.reason_to_refuse(broker).is_none()
-            && let Some(limit) = broker.check_retained_room(self.session, &self.message, effects)
+            && let Some(limit) = broker.make_retained_room_or_find_limit(self.session, &self.message, effects)
         {
             return Some(limit);
         }

@@ -22,7 +22,7 @@ impl Publish {
     pub(super) fn check_for_duplicate(&self, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
         let Some(packet_id) = self.packet_id else { return Arrival::New(Memory::Nothing) };
         if self.message.qos != QoS::ExactlyOnce {
-            broker.receivers.record_other_packet(self.session, packet_id, self.dup, &broker.cluster);
+            broker.receivers.note_non_qos2_packet_id(self.session, packet_id, self.dup, &broker.cluster);
             return Arrival::New(Memory::Nothing);
         }
         if !broker.cluster.has(Capability::Deduplication) {

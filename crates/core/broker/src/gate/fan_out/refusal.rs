@@ -131,7 +131,7 @@ impl FanOut {
     }
 
     /// Checks for a full queue, which may evict messages. Returns true if one rejects this message, and only the messages of its tenant.
-    pub(crate) fn check_for_full_tenant_queue(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
+    pub(crate) fn evict_or_find_tenant_full(&self, broker: &mut Broker, effects: &mut Effects) -> bool {
         let full =
             (self.qos > QoS::AtMostOnce).then(|| self.full_queue(None, false, broker, effects)).flatten();
         full.is_some_and(|(name, _)| {

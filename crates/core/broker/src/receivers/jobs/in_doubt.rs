@@ -90,7 +90,7 @@ impl WorkQueues<'_> {
             budget.subtract_dropped(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
         }
         let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN_SECONDS));
-        let position = list.push_with_run_limit(&delivery, now, is_recent.then_some(SHORTEST_RUN));
+        let position = list.push_or_start_run(&delivery, now, is_recent.then_some(SHORTEST_RUN));
         budget.add_queued_bytes(ITEM_BYTES);
         effects.push(Effect::Spill { backlog: list.id, position, delivery });
     }
@@ -107,7 +107,7 @@ impl WorkQueues<'_> {
             && let Some(list) =
                 self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut())
         {
-            self.store.budget.subtract_dropped(list.drop_expired_run().size);
+            self.store.budget.subtract_dropped(list.drop_first_expiring_run().size);
         }
     }
 

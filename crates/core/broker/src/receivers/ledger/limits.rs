@@ -257,7 +257,7 @@ impl Ledger<'_> {
         size: u32,
         replaced: Option<u32>,
     ) -> Option<Excess> {
-        let (limits, own) = (self.delayed_limits(user), self.store.delayed.size_of_user(&owner.user));
+        let (limits, own) = (self.delayed_limits(user), self.store.delayed.size_of_owner(&owner.user));
         let headroom = own.weight() / LEFT_FOR_OTHERS;
         if let Some(replaced) = replaced {
             // Clients reset a watchdog timer by replacing a delayed message, and a rejected reset would raise a false alarm. So only the

@@ -53,8 +53,8 @@ impl Ledger<'_> {
         let mut receivers = Vec::from_iter(sizes.map(|(name, size)| (Reverse(size.bytes), name)));
         receivers.sort_unstable();
         receivers.dedup();
-        let delayed = self.store.delayed.largest_users().take(max).map(|user| {
-            let Amount { messages, bytes } = self.store.delayed.size_of_user(user);
+        let delayed = self.store.delayed.owners_by_size().take(max).map(|user| {
+            let Amount { messages, bytes } = self.store.delayed.size_of_owner(user);
             Holding {
                 owner: Owner::Delayed(Arc::clone(user)),
                 messages,
@@ -99,6 +99,6 @@ impl Ledger<'_> {
     /// The number of a user's delayed messages.
     #[must_use]
     pub fn delayed_of(&self, user: &str) -> u64 {
-        self.store.delayed.size_of_user(user).messages
+        self.store.delayed.size_of_owner(user).messages
     }
 }

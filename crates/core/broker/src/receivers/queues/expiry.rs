@@ -100,7 +100,7 @@ impl Queues<'_> {
     /// Drops the range of on-disk messages that expired first in a queue. Returns whether anything was dropped.
     fn expire_run(&mut self, queue: QueueName, effects: &mut Effects) -> bool {
         let expire = |queues: &mut Self, _: &mut Effects| {
-            queues.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::drop_expired_run))
+            queues.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::drop_first_expiring_run))
         };
         let count = self.shorten(queue, effects, expire);
         self.count_expired(queue, count, effects);

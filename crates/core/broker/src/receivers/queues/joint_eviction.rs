@@ -188,7 +188,9 @@ impl Queues<'_> {
                 return queues.drop_queued(name, positions.start, effects);
             }
             let next = || {
-                queues.drop_from_backlog(name, |queue| queue.change_backlog(|all| all.drop_within(positions)))
+                queues.drop_from_backlog(name, |queue| {
+                    queue.change_backlog(|all| all.drop_newest_run_starting_in(positions))
+                })
             };
             core::iter::repeat_with(next).take_while(|dropped| *dropped > 0).sum()
         });

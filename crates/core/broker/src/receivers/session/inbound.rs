@@ -223,7 +223,7 @@ impl Inbound {
 
     /// Records the identifier of a QoS 1 PUBLISH, a SUBSCRIBE or an UNSUBSCRIBE. Deduplication needs to see all
     /// identifiers that a client uses.
-    pub(crate) fn record_other_packet(&mut self, packet_id: PacketId, dup: bool, connected: LogIndex) {
+    pub(crate) fn note_non_qos2_packet_id(&mut self, packet_id: PacketId, dup: bool, connected: LogIndex) {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.pass(packet_id, &self.unreleased, connected);
         }

@@ -190,7 +190,7 @@ impl Outbound {
     }
 
     /// Removes an expired message from the queue.
-    pub(crate) fn remove_expired(&mut self, position: u64) -> Option<QueueItem> {
+    pub(crate) fn remove_queued(&mut self, position: u64) -> Option<QueueItem> {
         self.queue.remove(position)
     }
 
@@ -245,7 +245,7 @@ impl Outbound {
                         free_slots -= 1;
                         at_qos2 -= u16::from(delivery.qos == QoS::ExactlyOnce);
                         effects.send(to, || {
-                            self.publish_packet(packet_id, message.sequence, delivery, true, now)
+                            self.packet_for_delivery(packet_id, message.sequence, delivery, true, now)
                         });
                     } else {
                         message.owed = true;
@@ -256,7 +256,7 @@ impl Outbound {
         }
     }
 
-    /// Resets the per-connection state after a disconnect. `resume` decides again which resends have to wait for the
+    /// Resets the per-connection state after a disconnect. `resend_unacknowledged` decides again which resends have to wait for the
     /// next connection's window.
     pub(crate) fn reset_after_disconnect(&mut self) {
         while let Some((_, packet_id)) = self.sent.owed.first_key_value() {
@@ -285,7 +285,7 @@ impl Outbound {
     }
 
     /// Whether the next message has to wait until the connection has written the previous batch of QoS 0 messages.
-    pub(crate) fn awaits_writing(&self) -> bool {
+    pub(crate) fn is_blocked_by_qos0_batch(&self) -> bool {
         let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
         self.replays.is_writing() && (is_qos0 || self.is_replay_due())
     }
@@ -378,7 +378,7 @@ impl Outbound {
     }
 
     /// Whether this is a link that has reached its limit of unacknowledged bytes.
-    pub(crate) fn is_full_of_bytes(&self) -> bool {
+    pub(crate) fn is_at_link_byte_limit(&self) -> bool {
         self.is_link
             && self.sent.held.bytes >= LINK_WINDOW_BYTES
             && self.sent.owed.is_empty()
@@ -413,7 +413,7 @@ impl Outbound {
         let packet_id = self.next_unused_packet_id();
         self.next_packet_id = packet_id_after(packet_id);
         self.free_first(packet_id, delivery.qos);
-        effects.send(to, || self.publish_packet(packet_id, self.next_sequence, &delivery, false, now));
+        effects.send(to, || self.packet_for_delivery(packet_id, self.next_sequence, &delivery, false, now));
         let message = InflightMessage {
             sequence: self.next_sequence,
             owed: false,
@@ -439,7 +439,7 @@ impl Outbound {
     }
 
     /// The packet that sends a message in flight. Its identifier may have to be cleared at the client first (`outbound/freeing.rs`).
-    fn publish_packet(
+    fn packet_for_delivery(
         &self,
         packet_id: PacketId,
         sequence: u64,

@@ -23,7 +23,8 @@ pub(super) struct NodeSource {
 impl NodeSource {
     /// A stored message as its link would see it.
     fn record(&self, link: SessionSlot, position: u64, date: Timestamp, message: Message) -> Record {
-        let tenant_since = self.read(|broker| broker.tenant_start_date(Some(link), &message.topic, date));
+        let tenant_since =
+            self.read(|broker| broker.previous_tenant_removed_at(Some(link), &message.topic, date));
         Record { tenant_since, ..Record::outside(position, date, message) }
     }
 

@@ -77,7 +77,7 @@ impl Service {
         if request.resources.len() > MAX_EDITS {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} resources")));
         }
-        self.check_serving_or_redirect()?;
+        self.check_serving_or_unavailable()?;
         self.audit_comparison(&request).await;
         let replica = self.replica().clone();
         in_turn(move || compare(&replica, &request)).await?
@@ -88,8 +88,8 @@ fn compare(
     replica: &Replica,
     request: &CompareResources,
 ) -> Result<(Comparisons, Annotations, Annotations), Status> {
-    let (rules, mut outlook) = (rules_of(request.kind), outlook(replica, request)?);
-    let mut obstacles = rules.check_together(replica, &request.resources, &request.owner);
+    let (rules, mut outlook) = (handler_for(request.kind), outlook(replica, request)?);
+    let mut obstacles = rules.check_batch(replica, &request.resources, &request.owner);
     let (mut results, mut unnoted, mut first_notes) = (Vec::new(), Vec::new(), Vec::new());
     for resource in &request.resources {
         let noted = first_notes.len() + outlook.notes.len();

@@ -60,7 +60,7 @@ impl Together {
         owner: &str,
         Changes { changes, before, after }: Changes,
     ) -> Result<(), Status> {
-        let rules = rules_of(kind);
+        let rules = handler_for(kind);
         self.annotations.extend(before);
         for (Resource { name, .. }, Difference { before, after, owners, .. }) in &changes {
             match [before, after]
@@ -118,11 +118,11 @@ impl Perform<PlanResources> for Service {
         &self,
         PlanResources { changes, first_user, next_user, renames }: PlanResources,
     ) -> Result<ResourcesPlan, Status> {
-        self.check_serving_or_redirect()?;
+        self.check_serving_or_unavailable()?;
         let mut together = Together::new(self.replica());
         let join = move || {
             for (kind, Resource { name, value }) in changes {
-                let rules = rules_of(kind);
+                let rules = handler_for(kind);
                 let before = together.replica.read(|broker| rules.current_value(broker, &name));
                 rules
                     .add_to_switch(&mut together, &name, &before, &value)

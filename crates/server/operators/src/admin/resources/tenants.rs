@@ -62,7 +62,7 @@ impl ResourceKind for Tenants {
         Ok((after, None))
     }
 
-    fn check_together(&self, replica: &Replica, resources: &[Resource], _: &str) -> BTreeMap<String, String> {
+    fn check_batch(&self, replica: &Replica, resources: &[Resource], _: &str) -> BTreeMap<String, String> {
         let names =
             resources.iter().filter(|tenant| !tenant.value.is_null()).map(|tenant| tenant.name.clone());
         tenants::new_names::obstacles(replica, names.collect())

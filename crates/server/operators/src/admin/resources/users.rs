@@ -141,7 +141,7 @@ impl ResourceKind for Users {
         Ok((after, of_move))
     }
 
-    fn check_together(
+    fn check_batch(
         &self,
         replica: &Replica,
         resources: &[Resource],

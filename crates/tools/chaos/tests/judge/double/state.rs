@@ -29,7 +29,7 @@ pub(super) struct State {
     /// The sessions as they were last stored. With the bug `AcknowledgesBeforeStoring`, killing a node rolls back to them.
     stored: BTreeMap<String, Session>,
     serial: u64,
-    /// How often the planted bug could have been triggered so far. `has_bug_now` triggers it every n-th time.
+    /// How often the planted bug could have been triggered so far. `roll_for_bug` triggers it every n-th time.
     occasions: u64,
     stream: Vec<Publish>,
     jobs: VecDeque<Publish>,

@@ -45,7 +45,7 @@ impl Outbound {
         }
         context.effects.push(send(to, ServerPacket::Replaying));
         self.replays.set_writing(true);
-        is_out_of_work && !self.awaits_writing()
+        is_out_of_work && !self.is_blocked_by_qos0_batch()
     }
 
     fn send_next(
@@ -92,7 +92,7 @@ impl Outbound {
         match &message.step {
             Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
                 context.effects.send(to, || {
-                    self.publish_packet(packet_id, message.sequence, delivery, true, context.now)
+                    self.packet_for_delivery(packet_id, message.sequence, delivery, true, context.now)
                 });
             }
             Inflight::AwaitingPubComp => {

@@ -177,7 +177,7 @@ impl Outbound {
 
     fn first_publish(&self, packet_id: PacketId, now: Timestamp) -> Option<ServerPacket> {
         let message = self.sent.inflight.get(&packet_id).filter(|message| !message.owed)?;
-        Some(self.publish_packet(packet_id, message.sequence, message.step.delivery()?, false, now))
+        Some(self.packet_for_delivery(packet_id, message.sequence, message.step.delivery()?, false, now))
     }
 
     /// Hashes the progress of clearing the client's packet identifiers after a restore. Adds nothing if that never started, so that older

@@ -137,7 +137,7 @@ impl WindowLimits {
 impl Outbound {
     /// The free window slots for the jobs of work queues, ignoring the QoS 2 limit that adapts to the client's speed. Messages that wait to
     /// be resent take no slot. The subtraction saturates because the window may have shrunk below the number of messages in flight.
-    fn free_slots_for_jobs(&self) -> u64 {
+    fn slots_left_in_fixed_window(&self) -> u64 {
         if self.window_limits.closed_to == Some(ClosedTo::All) {
             return 0;
         }
@@ -147,8 +147,8 @@ impl Outbound {
     }
 
     /// The free window slots for ordinary messages. The adaptive QoS 2 limit also holds back QoS 1 messages, so that they do not overtake.
-    fn free_slots(&self) -> u64 {
-        let mut free = self.free_slots_for_jobs();
+    fn slots_left(&self) -> u64 {
+        let mut free = self.slots_left_in_fixed_window();
         if let Some(max) = self.window_limits.at_qos2 {
             free = free.min(u64::from(max.get()).saturating_sub(self.sent.held.at_qos2));
         }
@@ -163,7 +163,7 @@ impl Outbound {
 
     /// The bytes left under the window's byte limit. `None` if there is no limit, or if resends are pending: their bytes are already
     /// counted, so the limit could block them for ever.
-    fn free_bytes(&self) -> Option<u64> {
+    fn bytes_left(&self) -> Option<u64> {
         let max_bytes = u64::from(self.window_limits.byte_units?.get()) * SMALLEST_WINDOW_BYTES;
         if !self.sent.owed.is_empty() {
             return None;
@@ -173,7 +173,7 @@ impl Outbound {
 
     /// Whether all limits of the send window allow another message.
     pub(crate) fn has_free_slot(&self) -> bool {
-        self.free_slots() > 0 && !self.is_full_of_bytes() && self.free_bytes() != Some(0)
+        self.slots_left() > 0 && !self.is_at_link_byte_limit() && self.bytes_left() != Some(0)
     }
 
     pub(crate) fn has_nothing_waiting(&self) -> bool {
@@ -187,19 +187,19 @@ impl Outbound {
 
     /// How many of `count` new messages of this size would have to wait.
     pub(crate) fn count_that_would_wait(&self, count: u64, size: u32) -> u64 {
-        let by_bytes = self.free_bytes().map_or(u64::MAX, |free| free.div_ceil(size.max(1).into()));
-        if self.can_send_at_once() { count.saturating_sub(self.free_slots().min(by_bytes)) } else { count }
+        let by_bytes = self.bytes_left().map_or(u64::MAX, |free| free.div_ceil(size.max(1).into()));
+        if self.can_send_at_once() { count.saturating_sub(self.slots_left().min(by_bytes)) } else { count }
     }
 
     /// The number of messages that the client is working on. `None` if it cannot be sent another message now.
-    pub(crate) fn load_if_ready(&self) -> Option<u64> {
+    pub(crate) fn inflight_if_ready(&self) -> Option<u64> {
         if self.can_send_at_once() { Some(self.active_inflight_count()) } else { None }
     }
 
-    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `load_if_ready`, the adaptive QoS 2
-    /// limit and the byte limits do not apply.
-    pub(crate) fn load_if_ready_for_job(&self) -> Option<u64> {
-        if self.has_nothing_waiting() && self.free_slots_for_jobs() > 0 {
+    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `inflight_if_ready`, the
+    /// adaptive QoS 2 limit and the byte limits do not apply.
+    pub(crate) fn inflight_if_ready_for_job(&self) -> Option<u64> {
+        if self.has_nothing_waiting() && self.slots_left_in_fixed_window() > 0 {
             Some(self.active_inflight_count())
         } else {
             None
@@ -215,7 +215,7 @@ impl Outbound {
         } else {
             self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < max_at_qos2 / 2
         };
-        is_below && self.free_slots_for_jobs() > 0
+        is_below && self.slots_left_in_fixed_window() > 0
     }
 
     /// The number of messages in flight, without the handshakes whose PUBREC arrived on an earlier connection.
