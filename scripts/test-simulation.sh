@@ -2,13 +2,13 @@
 # The simulation with 10,000 seeds, the model check, and all planted bugs, those of the broker's reference model too.
 # One build serves them all. It has the feature `mutants`, and runs each `debug_assert!`, openraft's too.
 #
-#   --ci          only 1,000 seeds
 #   -- ARGUMENTS  runs the command line `quartet-sim` of this build instead (crates/testing/sim/MODEL.md)
 #
-# QUARTET_SIM_SEEDS sets the number of seeds. With QUARTET_LONG there are 100,000, and the model has larger bounds.
+# QUARTET_SIM_SEEDS sets the number of seeds, and QUARTET_SIM_FIRST the first. With QUARTET_LONG there are 100,000, and the model has
+# larger bounds.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-[[ $* == "" || $* == --ci || $1 == -- ]] || { echo "usage: scripts/test-simulation.sh [--ci | -- ARGUMENTS]" >&2; exit 2; }
+[[ $* == "" || $1 == -- ]] || { echo "usage: scripts/test-simulation.sh [-- ARGUMENTS]" >&2; exit 2; }
 export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/scripts/rustc-for-tests.sh}
 
 # These flags change single crates of the profile `dev`. A profile of its own would compile all dependencies again.
@@ -33,9 +33,7 @@ if [[ ${1:-} == -- ]]; then
   exec "${CARGO_TARGET_DIR:-target}/debug/quartet-sim" "${@:2}"
 fi
 
-if [[ $* == --ci ]]; then
-  export QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-1000}
-elif [[ -z ${QUARTET_LONG:-} ]]; then
+if [[ -z ${QUARTET_LONG:-} ]]; then
   export QUARTET_SIM_SEEDS=${QUARTET_SIM_SEEDS:-10000}
 fi
 # With this variable, tests fail unless the assertions are on.
