@@ -12,7 +12,7 @@ use quartet_broker::NodeId;
 use quartet_raft_log::MemberRecord;
 
 use crate::formed::{Formed, LIVENESS};
-use crate::members::others_led::{ask_member, hears_leader};
+use crate::members::others_led::{ask_if_member_is_led, hears_leader};
 use crate::peers::proto;
 use crate::tick::tick;
 

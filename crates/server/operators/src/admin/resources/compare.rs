@@ -7,7 +7,7 @@ use quartet_broker::MAX_EDITS;
 use quartet_replica::Replica;
 use tonic::Status;
 
-use super::{Outlook, owners, rules_of, settings};
+use super::{Outlook, handler_for, owners, settings};
 use crate::admin::registry::Annotations;
 use crate::admin::scan::in_turn;
 use crate::admin::service::{Service, refused};

@@ -15,7 +15,7 @@ use quartet_replica::Replica;
 use tonic::{Code, Status};
 
 use super::compare::Changes;
-use super::{rules_of, stage};
+use super::{handler_for, stage};
 use crate::admin::registry::{Annotations, Reach};
 use crate::admin::scan::in_turn;
 use crate::admin::service::{Service, check_cluster_version, refused};
