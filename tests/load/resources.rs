@@ -28,7 +28,7 @@ use quartet_tests::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 const QUOTA_EXCEEDED: u8 = 0x97;
 

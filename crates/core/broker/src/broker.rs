@@ -328,7 +328,7 @@ impl Broker {
         for (slot, session) in self.receivers.sessions.iter() {
             owners.resize(slot.index(), None);
             let (holds_qos0, maximum_packet_size) =
-                (session.outbound.holds_qos0(), session.maximum_packet_size());
+                (session.outbound.has_queued_qos0(), session.maximum_packet_size());
             owners.push(
                 self.cluster
                     .live(session)

@@ -231,7 +231,7 @@ pub use values::publish::{
 };
 pub use values::receiver::{
     GroupId, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
-    dead_letter_queue_name, link_client_id, link_name, side_queue_name,
+    dead_letter_queue_name, link_client_id, link_name_from_client_id, side_queue_name,
 };
 pub use values::settings::table::{Setting, SettingKind};
 pub use values::settings::{

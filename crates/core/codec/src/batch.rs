@@ -169,7 +169,7 @@ pub enum Segment {
 }
 
 /// Appends one command with its length before it, as in [`NumberedCommands::commands`]; returns the number of bytes.
-pub fn append_length_prefixed(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
+pub fn append_length_prefixed_command(command: &ConnectionCommand, out: &mut BytesMut) -> usize {
     let payload =
         if let ConnectionCommand::Publish(publish) = command { publish.message.size() as usize } else { 0 };
     let before = out.len();
@@ -274,7 +274,7 @@ impl BatchReader {
 
     /// Whether the rest of the batch holds only commands for PUBLISH packets and for their acknowledgements.
     #[must_use]
-    pub fn has_only_handshakes(self) -> bool {
+    pub fn has_only_publishes_and_acks(self) -> bool {
         for segment in self {
             let Ok(Segment::Numbered(numbered)) = segment else { return false };
             if !numbered.iter().flatten().all(|(_, command)| is_of_handshake(&command)) {

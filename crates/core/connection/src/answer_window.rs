@@ -78,7 +78,7 @@ struct Limit {
 }
 
 impl Limit {
-    fn has_proved_right(self) -> bool {
+    fn has_let_enough_publishes_through(self) -> bool {
         self.results >= PROOF * self.own_window.max(SMALLEST)
     }
 }
@@ -128,18 +128,23 @@ impl AnswerWindow {
             return;
         };
         limit.results = limit.results.saturating_add(1);
-        if limit.has_proved_right() {
+        if limit.has_let_enough_publishes_through() {
             self.refills_needed = REFILLS;
         }
     }
 
     /// Records the packet that ends the handshake of one of the client's messages.
-    pub(crate) fn note_answer_written(&mut self) {
+    pub(crate) fn note_final_ack_written(&mut self) {
         self.written += 1;
     }
 
     /// Records a PUBLISH or PUBREL that the client has to acknowledge. `was_idle` means that it owed no acknowledgement before.
-    pub(crate) fn note_request_written(&mut self, now: MonotonicTime, packet_id: PacketId, was_idle: bool) {
+    pub(crate) fn note_publish_or_pubrel_written(
+        &mut self,
+        now: MonotonicTime,
+        packet_id: PacketId,
+        was_idle: bool,
+    ) {
         if was_idle {
             self.silent_since = now;
         }
@@ -193,15 +198,15 @@ impl AnswerWindow {
         }
         let Some(limit) = &mut self.limit else { return };
         limit.deliveries += u32::from(open < limit.own_window);
-        if limit.deliveries > LARGEST && limit.has_proved_right() {
+        if limit.deliveries > LARGEST && limit.has_let_enough_publishes_through() {
             self.limit = None;
         } else if limit.deliveries > LARGEST || self.finished_after_pause == limit.deliveries {
-            self.remove_unhelpful_limit();
+            self.remove_limit_and_back_off();
         }
     }
 
     /// Removes a limit that seems to hold the reader up, or was not needed.
-    fn remove_unhelpful_limit(&mut self) {
+    fn remove_limit_and_back_off(&mut self) {
         self.limit = None;
         self.streak = Streak::default();
         self.refills_needed = self.refills_needed.saturating_mul(DOUBT);
@@ -220,7 +225,7 @@ impl AnswerWindow {
         if is_idle {
             self.limit = None;
         } else {
-            self.remove_unhelpful_limit();
+            self.remove_limit_and_back_off();
         }
     }
 

@@ -333,7 +333,7 @@ impl Connection {
 
     fn write_auth(&mut self, reason: ReasonCode, data: Option<Bytes>) -> Result<(), Error> {
         let authentication_method = self.exchange.as_ref().and_then(|exchange| exchange.method.clone());
-        self.write_direct_answer(&Packet::Auth(Auth {
+        self.write_pingresp_or_auth(&Packet::Auth(Auth {
             reason,
             authentication_method,
             authentication_data: data,

@@ -184,7 +184,7 @@ impl Connection {
                 self.note_arrival(now, buffer.len().saturating_sub(self.left_in_buffer));
                 self.receive(now, buffer, self.index_for_staleness_check(applied), outputs);
                 if buffer.is_empty() {
-                    self.drop_connect_if_client_left(outputs);
+                    self.end_if_client_left_after_connect(outputs);
                 }
                 self.left_in_buffer = buffer.len();
             }
@@ -500,7 +500,7 @@ impl Connection {
                 self.deferred.add(now, *publish, is_first)
             }
             (Phase::Connected { .. }, packet) => {
-                self.deferred.release_if_first_answered(&packet, outputs);
+                self.deferred.propose_all_if_first_acked(&packet, outputs);
                 let packet = self.hide_full_queue(now, packet);
                 let resends = self.deferred.take_resend_count(&packet);
                 for packet in core::iter::repeat_n(packet, 1 + resends) {
@@ -619,9 +619,12 @@ impl Connection {
     fn deadline(&self) -> Option<MonotonicTime> {
         match self.phase {
             Phase::AwaitConnect { deadline, .. } => Some(deadline),
-            Phase::Superseded(ref superseded) => {
-                self.pause.until.into_iter().chain((!self.has_left()).then_some(superseded.until)).min()
-            }
+            Phase::Superseded(ref superseded) => self
+                .pause
+                .until
+                .into_iter()
+                .chain((!self.has_client_left_before_connack()).then_some(superseded.until))
+                .min(),
             Phase::AwaitAuth { .. } => self.exchange.as_ref().and_then(|exchange| exchange.deadline()),
             Phase::Connected { .. } => {
                 let exchange = self.exchange.as_ref().and_then(|exchange| exchange.deadline());

@@ -111,7 +111,7 @@ impl DeferredMessages {
 
     /// If `packet` acknowledges the first of the deferred messages, proposes all that still wait. That includes the first one itself if a
     /// resend has found room before it, so that it reaches the core before the client's PUBREL.
-    pub(crate) fn release_if_first_answered(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
+    pub(crate) fn propose_all_if_first_acked(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
         if let ServerPacket::PubAck(packet_id, _) | ServerPacket::PubRec(packet_id, _) = packet
             && self.tried.or_else(|| self.waiting.front()?.packet_id) == Some(*packet_id)
         {

@@ -41,7 +41,7 @@ impl Connection {
     /// Whether the client closed the connection before its CONNACK. That may have been long ago, so its QoS 0 messages must go through the
     /// log, where the broker decides whether they are stale.
     #[must_use]
-    pub fn has_left(&self) -> bool {
+    pub fn has_client_left_before_connack(&self) -> bool {
         self.presence.has_left
     }
 
@@ -54,7 +54,7 @@ impl Connection {
 
     /// Withdraws the CONNECT proposal from `outputs` if the client has already closed and sent nothing else, because nobody needs the
     /// CONNACK.
-    pub(crate) fn drop_connect_if_client_left(&mut self, outputs: &mut Vec<Output>) {
+    pub(crate) fn end_if_client_left_after_connect(&mut self, outputs: &mut Vec<Output>) {
         let is_connect =
             |output: &mut Output| matches!(output, Output::Propose(ConnectionCommand::Connect(_)));
         if self.presence.has_left && outputs.pop_if(is_connect).is_some() {
@@ -68,8 +68,8 @@ impl Connection {
     /// is allowed.
     ///
     /// A retry must be harmless even if the client is gone. So the client must have sent nothing after CONNECT, and the CONNECT must not
-    /// discard a persistent session (`renew_connect` checks that).
-    pub fn try_begin_retry(&mut self, has_sent_more: bool) -> bool {
+    /// discard a persistent session (`try_refresh_connect_read_index` checks that).
+    pub fn try_begin_connect_retry(&mut self, has_sent_more: bool) -> bool {
         let is_harmless =
             !self.presence.has_left && !has_sent_more || mutant!(self.config.mutants, AlwaysTriedAgain);
         let tries_again =
@@ -83,7 +83,7 @@ impl Connection {
 
     /// Refreshes `read_at` of a postponed CONNECT; `applied` is the log index at which its socket was last checked. Returns `false` if it
     /// must not be proposed, because it is a retry whose Clean Start would discard a persistent session.
-    pub fn renew_connect(
+    pub fn try_refresh_connect_read_index(
         &self,
         connect: &mut Connect,
         applied: LogIndex,

@@ -1,6 +1,7 @@
 //! Checks a client's PUBLISH, and turns it into a command for the Raft log or into a direct QoS 0 delivery.
 //!
-//! `check_publish` makes the checks that need no replicated state. A failed one is an `Objection`. What follows depends on the QoS:
+//! `resolve_and_check_publish` makes the checks that need no replicated state. A failed one is an `Objection`. What follows depends on the
+//! QoS:
 //!
 //! ```text
 //!   QoS 0     objection? ─ yes ─► dropped          no ─► directly to the subscribers, or through the log
@@ -78,8 +79,8 @@ impl Objection {
         }
     }
 
-    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because `check_publish` already
-    /// counts those at every QoS.
+    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because
+    /// `resolve_and_check_publish` already counts those at every QoS.
     fn drop_reason(self) -> Option<DropReason> {
         match self {
             Self::ReservedTopic => Some(DropReason::DollarTopic),
@@ -115,21 +116,21 @@ impl Connection {
         let dup = publish.dup;
         match (publish.qos, publish.packet_id) {
             (QoS::AtMostOnce, _) => {
-                if let Some(message) = self.check_qos0(publish, outputs)? {
+                if let Some(message) = self.accept_or_drop_qos0(publish, outputs)? {
                     self.route_or_propose_qos0(session, message, dup, outputs);
                 }
                 Ok(())
             }
             (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {
-                let checked = self.check_publish(publish, outputs)?;
-                self.note_objection(&checked, Some(packet_id));
+                let checked = self.resolve_and_check_publish(publish, outputs)?;
+                self.record_refusal_for_diagnostics(&checked, Some(packet_id));
                 self.begin_handshake(session, checked, packet_id, dup, outputs)
             }
             (QoS::AtLeastOnce | QoS::ExactlyOnce, None) => Err(self.fault()),
         }
     }
 
-    fn note_objection(&mut self, checked: &Checked, packet_id: Option<PacketId>) {
+    fn record_refusal_for_diagnostics(&mut self, checked: &Checked, packet_id: Option<PacketId>) {
         // Remember the rejected topic for diagnostics. At QoS 0 the node collects only these two kinds of rejection, so any other would
         // stay in `refusals` for ever.
         if let Some(objection) = checked.objection
@@ -147,7 +148,7 @@ impl Connection {
     }
 
     /// Resolves the topic alias, takes out the idempotency key, and makes the checks that need no replicated state.
-    fn check_publish(
+    fn resolve_and_check_publish(
         &mut self,
         publish: packet::Publish,
         outputs: &mut Vec<Output>,
@@ -236,13 +237,13 @@ impl Connection {
 
     /// Checks a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. `None` if it is dropped. Its idempotency key is
     /// ignored: the message may be lost, and a retry must not then be rejected as a duplicate.
-    pub(crate) fn check_qos0(
+    pub(crate) fn accept_or_drop_qos0(
         &mut self,
         publish: packet::Publish,
         outputs: &mut Vec<Output>,
     ) -> Result<Option<Message>, Error> {
-        let checked = self.check_publish(publish, outputs)?;
-        self.note_objection(&checked, None);
+        let checked = self.resolve_and_check_publish(publish, outputs)?;
+        self.record_refusal_for_diagnostics(&checked, None);
         if let Some(error) = checked.fatal {
             return Err(error);
         }
@@ -278,7 +279,7 @@ impl Connection {
             };
             self.propose(session, ConnectionCommand::Publish(publish), outputs);
         } else {
-            copy_out_of_read_buffer(&mut message);
+            copy_out_of_read_buffer_if_small(&mut message);
             outputs.push(Output::Route { session, message });
         }
     }
@@ -337,7 +338,7 @@ impl Connection {
 }
 
 /// Copies a small message out of the read buffer.
-fn copy_out_of_read_buffer(message: &mut Message) {
+fn copy_out_of_read_buffer_if_small(message: &mut Message) {
     if message.payload.len() >= COPIED_BELOW {
         return;
     }

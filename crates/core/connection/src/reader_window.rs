@@ -10,8 +10,8 @@
 //! 3. Readers that acknowledge in batches must not stall. While all handshakes wait for PUBCOMP, one more PUBLISH goes out. While all wait
 //!    for PUBREC, silence opens the window (`reader_window/batch.rs`).
 //!
-//! This module only computes the [`limit`](ReaderWindow::limit). The broker enforces it, so further messages wait in the queue of their
-//! session or shared subscription.
+//! This module only computes the [`max_open_handshakes`](ReaderWindow::max_open_handshakes). The broker enforces it, so further messages
+//! wait in the queue of their session or shared subscription.
 
 mod batch;
 
@@ -157,10 +157,10 @@ impl ReaderWindow {
         if is_end {
             self.set_handshake(packet_id, None);
             if handshake.awaits == Awaits::PubComp {
-                self.note_duration(handshake);
+                self.update_quickest_handshake(handshake);
             }
             if !matches!(handshake.awaits, Awaits::PubAck | Awaits::Nothing) {
-                self.count_window_exit();
+                self.note_handshake_left_window();
             }
         } else if handshake.awaits == Awaits::PubRec {
             self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::PubRel(now), ..handshake }));
@@ -174,15 +174,15 @@ impl ReaderWindow {
             if let Some(handshake) =
                 self.handshakes.get(&packet_id).copied().filter(|open| open.packet == packet)
             {
-                self.note_duration(handshake);
+                self.update_quickest_handshake(handshake);
                 self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::Nothing, ..handshake }));
-                self.count_window_exit();
+                self.note_handshake_left_window();
             }
         }
     }
 
     /// Keeps the duration of the quickest handshake.
-    fn note_duration(&mut self, handshake: Handshake) {
+    fn update_quickest_handshake(&mut self, handshake: Handshake) {
         if let Some(began) = handshake.began {
             let took = self.now.0.saturating_sub(began.0);
             self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
@@ -218,7 +218,7 @@ impl ReaderWindow {
         while self.left.front().is_some_and(|(since, _)| self.end_of_period(*since) <= self.now) {
             self.left.pop_front();
         }
-        let limit = self.limit();
+        let limit = self.max_open_handshakes();
         let open = self.count_in_window() + self.count_awaiting(Awaits::Nothing);
         let tolerance = (self.window_size().min(self.proposed) - smallest_window()) / TOLERANCE;
         let is_awaited = limit > self.proposed && open >= self.proposed;
@@ -230,12 +230,12 @@ impl ReaderWindow {
     }
 
     /// Returns the reader's batch if its session should remember another one.
-    pub(crate) fn take_new_batch_size(&mut self) -> Option<NonZeroU16> {
+    pub(crate) fn take_new_ack_batch_size(&mut self) -> Option<NonZeroU16> {
         self.batch.take_report()
     }
 
     /// Returns the maximum number of open QoS 2 handshakes, including those that have left the window but still lack their PUBCOMP.
-    fn limit(&self) -> u32 {
+    fn max_open_handshakes(&self) -> u32 {
         let in_window = self.count_in_window();
         let with_one_more = if in_window == self.count_awaiting(Awaits::PubComp) { in_window + 1 } else { 0 };
         (self.window_size().max(with_one_more) + self.count_awaiting(Awaits::Nothing)).min(u16::MAX.into())
@@ -256,21 +256,21 @@ impl ReaderWindow {
         let silence = if self.opens_slowly && in_window >= self.batch.opening() {
             SLOW_DOUBLING
         } else {
-            self.measuring_period().min(LONGEST_FIRST_SILENCE)
+            self.measuring_period_ms().min(LONGEST_FIRST_SILENCE)
         };
         Some(MonotonicTime(self.silent_since.0.saturating_add(silence)))
     }
 
-    fn measuring_period(&self) -> u64 {
+    fn measuring_period_ms(&self) -> u64 {
         self.quickest.map_or(0, |quickest| 2 * quickest).max(SHORTEST_PERIOD) + 2 * self.commit
     }
 
     fn end_of_period(&self, since: MonotonicTime) -> MonotonicTime {
-        MonotonicTime(since.0.saturating_add(self.measuring_period()))
+        MonotonicTime(since.0.saturating_add(self.measuring_period_ms()))
     }
 
-    fn count_window_exit(&mut self) {
-        let span = self.measuring_period() / PARTS;
+    fn note_handshake_left_window(&mut self) {
+        let span = self.measuring_period_ms() / PARTS;
         match self.left.back_mut() {
             Some((since, count)) if self.now.0 <= since.0 + span => *count += 1,
             Some(_) | None => self.left.push_back((self.now, 1)),

@@ -78,7 +78,7 @@ impl Connection {
             }
             Packet::Unsubscribe(unsubscribe) => self.handle_unsubscribe(session, unsubscribe, outputs),
             // PINGRESP promises nothing, so it does not wait for the log [MQTT-3.12.4-1].
-            Packet::PingReq(_) => self.write_direct_answer(&Packet::PingResp(PingResp)),
+            Packet::PingReq(_) => self.write_pingresp_or_auth(&Packet::PingResp(PingResp)),
             Packet::Disconnect(disconnect) => self.handle_disconnect(&disconnect, outputs),
             Packet::Auth(auth) => self.auth(now, auth, outputs),
             // The decoder refuses what only servers send, and a second CONNECT.
@@ -137,7 +137,7 @@ impl Connection {
                 Ok(filter) => filter.as_utf8().clone(),
                 Err(invalid) => invalid.as_utf8().clone(),
             };
-            let request = self.check_filter(request, &subscribe.user_properties, outputs);
+            let request = self.admit_or_refuse_filter(request, &subscribe.user_properties, outputs);
             if let FilterRequest::Refuse(code) = request {
                 self.refusals.add(RefusalOf::Filter(subscribe.packet_id, index), code, text.as_str(), None);
             }
@@ -155,7 +155,7 @@ impl Connection {
 
     /// Checks one filter of a SUBSCRIBE. An invalid filter is rejected with 0x8F ([MQTT-4.8.2-1], [MQTT-4.8.2-2] for shared ones), and an
     /// unauthorized one with 0x87. In MQTT 3.x both become 0x80.
-    fn check_filter(
+    fn admit_or_refuse_filter(
         &mut self,
         request: SubscriptionRequest,
         properties: &UserProperties,
@@ -231,7 +231,7 @@ impl Connection {
         disconnect: &Disconnect,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
-        if !may_client_send(disconnect.reason) {
+        if !is_valid_client_disconnect_reason(disconnect.reason) {
             return Err(Error::DisconnectReason(disconnect.reason));
         }
         let sets_expiry = disconnect.session_expiry.is_some_and(|seconds| seconds != 0);
@@ -257,7 +257,7 @@ impl Connection {
 
 /// Whether a client may use this reason in DISCONNECT (MQTT 5.0 table 3-10) [MQTT-3.14.2-1]. The decoder has refused codes that no
 /// DISCONNECT may carry.
-fn may_client_send(reason: ReasonCode) -> bool {
+fn is_valid_client_disconnect_reason(reason: ReasonCode) -> bool {
     matches!(
         reason,
         ReasonCode::Success

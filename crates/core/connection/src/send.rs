@@ -29,10 +29,10 @@ impl Connection {
         message: Option<&Cleared>,
         outputs: &mut Vec<Output>,
     ) {
-        if ends_handshake(&packet)
+        if ends_inbound_handshake(&packet)
             && let Some(window) = &mut self.answer_window
         {
-            window.note_answer_written();
+            window.note_final_ack_written();
         }
         let result = match packet {
             // `deliver` handles both of these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
@@ -43,7 +43,7 @@ impl Connection {
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let puback =
                     PubAck { reason_string, user_properties, ..PubAck::with_reason(packet_id, reason) };
-                self.write_answer(&Packet::PubAck(puback), reason)
+                self.write_puback_or_pubrec(&Packet::PubAck(puback), reason)
             }
             ServerPacket::PubRec(packet_id, _) if mutant!(self.config.mutants, PubRecBeforeCommit) => {
                 self.in_flight.received(packet_id, false, &mut self.faults);
@@ -59,7 +59,7 @@ impl Connection {
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let pubrec =
                     PubRec { reason_string, user_properties, ..PubRec::with_reason(packet_id, reason) };
-                self.write_answer(&Packet::PubRec(pubrec), reason)
+                self.write_puback_or_pubrec(&Packet::PubRec(pubrec), reason)
             }
             ServerPacket::PubRel(packet_id, reason) => {
                 let is_resumed = self.in_flight.released(&mut self.faults);
@@ -69,12 +69,12 @@ impl Connection {
                 {
                     window.note_pubrel_written(now, packet_id);
                 }
-                self.note_request_written(now, packet_id);
+                self.note_publish_or_pubrel_written(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
             ServerPacket::FreeId(packet_id) => {
                 self.freed_ids.wrote(now, packet_id);
-                self.note_request_written(now, packet_id);
+                self.note_publish_or_pubrel_written(now, packet_id);
                 self.write(&Packet::PubRel(PubRel::new(packet_id)))
             }
             ServerPacket::PubComp(packet_id, reason) => {
@@ -129,15 +129,15 @@ impl Connection {
     }
 
     /// Records a PUBLISH or PUBREL that the client has to acknowledge.
-    fn note_request_written(&mut self, now: MonotonicTime, packet_id: PacketId) {
+    fn note_publish_or_pubrel_written(&mut self, now: MonotonicTime, packet_id: PacketId) {
         if let Some(window) = &mut self.answer_window {
-            window.note_request_written(now, packet_id, !self.backed_up.awaits_acknowledgement());
+            window.note_publish_or_pubrel_written(now, packet_id, !self.backed_up.awaits_acknowledgement());
         }
         self.backed_up.wrote_request();
     }
 
     /// Writes a PUBACK or PUBREC. Before 5.0 it always means success, so a refused message ends the connection instead [MQTT3-3.3.5-2].
-    fn write_answer(&mut self, packet: &Packet, reason: ReasonCode) -> Result<(), Error> {
+    fn write_puback_or_pubrec(&mut self, packet: &Packet, reason: ReasonCode) -> Result<(), Error> {
         if reason.is_error() && !self.is_v5() {
             return Err(Error::Refused(reason));
         }
@@ -200,11 +200,11 @@ impl Connection {
             return Ok(());
         }
         if message.is_lost() {
-            self.drop_possible_resend(packet, DropReason::Damaged, AckKind::Discard, outputs);
+            self.drop_publish_maybe_sent_before(packet, DropReason::Damaged, AckKind::Discard, outputs);
             return Ok(());
         }
         let Some(topic) = cleared.topic_in(self.namespace()) else {
-            self.drop_possible_resend(packet, DropReason::NotAuthorized, AckKind::Discard, outputs);
+            self.drop_publish_maybe_sent_before(packet, DropReason::NotAuthorized, AckKind::Discard, outputs);
             return Ok(());
         };
         // Drop a message with disallowed characters. Otherwise the client would disconnect, reconnect, and get the same message again.
@@ -212,7 +212,12 @@ impl Connection {
         if message.topic.disallowed().is_some()
             || (reads_properties && message.properties.disallowed().is_some())
         {
-            self.drop_possible_resend(packet, DropReason::DisallowedCharacter, AckKind::Discard, outputs);
+            self.drop_publish_maybe_sent_before(
+                packet,
+                DropReason::DisallowedCharacter,
+                AckKind::Discard,
+                outputs,
+            );
             return Ok(());
         }
         let id = self.message_id_for_client(message, *handle);
@@ -265,7 +270,7 @@ impl Connection {
         }
         self.traffic.sent_publish(message.payload.len());
         if let Some(packet_id) = packet_id {
-            self.note_request_written(now, *packet_id);
+            self.note_publish_or_pubrel_written(now, *packet_id);
             let window = if is_qos2 {
                 self.get_or_create_reader_window(now)
             } else {
@@ -294,7 +299,7 @@ impl Connection {
         complete: AckKind,
         outputs: &mut Vec<Output>,
     ) {
-        self.drop_possible_resend(packet, DropReason::NotAuthorized, complete, outputs);
+        self.drop_publish_maybe_sent_before(packet, DropReason::NotAuthorized, complete, outputs);
     }
 
     /// Drops a message that was not sent on this connection, but perhaps on an earlier one.
@@ -302,7 +307,7 @@ impl Connection {
     /// If a QoS 2 message may have been sent before, the client may hold its packet identifier until PUBREL, and would mistake the next
     /// message with that identifier for a duplicate. So the handshake continues as if the client had sent PUBREC: a PUBREL follows through
     /// the log, which the client answers in any case. All other messages are finished at once with the acknowledgement kind `complete`.
-    fn drop_possible_resend(
+    fn drop_publish_maybe_sent_before(
         &mut self,
         packet: &ServerPacket,
         why: DropReason,
@@ -343,7 +348,7 @@ impl Connection {
     }
 
     /// Encodes a response that bypasses the log (PINGRESP or AUTH), and counts its bytes, because no in-flight limit bounds such responses.
-    pub(crate) fn write_direct_answer(&mut self, packet: &Packet) -> Result<(), Error> {
+    pub(crate) fn write_pingresp_or_auth(&mut self, packet: &Packet) -> Result<(), Error> {
         let before = self.outbox.len();
         self.write(packet)?;
         self.backed_up.wrote_direct_answer(self.outbox.len() - before);
@@ -366,7 +371,7 @@ impl Connection {
 }
 
 /// Whether this is the last packet of the handshake for one of the client's messages.
-fn ends_handshake(packet: &ServerPacket) -> bool {
+fn ends_inbound_handshake(packet: &ServerPacket) -> bool {
     matches!(packet, ServerPacket::PubAck(..) | ServerPacket::PubComp(..))
         || matches!(packet, ServerPacket::PubRec(_, reason) if reason.is_error())
 }

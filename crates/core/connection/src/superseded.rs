@@ -69,8 +69,11 @@ impl Connection {
 
     /// Whether the client has left, and would lose nothing without a session: all that it has sent is in `buffer`, and is QoS 0.
     #[must_use]
-    pub fn needs_no_session(&self, connect: &Connect, buffer: &BytesMut) -> bool {
-        if !self.has_left() || connect.session_expiry > 0 || !self.may_continue_without_session(connect) {
+    pub fn has_left_with_only_qos0(&self, connect: &Connect, buffer: &BytesMut) -> bool {
+        if !self.has_client_left_before_connack()
+            || connect.session_expiry > 0
+            || !self.may_continue_without_session(connect)
+        {
             return false;
         }
         let mut decoder = self.decoder.clone();
@@ -96,12 +99,12 @@ impl Connection {
         let Packet::Publish(publish) = packet else { return };
         if publish.qos > QoS::AtMostOnce {
             self.inbound_aliases.note_skipped(&publish);
-            if self.has_left() {
+            if self.has_client_left_before_connack() {
                 outputs.push(Output::Dropped(DropReason::NotConnected));
             }
             return;
         }
-        let Ok(checked) = self.check_qos0(publish, outputs) else {
+        let Ok(checked) = self.accept_or_drop_qos0(publish, outputs) else {
             return self.end(SUPERSEDED, outputs);
         };
         if let Some(message) = checked
@@ -115,16 +118,17 @@ impl Connection {
 
     /// Reports the messages that the client has sent before CONNACK, and that are still in `buffer` at the end. A client that is still
     /// there resends those at QoS 1 and 2. One that broke a rule, or failed to log in, has been reported for that.
-    pub fn discard_early_messages(&mut self, buffer: &mut BytesMut, outputs: &mut Vec<Output>) {
+    pub fn report_lost_pipelined_messages(&mut self, buffer: &mut BytesMut, outputs: &mut Vec<Output>) {
         let is_excused = matches!(
             self.disconnect_reason,
             None | Some(DisconnectReason::Broken(_) | DisconnectReason::Disconnected(_))
         );
-        if is_excused || self.client.is_none() || self.had_connack() && !self.has_left() {
+        if is_excused || self.client.is_none() || self.had_connack() && !self.has_client_left_before_connack()
+        {
             return;
         }
         while let Ok(Some(packet)) = self.decoder.decode(buffer) {
-            if matches!(packet, Packet::Publish(publish) if publish.qos == QoS::AtMostOnce || self.has_left())
+            if matches!(packet, Packet::Publish(publish) if publish.qos == QoS::AtMostOnce || self.has_client_left_before_connack())
             {
                 outputs.push(Output::Dropped(DropReason::NotConnected));
             }
@@ -135,6 +139,7 @@ impl Connection {
     #[must_use]
     pub fn has_ended_normally(&self) -> bool {
         matches!(self.disconnect_reason, Some(DisconnectReason::Disconnected(_)))
-            || self.has_left() && (self.had_connack() || self.disconnect_reason == Some(SUPERSEDED))
+            || self.has_client_left_before_connack()
+                && (self.had_connack() || self.disconnect_reason == Some(SUPERSEDED))
     }
 }

@@ -226,7 +226,7 @@ impl<H: Host> Applying<'_, H> {
         };
         let mut watched = None;
         if let Some(Command::Connection(command)) = &mut command {
-            self.prepare_command(command, origin, number);
+            self.assign_message_id_and_note_command(command, origin, number);
             watched = WatchedPublish::new(command, self.local, self.broker);
         }
         self.apply_command(&mut command, position)?;
@@ -239,12 +239,17 @@ impl<H: Host> Applying<'_, H> {
     }
 
     /// Gives a message its id, and notes what this node must know about a command besides its effects.
-    fn prepare_command(&mut self, command: &mut ConnectionCommand, origin: Origin, number: CommandNumber) {
+    fn assign_message_id_and_note_command(
+        &mut self,
+        command: &mut ConnectionCommand,
+        origin: Origin,
+        number: CommandNumber,
+    ) {
         if let ConnectionCommand::Publish(publish) = command {
             if publish.packet_id.is_none() && self.local.is_some_and(|local| local.node != origin.node) {
                 self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
             }
-            self.outcome.publishers.count_message_of(publish.connection);
+            self.outcome.publishers.note_message_from(publish.connection);
             publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
         } else if let ConnectionCommand::Disconnect(disconnect) = command
             && !disconnect.will_due

@@ -101,7 +101,7 @@ pub struct BacklogReads {
 
 impl BacklogReads {
     /// Returns the disk reads to start now. Called after each applied entry.
-    pub fn start_due_reads(&mut self, now: Moment, broker: &Broker) -> Vec<BacklogRead> {
+    pub fn take_reads_to_start(&mut self, now: Moment, broker: &Broker) -> Vec<BacklogRead> {
         let mut reads = Vec::new();
         let items = self.refills.next_reads(now, broker);
         if !items.is_empty() {

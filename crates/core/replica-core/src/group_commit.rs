@@ -44,7 +44,7 @@ pub struct Publishers {
 }
 
 impl Publishers {
-    pub(crate) fn count_message_of(&mut self, connection: ConnectionId) {
+    pub(crate) fn note_message_from(&mut self, connection: ConnectionId) {
         self.messages += 1;
         self.changes += u64::from(self.last.is_some_and(|last| last != connection));
         self.last = Some(connection);
@@ -120,7 +120,7 @@ mod tests {
             let pays = rule.is_active(Moment(Duration::from_millis(now)));
             let (milliseconds, mut publishers) = (if pays { 5 } else { 1 }, Publishers::default());
             for serial in serials.by_ref().take(messages(milliseconds) as usize) {
-                publishers.count_message_of(ConnectionId { node: NodeId(1), boot: Boot(1), serial });
+                publishers.note_message_from(ConnectionId { node: NodeId(1), boot: Boot(1), serial });
             }
             now += milliseconds;
             grouped += u64::from(pays) * milliseconds;

@@ -165,13 +165,13 @@ impl Leader {
     /// voters have answered.
     fn date_after_downtime(&self, clocks: &Clocks, facts: &StateFacts) -> Option<Timestamp> {
         match clocks.agreed() {
-            None if self.voters.has_waited_for_all() => Some(clocks.earliest_from(facts.date)),
+            None if self.voters.has_waited_for_voter_reports() => Some(clocks.earliest_from(facts.date)),
             agreed => agreed,
         }
     }
 
     /// Notes that one of this leader's entries was applied or refused, so that the next one may follow.
-    pub(crate) fn note_entry_done(&mut self, now: Moment) {
+    pub(crate) fn note_entry_applied_or_refused(&mut self, now: Moment) {
         self.in_flight = self.in_flight.saturating_sub(1);
         if self.in_flight == 0 {
             self.schedule.note_all_applied(now);
@@ -192,11 +192,11 @@ impl Leader {
         if self.in_flight >= config.entries_in_flight || self.clock.is_none() {
             return None;
         }
-        if self.queues.is_all_periodic() && self.duties.is_resting(now, facts) {
+        if self.queues.is_all_periodic() && self.duties.is_long_idle(now, facts) {
             return None;
         }
         let waiting = self.queues.waiting()?;
-        self.held_until = self.schedule.decide_delay(now, waiting, spacing);
+        self.held_until = self.schedule.delay_or_start_entry(now, waiting, spacing);
         if self.held_until.is_some() {
             return None;
         }

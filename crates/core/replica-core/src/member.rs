@@ -144,7 +144,7 @@ impl Member {
                 outputs.push(Output::WaitOver { ticket, is_complete: true });
             }
             Input::AwaitTakeoverDrain(ticket, owner) => {
-                self.takeover_drain.ask_old_node(now, ticket, owner, outputs)
+                self.takeover_drain.ask_old_node_to_drain(now, ticket, owner, outputs)
             }
             Input::PeerAnswered(ticket, answer) => {
                 self.takeover_drain.handle_answer(now, ticket, answer, outputs);
@@ -240,7 +240,7 @@ impl Member {
     /// The count and the total bytes of the commands that this node keeps for resending until they are applied.
     #[must_use]
     pub fn window_size(&self) -> (u64, u64) {
-        self.window.commands_and_bytes()
+        self.window.command_and_byte_counts()
     }
 
     /// Bytes of commands that are queued for the next log entries. 0 unless this node is the leader.
@@ -270,14 +270,14 @@ impl Member {
     /// Whether this node reaches the other voters far faster than its leader. Bytes from the leader are then no sign that it works.
     #[must_use]
     pub fn has_faster_lines(&self) -> bool {
-        self.stream.as_ref().is_some_and(|stream| stream.comparison.has_faster_lines())
+        self.stream.as_ref().is_some_and(|stream| stream.comparison.has_faster_path_to_other_voters())
     }
 
     /// The health data to send to `node` with a heartbeat or a heartbeat response.
     #[must_use]
     pub fn vitals_for(&self, node: NodeId) -> Vitals {
         Vitals {
-            arriving: if self.has_faster_lines() { 0 } else { self.arrivals.bytes_from(node) },
+            arriving: if self.has_faster_lines() { 0 } else { self.arrivals.recent_bytes_from(node) },
             is_dispensable: self.leader.as_ref().and_then(|leader| leader.voters.can_spare(node)),
             declines_lead: self.declines_lead_until.is_some(),
             standby_reached: self.standby.reached,
@@ -401,16 +401,16 @@ impl Member {
         let Some(stream) = &mut self.stream else { return };
         let leader = self.peers.of(stream.leader).unwrap_or_default();
         // QoS 0 messages share the connection, so bytes that the leader gets may be no commands.
-        let (_, own_bytes) = self.window.commands_and_bytes();
+        let (_, own_bytes) = self.window.command_and_byte_counts();
         let sent = if own_bytes >= LARGE_BYTES { leader.arriving } else { 0 };
         // Entries on their way here hold up commands only if one of the two nodes waits for them.
         let lag = leader.lag.max(self.serving.vitals.lag);
-        let received = if lag.is_zero() { 0 } else { self.arrivals.bytes_from(stream.leader) };
+        let received = if lag.is_zero() { 0 } else { self.arrivals.recent_bytes_from(stream.leader) };
         let moved = sent.max(received);
         let delay = lag.max(self.window.time_without_progress(now));
         outputs.extend(stream.comparison.begin_comparison_if_due(now, self.config.beat(), moved, delay));
-        if moved > 0 && !stream.comparison.has_faster_lines() {
-            self.window.note_moving_bytes(now);
+        if moved > 0 && !stream.comparison.has_faster_path_to_other_voters() {
+            self.window.note_transfer_progress(now);
         }
     }
 
@@ -451,7 +451,7 @@ impl Member {
     }
 
     fn local_state(&self, now: Moment, report: &Report, downloading_for: Duration) -> LocalState {
-        let stall = self.window.time_without_progress_or_bytes(now).max(if self.leader.is_some() {
+        let stall = self.window.time_without_apply_or_transfer(now).max(if self.leader.is_some() {
             Duration::ZERO
         } else {
             report.unanswered
@@ -525,7 +525,7 @@ impl Member {
 
     fn entry_done(&mut self, now: Moment, term: u64, is_refused: bool, outputs: &mut Vec<Output>) {
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term) else { return };
-        leader.note_entry_done(now);
+        leader.note_entry_applied_or_refused(now);
         self.needs_turn = true;
         if is_refused {
             outputs.extend([Output::Notice(Notice::EntryRefused), Output::EndPeerStreams]);
@@ -552,7 +552,7 @@ impl Member {
         self.checkpoints.add_apply_time(entry.took, entry.grown_backlogs);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {
-            outputs.extend(self.reads.start_due_reads(now, broker).into_iter().map(Output::ReadBacklog));
+            outputs.extend(self.reads.take_reads_to_start(now, broker).into_iter().map(Output::ReadBacklog));
         }
         if let Some(vote) = self.digests.vote(self.config.node, broker) {
             self.propose(&ClusterCommand::VoteDigest(vote));

@@ -28,8 +28,8 @@ const MAX_PARCEL_BYTES: usize = 64 << 10;
 /// The maximum number of commands in one parcel (batch of commands).
 const MAX_PARCEL_COMMANDS: u32 = 1024;
 
-/// The maximum estimated work of applying one batch of commands, in [`estimate_steps`] (one step is one delivery). A more expensive command
-/// gets a batch of its own.
+/// The maximum estimated work of applying one batch of commands, in [`estimate_apply_cost`] (one step is one delivery). A more expensive
+/// command gets a batch of its own.
 const MAX_PARCEL_STEPS: u64 = 4096;
 
 /// Applying a CONNECT, a disconnect or one subscription filter costs about as much as this many deliveries.
@@ -43,7 +43,7 @@ pub enum Pushed {
     /// The command waits for its turn, because it or an earlier command of its connection has many receivers and would slow down other
     /// clients.
     Held,
-    /// The command waits until its connection is [resumed](Outbox::resume).
+    /// The command waits until its connection is [resumed](Outbox::resume_connection).
     Paused,
     /// The command was dropped, because the node is not registered as up in the incarnation that accepted the connection. So it could never
     /// be applied.
@@ -59,7 +59,7 @@ pub struct WindowCost {
     /// Bytes counted against the node's separate limit on unapplied large payloads.
     pub large: usize,
     /// Receivers counted against the node's limit on fan-out in flight. Only commands with at least [`WIDE`] receivers count. Release them
-    /// with [`Outbox::free_capacity`].
+    /// with [`Outbox::free_fan_out_and_pack_waiting`].
     pub receivers: u64,
 }
 
@@ -107,7 +107,7 @@ impl Outbox {
     /// Accepts commands only from connections of this incarnation of the node, or none if the node is not registered as up (`None`). Call
     /// it for each [`Output::Live`](crate::Output::Live).
     pub fn set_live_boot(&mut self, live: Option<Origin>, now: Moment) {
-        self.flush_delayed(now);
+        self.resume_and_pack_all_waiting(now);
         self.live = live;
     }
 
@@ -126,7 +126,7 @@ impl Outbox {
             return Pushed::Dropped;
         }
         let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
-        let steps = estimate_steps(outgoing.command) + counted;
+        let steps = estimate_apply_cost(outgoing.command) + counted;
         let receivers = if receivers < WIDE { 0 } else { receivers };
         let is_large = outgoing.is_large();
         let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(outgoing.append_to(out)) };
@@ -148,34 +148,34 @@ impl Outbox {
         Pushed::Held
     }
 
-    /// Holds back the further commands of a connection, until each such call has had its [`resume`](Self::resume).
-    pub fn pause(&mut self, serial: u64) {
+    /// Holds back the further commands of a connection, until each such call has had its [`resume_connection`](Self::resume_connection).
+    pub fn pause_connection(&mut self, serial: u64) {
         self.turns.pause(serial);
     }
 
-    /// Ends one [`pause`](Self::pause). Returns whether a command became ready to be proposed.
-    pub fn resume(&mut self, serial: u64, now: Moment) -> bool {
+    /// Ends one [`pause_connection`](Self::pause_connection). Returns whether a command became ready to be proposed.
+    pub fn resume_connection(&mut self, serial: u64, now: Moment) -> bool {
         self.turns.resume(serial);
         self.pack_waiting_commands(now, FairQueue::is_due)
     }
 
     /// Releases the capacity of applied commands. Call it for each [`Output::Free`](crate::Output::Free). Returns whether a delayed command
     /// became ready to be proposed.
-    pub fn free_capacity(&mut self, cost: WindowCost, now: Moment) -> bool {
+    pub fn free_fan_out_and_pack_waiting(&mut self, cost: WindowCost, now: Moment) -> bool {
         self.turns.free(cost.receivers);
         self.pack_waiting_commands(now, FairQueue::is_due)
     }
 
     /// Makes all commands that were delayed or paused ready to be proposed. Call it before the node declares itself down, so
     /// that none is left behind.
-    pub fn flush_delayed(&mut self, now: Moment) {
+    pub fn resume_and_pack_all_waiting(&mut self, now: Moment) {
         self.turns.resume_all();
         self.pack_waiting_commands(now, |_| true);
     }
 
     /// The bytes of a connection's commands that are delayed or paused. A pause itself counts as one, so that a takeover waits for it.
     #[must_use]
-    pub fn delayed_bytes(&self, serial: u64) -> usize {
+    pub fn waiting_bytes_of_connection(&self, serial: u64) -> usize {
         self.turns.bytes_of(serial)
     }
 
@@ -204,7 +204,7 @@ impl Outbox {
 
     /// The number of commands in the outbox, and their size in bytes.
     #[must_use]
-    pub fn commands_and_bytes(&self) -> (u64, u64) {
+    pub fn command_and_byte_counts(&self) -> (u64, u64) {
         let (mut commands, mut bytes) = self.turns.commands_and_bytes();
         for parcel in &self.parcels {
             commands += u64::from(parcel.count);
@@ -254,7 +254,7 @@ fn add_to_parcel(
 }
 
 /// Estimates the work of applying a command, in steps. One step is the cost of one delivery. The caller adds a step for each receiver.
-fn estimate_steps(command: &ConnectionCommand) -> u64 {
+fn estimate_apply_cost(command: &ConnectionCommand) -> u64 {
     match command {
         ConnectionCommand::Publish(_) | ConnectionCommand::PublishSuperseded(_) => 1,
         ConnectionCommand::Acknowledge(command) => command.acks.len() as u64,

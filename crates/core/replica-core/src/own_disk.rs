@@ -218,16 +218,16 @@ impl OwnDisk {
     /// Whether this node may help to elect a node whose log ends at `last`, be it itself or another.
     #[must_use]
     pub fn permission_to_vote_for(&self, last: EntryId) -> Permission {
-        self.permission_unless_stale_or_behind(last < self.committed)
+        self.permission_to_vote_or_follow(last < self.committed)
     }
 
     /// Whether this node may confirm entries to a leader of `term`. An old copy may have forgotten that it has deposed that leader.
     #[must_use]
     pub fn permission_to_follow(&self, term: u64) -> Permission {
-        self.permission_unless_stale_or_behind(term < self.committed.term)
+        self.permission_to_vote_or_follow(term < self.committed.term)
     }
 
-    fn permission_unless_stale_or_behind(&self, is_behind: bool) -> Permission {
+    fn permission_to_vote_or_follow(&self, is_behind: bool) -> Permission {
         if self.stale.is_some() || is_behind {
             Permission::No
         } else if self.has_asked_members {

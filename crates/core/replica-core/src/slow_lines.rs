@@ -39,7 +39,7 @@ impl Arrivals {
         self.0.extend(arrived.iter().map(|(node, bytes)| (now, *node, *bytes)));
     }
 
-    pub(crate) fn bytes_from(&self, node: NodeId) -> u64 {
+    pub(crate) fn recent_bytes_from(&self, node: NodeId) -> u64 {
         self.0.iter().filter(|(_, from, _)| *from == node).map(|(.., bytes)| bytes).sum()
     }
 }
@@ -77,7 +77,7 @@ pub(crate) struct LineComparison {
 
 impl LineComparison {
     /// Whether this node would do better with another leader. If so, bytes from and to this one are no progress.
-    pub(crate) fn has_faster_lines(&self) -> bool {
+    pub(crate) fn has_faster_path_to_other_voters(&self) -> bool {
         self.faster_until.is_some()
     }
 
@@ -125,7 +125,7 @@ mod tests {
         let seen = [&[(NodeId(1), 10), (NodeId(2), 5)][..], &[(NodeId(1), 20)], &[], &[]];
         let sums = Vec::from_iter((0..).zip(seen).map(|(second, arrived)| {
             arrivals.note_arrived_bytes(Moment(BEAT * second), BEAT, arrived);
-            arrivals.bytes_from(NodeId(1))
+            arrivals.recent_bytes_from(NodeId(1))
         }));
         assert_eq!(sums, [10, 30, 20, 0]);
     }
@@ -172,7 +172,7 @@ mod tests {
         comparison.note_result(Moment::START, BEAT, true);
         let holds = [9, 10].map(|second| {
             comparison.begin_comparison_if_due(Moment(BEAT * second), BEAT, 0, Duration::ZERO);
-            comparison.has_faster_lines()
+            comparison.has_faster_path_to_other_voters()
         });
         assert_eq!(holds, [true, false]);
     }

@@ -76,7 +76,7 @@ pub(crate) struct TakeoverDrain {
 impl TakeoverDrain {
     /// On the client's new node: asks the node of its old connection, `owner`, to drain that. A node that has just failed to answer is not
     /// asked.
-    pub(crate) fn ask_old_node(
+    pub(crate) fn ask_old_node_to_drain(
         &mut self,
         now: Moment,
         ticket: Ticket,
@@ -109,7 +109,7 @@ impl TakeoverDrain {
                 self.silent.insert(node, now);
             }
             PeerAnswer::Applied(_) | PeerAnswer::Late => {
-                return outputs.push(self.handle_timeout(now, ticket, node));
+                return outputs.push(self.handle_peer_timeout(now, ticket, node));
             }
             PeerAnswer::Busy => {
                 self.busy.insert(node, now);
@@ -171,7 +171,7 @@ impl TakeoverDrain {
         {
             self.remove_wait(ticket);
             outputs.push(match awaited {
-                Awaited::Peer(node) => self.handle_timeout(now, ticket, node),
+                Awaited::Peer(node) => self.handle_peer_timeout(now, ticket, node),
                 Awaited::Entry(_) | Awaited::Socket | Awaited::Command(_) => {
                     Output::WaitOver { ticket, is_complete: false }
                 }
@@ -180,7 +180,7 @@ impl TakeoverDrain {
     }
 
     /// Returns what follows if `node` has not answered in time: it is asked again if it is only busy, and otherwise counts as silent.
-    fn handle_timeout(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
+    fn handle_peer_timeout(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
         if self.busy.get(&node).is_some_and(|reported| now - *reported < BUSY_GRACE) {
             return Output::AskAgain(ticket);
         }

@@ -150,35 +150,35 @@ impl Window {
         if self.sent <= self.applied {
             return None;
         }
-        let expected_at = self.progressed_at.max(self.rewound) + self.travel_time();
+        let expected_at = self.progressed_at.max(self.rewound) + self.oldest_segment_transfer_allowance();
         Some(expected_at.max(self.bytes_moved_at))
     }
 
     /// How long commands have been waiting without any being applied. Resending does not reset this time.
     pub(crate) fn time_without_progress(&self, now: Moment) -> Duration {
         if self.last > self.applied {
-            now - (self.progressed_at + self.travel_time())
+            now - (self.progressed_at + self.oldest_segment_transfer_allowance())
         } else {
             Duration::ZERO
         }
     }
 
     /// How long commands have been waiting while none was applied and no bytes of a large message moved.
-    pub(crate) fn time_without_progress_or_bytes(&self, now: Moment) -> Duration {
+    pub(crate) fn time_without_apply_or_transfer(&self, now: Moment) -> Duration {
         self.time_without_progress(now).min(now - self.bytes_moved_at)
     }
 
-    pub(crate) fn note_moving_bytes(&mut self, now: Moment) {
+    pub(crate) fn note_transfer_progress(&mut self, now: Moment) {
         self.bytes_moved_at = now;
     }
 
-    fn travel_time(&self) -> Duration {
+    fn oldest_segment_transfer_allowance(&self) -> Duration {
         let bytes = self.segments.front().map_or(0, |(first, _)| first.numbered.commands.len());
         BYTE_TIME * u32::try_from(bytes).unwrap_or(u32::MAX)
     }
 
     /// The number of commands in the window, and their bytes.
-    pub(crate) fn commands_and_bytes(&self) -> (u64, u64) {
+    pub(crate) fn command_and_byte_counts(&self) -> (u64, u64) {
         (self.last.saturating_sub(self.applied), self.bytes as u64)
     }
 }

@@ -340,7 +340,7 @@ impl Carrier<'_> {
         let records = self.intake.records(self.session, events).await?;
         if records.iter().any(|record| record.tenant_since.is_some()) {
             self.batches.set_side_queues(self.session.side_queues(), self.runner.plan.most_side_queues());
-            self.batches.set_moves_may_drop(!self.has_lossless_moves());
+            self.batches.set_moves_may_drop_messages(!self.has_lossless_moves());
         }
         for record in records {
             self.may_expire |= record.delivery.dup;
@@ -370,7 +370,7 @@ impl Carrier<'_> {
         let count = records.len().min(target.most_at_once());
         let Some(outcome) = self.write(target, records, count).await? else {
             self.batches.set_time(self.runner.progress.age());
-            self.batches.abandon_slow_request(count, began.elapsed());
+            self.batches.abandon_request_and_isolate_tenant(count, began.elapsed());
             self.is_broken = true;
             target.leave(&records[..count]).await;
             return Ok(());

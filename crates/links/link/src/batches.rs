@@ -207,7 +207,7 @@ impl Batches {
             State::Staged
         } else if position <= self.marks.skipped && !record.is_only_context() {
             State::AtFault(Refusal::skipped())
-        } else if self.tenants.must_follow_side_queue(&record) {
+        } else if self.tenants.is_tenant_diverted(&record) {
             State::Moving
         } else {
             State::Fresh
@@ -223,19 +223,18 @@ impl Batches {
     /// The position after which a `Doubt` step wants records.
     #[must_use]
     pub fn wanted_after(&self) -> u64 {
-        self.history.search.round_position().max(self.newest)
+        self.history.search.round_resumes_after().max(self.newest)
     }
 
     /// Answers a `Doubt` step with records that are still in the link's queue, under the positions that they will get.
     pub fn look_ahead(&mut self, mut records: Vec<Record>) {
         let last = records.last().map(Record::position);
-        if let Some(record) = records.iter().rfind(|record| self.tenants.must_follow_side_queue(record)) {
+        if let Some(record) = records.iter().rfind(|record| self.tenants.is_tenant_diverted(record)) {
             self.history.last_to_move = self.history.last_to_move.max(record.position());
         }
-        records
-            .retain(|record| !self.was_taken_ahead(record) && !self.tenants.must_follow_side_queue(record));
+        records.retain(|record| !self.was_taken_ahead(record) && !self.tenants.is_tenant_diverted(record));
         if let Some(last) = last.filter(|_| records.is_empty()) {
-            self.history.search.move_past(last);
+            self.history.search.advance_round_past(last);
         }
         self.ahead = records.into_iter().map(|record| Pending { record, state: State::Fresh }).collect();
     }
@@ -258,7 +257,7 @@ impl Batches {
     /// of `Commit` with [`committed`](Self::committed), before any other call.
     pub fn next_step(&mut self) -> BatchStep {
         let step = self.next_in_order();
-        self.shorten_wait_for_other_tenants(&step).unwrap_or(step)
+        self.isolate_failure_and_shorten_wait(&step).unwrap_or(step)
     }
 
     fn next_in_order(&mut self) -> BatchStep {
@@ -293,7 +292,7 @@ impl Batches {
         if settled().next().is_some() {
             return BatchStep::Commit { until: self.done_until(), refused };
         }
-        self.move_slowest_tenant();
+        self.isolate_slowest_tenant_if_blocking();
         if let Some(step) = self.next_move_step() {
             return step;
         }
@@ -332,7 +331,8 @@ impl Batches {
         if self.newest < self.history.until {
             return Vec::new();
         }
-        let (done, cursor, limit) = (self.done_until(), self.history.search.round_position(), self.limit());
+        let (done, cursor, limit) =
+            (self.done_until(), self.history.search.round_resumes_after(), self.limit());
         let end = Some(self.history.until).filter(|end| *end > done).unwrap_or(u64::MAX);
         for (is_ahead, list) in [(false, &self.pending), (true, &self.ahead)] {
             let first = list.partition_point(|pending| pending.record.position() <= cursor);
@@ -397,7 +397,7 @@ impl Batches {
         let done = self.done_until();
         self.history.after = done;
         self.history.pace.busy_until(self.history.patience.now);
-        self.history.search.restart_round_if_gone(|first| first <= done);
+        self.history.search.restart_round_if_first_suspect_gone(|first| first <= done);
         // Expiry behind a batch that is being repeated does not end its repetitions.
         if self.history.until <= done || self.is_ordered {
             self.history.advance();

@@ -71,19 +71,19 @@ struct Round {
 
 impl Search {
     /// Records the rejection of a single message. Returns a refusal if that was its last try. Otherwise
-    /// [`count_failed_step`](Self::count_failed_step) must follow.
+    /// [`advance_round_after_failure`](Self::advance_round_after_failure) must follow.
     pub(crate) fn note_rejection(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
         if self.is_on_last_try(position) || mutant!(self.mutants, BlamedAtFirstFailure) {
             return Some(rejection.into_refusal());
         }
         self.round.first.get_or_insert((position, rejection));
         self.round.messages += 1;
-        self.move_past(position);
+        self.advance_round_past(position);
         None
     }
 
     /// Moves a running round past this position.
-    pub(crate) fn move_past(&mut self, position: u64) {
+    pub(crate) fn advance_round_past(&mut self, position: u64) {
         if self.round.first.is_some() {
             self.round.cursor = self.round.cursor.max(position);
             self.mark.tried = self.mark.tried.max(position);
@@ -91,8 +91,8 @@ impl Search {
     }
 
     /// Counts a try that has left a suspect, and moves on to the next part of the round.
-    pub(crate) fn count_failed_step(&mut self) {
-        let share = self.suspects_per_round();
+    pub(crate) fn advance_round_after_failure(&mut self) {
+        let share = self.suspect_retries_per_round();
         let SearchMark { tried, again, .. } = &mut self.mark;
         let Round { cursor, steps, .. } = &mut self.round;
         if *steps == 0 && again.is_empty() {
@@ -123,7 +123,7 @@ impl Search {
 
     /// Makes the suspect at `position` wait for a second success, unless it has seen two. `open` has the positions of the open messages.
     /// `has_later` says whether a message after a position can give that success.
-    pub(crate) fn require_second_success(
+    pub(crate) fn require_second_success_if_unsure(
         &mut self,
         position: u64,
         hint: Hint,
@@ -143,14 +143,14 @@ impl Search {
     }
 
     /// Begins the round anew if its first suspect is among the messages that `is_gone` names.
-    pub(crate) fn restart_round_if_gone(&mut self, is_gone: impl FnOnce(u64) -> bool) {
+    pub(crate) fn restart_round_if_first_suspect_gone(&mut self, is_gone: impl FnOnce(u64) -> bool) {
         if self.round.first.as_ref().is_some_and(|(first, _)| is_gone(*first)) {
             self.round = Round::default();
         }
     }
 
     /// The next message to try is the first open one after this position.
-    pub(crate) fn round_position(&self) -> u64 {
+    pub(crate) fn round_resumes_after(&self) -> u64 {
         self.round.cursor
     }
 
@@ -168,11 +168,11 @@ impl Search {
     }
 
     pub(crate) fn is_round_over(&self) -> bool {
-        self.round.steps >= self.round_length()
+        self.round.steps >= self.steps_per_round()
     }
 
     /// The number of steps in this round. Rounds grow, but stay short where the error suggests an outage.
-    fn round_length(&self) -> usize {
+    fn steps_per_round(&self) -> usize {
         match self.round.first.as_ref().map(|(_, rejection)| rejection.hint) {
             Some(hint) if hint.is_costly() => 3,
             Some(Hint::Busy(_)) => 4 << self.rounds.min(4),
@@ -180,15 +180,15 @@ impl Search {
         }
     }
 
-    fn suspects_per_round(&self) -> usize {
-        (self.round_length() / 4).clamp(1, MOST_AGAIN)
+    fn suspect_retries_per_round(&self) -> usize {
+        (self.steps_per_round() / 4).clamp(1, MOST_AGAIN)
     }
 
     /// Called when no later message is at hand. If [its hint](Hint::Message) allows that, the only suspect gets its last tries anyway, and
     /// is returned.
     pub(crate) fn blame_only_suspect(&mut self) -> Option<(u64, Rejection)> {
         self.has_run_out |= !self.is_round_over();
-        if self.round.steps <= self.suspects_per_round() {
+        if self.round.steps <= self.suspect_retries_per_round() {
             self.mark.again = 0..0;
         }
         let (position, rejection) = self.round.first.clone()?;

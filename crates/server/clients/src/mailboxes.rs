@@ -76,7 +76,7 @@ impl Mailboxes {
 
     /// Returns the index of the last log entry with an item for this mailbox, after blocking until that entry's items are in all mailboxes.
     /// A publisher may get its acknowledgement before thousands of subscribers have the message, and its next message must not overtake it.
-    pub(crate) fn wait_for_last_entry(&self, mailbox: &Mailbox) -> LogIndex {
+    pub(crate) fn wait_for_last_entry_delivery(&self, mailbox: &Mailbox) -> LogIndex {
         let entry = mailbox.entry();
         if self.performed.load(Ordering::Acquire) < entry.0 {
             drop(self.performing.lock());
@@ -168,14 +168,14 @@ impl Mailboxes {
         let mut filled = Vec::new();
         for (serial, item) in items {
             let Some(mailbox) = by_serial.get(&serial) else {
-                self.report_orphaned_session(serial, item);
+                self.report_orphan_if_connack(serial, item);
                 continue;
             };
             mailbox.follows(entry);
             let mut push = |item| {
                 let outcome = mailbox
                     .push_without_waking(item, self.qos0_budget(), &mut reservation, || filled.push(mailbox));
-                self.count_outcome(outcome);
+                self.count_drop_or_overflow(outcome);
             };
             if let MailboxItem::Packet { packet, .. } = &item {
                 if matches!(packet, ServerPacket::ConnAck { .. }) {
@@ -195,10 +195,10 @@ impl Mailboxes {
     }
 
     fn push(&self, mailbox: &Mailbox, item: MailboxItem, reservation: &mut MessageReservation) {
-        self.count_outcome(mailbox.push(item, self.qos0_budget(), reservation));
+        self.count_drop_or_overflow(mailbox.push(item, self.qos0_budget(), reservation));
     }
 
-    fn count_outcome(&self, outcome: PushOutcome) {
+    fn count_drop_or_overflow(&self, outcome: PushOutcome) {
         match outcome {
             PushOutcome::Kept => {}
             PushOutcome::BeyondQuota => self.metrics.dropped(MessageDropped::TenantQuota),
@@ -211,7 +211,7 @@ impl Mailboxes {
         }
     }
 
-    fn report_orphaned_session(&self, serial: u64, item: MailboxItem) {
+    fn report_orphan_if_connack(&self, serial: u64, item: MailboxItem) {
         if let MailboxItem::Packet { packet: ServerPacket::ConnAck { session, .. }, .. } = item
             && self.orphaned.try_send(OrphanedSession { serial, session }).is_err()
         {

@@ -63,7 +63,7 @@ struct Receivers {
 
 impl Receivers {
     /// The chosen consumers on `node`. This adds the node to those that get the message.
-    fn add_node(&mut self, node: NodeId) -> &mut Vec<ChosenConsumer> {
+    fn get_or_insert_node(&mut self, node: NodeId) -> &mut Vec<ChosenConsumer> {
         let index = match self.nodes.iter().position(|(found, _)| *found == node) {
             Some(index) => index,
             None => {
@@ -94,7 +94,7 @@ impl Qos0Router {
 
     /// Routes a QoS 0 message from the local connection that has `serial` and `mailbox`. Gives the message back if it must go through the
     /// Raft log instead.
-    pub(crate) fn route_or_hand_back(
+    pub(crate) fn route_unless_log_needed(
         &self,
         session: SessionSlot,
         serial: u64,
@@ -122,7 +122,7 @@ impl Qos0Router {
             if !is_owner || routes.needs_log(&message.topic, Some(session)) {
                 return Some(message);
             }
-            let mut receivers = find_subscribers(&routes, own, session, &message);
+            let mut receivers = find_non_shared_subscribers(&routes, own, session, &message);
             let unknown = RefCell::new(Vec::new());
             let may_receive = |member| {
                 members.may_receive(member, &message.topic).unwrap_or_else(|| {
@@ -130,7 +130,7 @@ impl Qos0Router {
                     false
                 })
             };
-            add_shared_consumers(&routes, own, &message, may_receive, &mut receivers);
+            choose_shared_consumers(&routes, own, &message, may_receive, &mut receivers);
             if unknown.borrow().is_empty() || has_learned {
                 break receivers;
             }
@@ -141,8 +141,12 @@ impl Qos0Router {
         };
         // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
         // message back until they have applied that entry.
-        let publisher =
-            QoS0Publisher { serial, after: self.mailboxes.wait_for_last_entry(mailbox), has_will, routed_at };
+        let publisher = QoS0Publisher {
+            serial,
+            after: self.mailboxes.wait_for_last_entry_delivery(mailbox),
+            has_will,
+            routed_at,
+        };
         for (node, chosen) in receivers.nodes {
             replica.send_qos0(node, &message, &chosen, publisher, sent);
         }
@@ -202,11 +206,16 @@ impl Qos0Router {
 }
 
 /// Finds the subscribers of a message, apart from shared subscriptions: the local connections, and the other nodes that have any.
-fn find_subscribers(routes: &Routes, own: Origin, publisher: SessionSlot, message: &Message) -> Receivers {
+fn find_non_shared_subscribers(
+    routes: &Routes,
+    own: Origin,
+    publisher: SessionSlot,
+    message: &Message,
+) -> Receivers {
     let mut receivers = Receivers::default();
     routes.route(&message.topic, Some(publisher), |_, merged, connection: ConnectionId| {
         if connection.node != own.node {
-            receivers.add_node(connection.node);
+            receivers.get_or_insert_node(connection.node);
         } else if connection.boot == own.boot {
             receivers.here.push((connection.serial, merged.subscription_identifiers));
         }
@@ -215,7 +224,7 @@ fn find_subscribers(routes: &Routes, own: Origin, publisher: SessionSlot, messag
 }
 
 /// Adds the chosen consumer of each shared subscription.
-fn add_shared_consumers(
+fn choose_shared_consumers(
     routes: &Routes,
     own: Origin,
     message: &Message,
@@ -225,7 +234,7 @@ fn add_shared_consumers(
     routes.share(message, may_receive, |connection, identifier| {
         if connection.node != own.node {
             let ConnectionId { node, boot, serial } = connection;
-            receivers.add_node(node).push(ChosenConsumer { boot, serial, identifier });
+            receivers.get_or_insert_node(node).push(ChosenConsumer { boot, serial, identifier });
         } else if connection.boot == own.boot {
             let identifiers = identifier.iter().map(|id| id.get()).collect();
             receivers.here.push((connection.serial, identifiers));

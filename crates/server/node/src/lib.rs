@@ -249,7 +249,7 @@ pub async fn run(
         tasks.spawn(access_file::note_absence(replica.clone()));
     }
     let check: access_file::PlanCheck =
-        |replica, list| Box::pin(quartet_operators::admin::check_access_file(replica, list));
+        |replica, list| Box::pin(quartet_operators::admin::check_and_log_acl_file_losses(replica, list));
     let access_file = config
         .access_file
         .clone()

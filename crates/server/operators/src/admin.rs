@@ -52,7 +52,7 @@ pub(crate) mod why;
 mod work_queues;
 
 pub use backlog::shown as queue_rule;
-pub use plan::check_access_file;
+pub use plan::check_and_log_acl_file_losses;
 pub(crate) use service::TABLE;
 pub use service::{Service, services};
 pub use session::session;

@@ -132,7 +132,7 @@ impl Writer {
         while let Some(first) = self.requests.wait() {
             // A frozen file system blocks any write, not only the sync.
             self.shared.counters.syncing_since(Some(Instant::now()));
-            self.write_group(first);
+            self.collect_and_write_group(first);
             self.shared.counters.syncing_since(None);
         }
         self.flush_before_exit();
@@ -140,7 +140,7 @@ impl Writer {
     }
 
     /// Writes one group: `first` and the requests queued behind it, up to the maximum size of a batch.
-    fn write_group(&mut self, first: Request) {
+    fn collect_and_write_group(&mut self, first: Request) {
         let mut size = first.size();
         let mut group = vec![first];
         while size < self.batch_bytes {
@@ -154,7 +154,7 @@ impl Writer {
         let purged_before = self.purged;
         let outcome = match self.shared.failure() {
             Some(error) => Err(error),
-            None => self.write_or_fail(&group),
+            None => self.write_or_mark_log_failed(&group),
         };
         for Request { work, done, .. } in group {
             if outcome.is_ok()
@@ -184,11 +184,11 @@ impl Writer {
         }
     }
 
-    fn write_or_fail(&mut self, group: &[Request]) -> Result<(), Error> {
-        self.try_write(group).inspect_err(|error| self.shared.fail(error))
+    fn write_or_mark_log_failed(&mut self, group: &[Request]) -> Result<(), Error> {
+        self.write_requests(group).inspect_err(|error| self.shared.fail(error))
     }
 
-    fn try_write(&mut self, group: &[Request]) -> Result<(), Error> {
+    fn write_requests(&mut self, group: &[Request]) -> Result<(), Error> {
         let bytes: usize = group.iter().map(|request| request.size().min(LARGE) + KEYS_AND_MARKS).sum();
         let mut batch = WriteBatch::with_capacity_bytes(bytes);
         let mut tally = Tally::default();
@@ -333,8 +333,8 @@ impl Writer {
         self.payloads.delete_spares();
         let pending = *self.shared.committed.lock() != self.committed;
         if pending && self.shared.failure().is_none() {
-            // An error can be ignored here, because `write_or_fail` has already recorded and logged it.
-            self.write_or_fail(&[]).ok();
+            // An error can be ignored here, because `write_or_mark_log_failed` has already recorded and logged it.
+            self.write_or_mark_log_failed(&[]).ok();
         }
         if self.shared.failure().is_none() {
             self.shared.database.flush(true);

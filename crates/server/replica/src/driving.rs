@@ -95,14 +95,14 @@ impl Driver {
         let mut leader_log = LeaderLog::default();
         let mut return_log = ReturnLog::default();
         let mut alarm = pin!(tokio::time::sleep_until(tick::instant(tick::now())));
-        self.follow_leadership();
+        self.tell_member_if_leadership_changed();
         loop {
             if member.read(Member::check_due) <= tick::now() {
                 // Poll the leadership as a safeguard. Normally a change in Raft's metrics triggers this.
-                self.follow_leadership();
+                self.tell_member_if_leadership_changed();
                 leader_log.follow(&self.formed);
                 return_log.follow(&self.formed);
-                note_registration(&self.formed);
+                update_peer_check_if_registered(&self.formed);
                 member.feed(Input::Check(&report::read(&self.formed, &self.gates)?));
                 let is_out = *self.formed.view.serving.borrow() == Serving::Sick(Sickness::ShortOfDisk);
                 contact.is_full.store(is_out && self.gates.shortage.lock().of_reserve, Ordering::Relaxed);
@@ -135,7 +135,7 @@ impl Driver {
                     contact.suspected.notify_one();
                     member.feed(Input::StreamBroke);
                 }
-                Some(()) = role.changed() => self.follow_leadership(),
+                Some(()) = role.changed() => self.tell_member_if_leadership_changed(),
                 Some(Ok(_)) = OptionFuture::from(has_room) => {}
                 () = member.inlet.wake.notified() => {}
                 // If work is already due, just yield: the timer would wait for the next millisecond.
@@ -146,7 +146,7 @@ impl Driver {
     }
 
     /// Tells the member if the leader or the term has changed.
-    fn follow_leadership(&self) {
+    fn tell_member_if_leadership_changed(&self) {
         let Formed { member, raft, leadership, .. } = &*self.formed;
         let now = Leadership::of(raft);
         if *leadership.borrow() != now {
@@ -295,7 +295,7 @@ fn raft_error(fatal: Fatal<TypeConfig>) -> Error {
 }
 
 /// Tells the check of peers that this node is registered, and how far it can trust its log.
-fn note_registration(formed: &Formed) {
+fn update_peer_check_if_registered(formed: &Formed) {
     let Some(origin) = *formed.view.origin.borrow() else { return };
     let voters = formed.view.roster.read().voter_count();
     formed.peers.peer_check.set_registered(origin.boot, Trust::for_registered_node(voters, formed.led()));

@@ -50,7 +50,7 @@ pub(crate) fn batch_may_be_long(batch: &Bytes, subscriptions: SubscriptionCounts
     let is_light = || {
         bytes <= PAYLOAD_BYTES
             && commands.saturating_mul(subscriptions.reach) <= DELIVERIES
-            && reader().is_ok_and(BatchReader::has_only_handshakes)
+            && reader().is_ok_and(BatchReader::has_only_publishes_and_acks)
     };
     may_be_long(commands, bytes, subscriptions) && !is_light()
 }

@@ -275,7 +275,7 @@ impl Peer for PeerService {
         let proto::LeaderGoneRequest { term, leader } = request.into_inner();
         // The node with the most complete log must start the election, so this node checks the leader too.
         formed.contact.suspected.notify_one();
-        let gone = leader_gone::is_gone(&formed, term, NodeId(leader)).await;
+        let gone = leader_gone::probe_whether_leader_gone(&formed, term, NodeId(leader)).await;
         let last = wire::put_log_id(leader_gone::last_log_id(&formed).as_ref());
         Ok(formed.peers.peer_check.answer(proto::LeaderGoneResponse { gone, last }))
     }

@@ -175,7 +175,7 @@ async fn start(
     copy_mark::check(&parts.config, &identity)?;
     let boot = Boot(log.next_boot().await?);
     parts.disk_judge.learn(Evidence::BootStored(boot));
-    parts.disk_judge.learn(Evidence::Committed(stale::read_noted_commit(&log)?));
+    parts.disk_judge.learn(Evidence::Committed(stale::read_missing_commit(&log)?));
     tracing::info!(
         node_id = node.0,
         boot = boot.0,
@@ -292,8 +292,8 @@ async fn start(
     tokio::spawn(reach::run(formed.clone()));
     tokio::spawn(seeds::run(formed.clone()));
     // These tasks wait for rare events, and then call peers.
-    tokio::spawn(others_led::ask_peers_until_stopped(formed.clone()));
-    tokio::spawn(leader_gone::watch_for_dead_leader(formed.clone()));
+    tokio::spawn(others_led::poll_peer_status_until_stopped(formed.clone()));
+    tokio::spawn(leader_gone::campaign_when_leader_dies(formed.clone()));
     let sync = RouteSync { node: formed.node(), peers: formed.peers.clone(), view: formed.view.clone() };
     tokio::spawn(route_sync::sync_routes_until_stopped(sync, formed.shutdown.stopping.clone()));
     tokio::spawn(announce::run(formed.clone()));

@@ -194,7 +194,7 @@ fn plan(random: &mut Random, role: Role, qos: QoS) -> ClientPlan {
 /// Adds a collector (a stream or a work queue) to the initial state of the cluster.
 pub(crate) fn add(broker: &mut Broker, (name, rules): (&str, CollectorRules)) {
     let change = ChangeLink {
-        name: utf8(&rules.kind().link_name(name)),
+        name: utf8(&rules.kind().internal_link_name(name)),
         read_at: broker.index(),
         change: LinkChange::Collect(rules),
     };

@@ -157,7 +157,8 @@ impl NodeProcess {
             Input::PeerClosed
         } else if !serves {
             Input::ConnectRefused(ConnectRefusal::NotServing)
-        } else if connection.driven.connection.renew_connect(connect, applied, || is_lasting) {
+        } else if connection.driven.connection.try_refresh_connect_read_index(connect, applied, || is_lasting)
+        {
             Input::ConnectProposed
         } else {
             Input::Closed(CloseReason::Superseded)
@@ -218,7 +219,7 @@ impl NodeProcess {
             && let Some(socket) = sockets.get(connection.socket).filter(|socket| socket.node_open)
             && !connection.poll_client_gone(socket)
             && let Some(pending) = &mut connection.pending
-            && connection.driven.connection.try_begin_retry(!connection.driven.buffer.is_empty())
+            && connection.driven.connection.try_begin_connect_retry(!connection.driven.buffer.is_empty())
         {
             (pending.is_held, pending.finished, socket.is_proposed) = (true, None, false);
             return Ok(());

@@ -108,7 +108,9 @@ impl Cluster {
                     }
                     self.launch(at, term, batch);
                 }
-                Output::Free(cost) => _ = process.outbox.free_capacity(cost, process.moment(self.now)),
+                Output::Free(cost) => {
+                    _ = process.outbox.free_fan_out_and_pack_waiting(cost, process.moment(self.now))
+                }
                 Output::HandOver(to, _) => self.ideal_leader = (self.ideal_leader.0 + 1, Some(to)),
                 Output::Live(origin) => process.outbox.set_live_boot(origin, process.moment(self.now)),
                 Output::NextBoot => process.next_boot = Some(Boot(node.boot.0 + 1)),

@@ -221,7 +221,7 @@ impl NodeProcess {
 
     /// The number of commands that this node has proposed and not yet applied.
     pub(crate) fn unapplied(&self) -> u64 {
-        self.outbox.commands_and_bytes().0 + self.member.window_size().0
+        self.outbox.command_and_byte_counts().0 + self.member.window_size().0
     }
 
     /// Whether the node may read from its sockets, because it has fewer than `WINDOW` unapplied commands.

@@ -78,7 +78,7 @@ impl Cluster {
             self.history.taken_jobs.push((from_payload(&message.payload).0, action));
         }
         let command = ClusterCommand::ChangeLink(ChangeLink {
-            name: utf8(&CollectorKind::Queue.link_name("jobs")),
+            name: utf8(&CollectorKind::Queue.internal_link_name("jobs")),
             read_at: process.broker.index(),
             change: LinkChange::Jobs(self.step, JobChange::Failed(action, jobs)),
         });

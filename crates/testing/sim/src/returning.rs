@@ -97,7 +97,7 @@ impl Cluster {
         }
         Ok(self.nodes[at].running().is_none_or(|process| {
             (process.has_room() || !process.connections.contains_key(&serial))
-                && process.outbox.delayed_bytes(serial) == 0
+                && process.outbox.waiting_bytes_of_connection(serial) == 0
         }))
     }
 

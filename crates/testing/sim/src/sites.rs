@@ -223,7 +223,7 @@ impl World {
             machine.disk.is_some_and(|disk| state.has_vote(disk.id) != machine.placement.is_standby)
         });
         require(is_as_before || is_recovered, "the voters are not those of the layout")?;
-        self.check_messages(last)
+        self.republish_saved_and_check_losses(last)
     }
 
     /// The id of the cluster that must survive: the one with the highest claim and rank among those that have not stepped down.
@@ -261,7 +261,7 @@ impl World {
         Err("the advice does not end in a healthy cluster".to_owned())
     }
 
-    fn check_messages(&mut self, last: usize) -> Checked {
+    fn republish_saved_and_check_losses(&mut self, last: usize) -> Checked {
         self.publish_saved(last);
         for (cluster, index, message) in &self.acknowledged {
             match self.clusters[last].last().queued.get(&message.payload) {

@@ -1,7 +1,7 @@
 //! Applies a client's PUBACK, PUBREC, PUBREL and PUBCOMP. The acknowledgements of a connection are batched in one command, because they
 //! make up most of the log.
 //!
-//! `Ack::advance_handshake` changes the session by one acknowledgement, and returns a `Step`. `Handshakes` performs each step: it answers
+//! `Ack::apply_to_session` changes the session by one acknowledgement, and returns a `Step`. `Handshakes` performs each step: it answers
 //! the client, and releases messages. What other parts of the state must learn is collected in `MessageOutcomes`, and reported at the end.
 
 use alloc::vec::Vec;
@@ -46,7 +46,7 @@ impl Acknowledge {
             return;
         }
         broker.guess_ids_if_pubrel_ignored(&self, effects);
-        let jobs = self.answered_jobs(broker);
+        let jobs = self.answered_job_range(broker);
         let outcomes = self.advance_handshakes(broker, effects);
         let next = outcomes.next;
         self.report_outcomes(outcomes, jobs, broker, effects);
@@ -78,7 +78,7 @@ impl Acknowledge {
         broker.receivers.sessions.change(self.session, |session| {
             let was_wound_down = session.outbound.is_wound_down();
             if let Some(max) = self.reader_window
-                && session.outbound.set_qos2_limit(max)
+                && session.outbound.update_qos2_limit_if_adaptive(max)
             {
                 handshakes.outcomes.next = Next::SendMore;
             }
@@ -139,7 +139,7 @@ impl Acknowledge {
     }
 
     /// `None` unless the client is a worker with open jobs. Call this before the handshakes end, which forgets their order.
-    fn answered_jobs(&self, broker: &Broker) -> Option<AnsweredJobs> {
+    fn answered_job_range(&self, broker: &Broker) -> Option<AnsweredJobs> {
         let mut queues = broker.receivers.collectors.queues_of_worker(self.session);
         if !queues.any(|(_, queue)| queue.has_jobs_at(self.session)) {
             return None;
@@ -147,13 +147,13 @@ impl Acknowledge {
         let worker = broker.receivers.sessions.get(self.session)?;
         Some(AnsweredJobs {
             earliest: self.earliest_answered_message(worker),
-            latest: self.latest_answered_job(worker),
+            latest: self.latest_answered_job_sequence(worker),
         })
     }
 
     /// Finds the most recently sent work-queue job that this command answers with PUBACK or PUBREC, and returns its position in the
     /// session's send order.
-    fn latest_answered_job(&self, worker: &Session) -> Option<u64> {
+    fn latest_answered_job_sequence(&self, worker: &Session) -> Option<u64> {
         let outbound = &worker.outbound;
         let answers = self.acks.iter().filter(|ack| {
             matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
@@ -196,13 +196,13 @@ impl Handshakes<'_> {
         } else {
             None
         };
-        match ack.advance_handshake(session, self.rules, self.now) {
+        match ack.apply_to_session(session, self.rules, self.now) {
             Step::Answer(packet) => self.send(packet),
             Step::Received(pubrel, handle) => {
                 self.send(pubrel);
                 match returning {
                     Some((group, delivery)) => self.return_to_group(group, delivery, counted),
-                    None => self.release_message(handle, counted),
+                    None => self.release_and_count_message(handle, counted),
                 }
                 self.outcomes.note_delivered_handle(ack, handle);
                 // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in bytes, as it
@@ -213,7 +213,7 @@ impl Handshakes<'_> {
             }
             Step::Done(handle) => {
                 if let Some(handle) = handle {
-                    self.release_message(handle, counted);
+                    self.release_and_count_message(handle, counted);
                     self.outcomes.note_delivered_handle(ack, handle);
                 }
                 self.outcomes.next = Next::SendMore;
@@ -235,7 +235,7 @@ impl Handshakes<'_> {
         self.effects.push(send(self.client, packet));
     }
 
-    fn release_message(&mut self, handle: MessageHandle, counted: Option<Ack>) {
+    fn release_and_count_message(&mut self, handle: MessageHandle, counted: Option<Ack>) {
         self.messages.release(handle, self.effects);
         self.outcomes.count_outcome(counted);
     }
@@ -332,7 +332,7 @@ impl Ack {
 
     /// Frees the packet identifier of the client's own QoS 2 message at its PUBREL, and returns the PUBCOMP.
     fn complete_inbound_handshake(self, session: &mut Session, rules: Rules) -> ServerPacket {
-        let was_held = session.inbound.release(
+        let was_held = session.inbound.handle_pubrel(
             self.packet_id,
             session.last_connect,
             rules.mutants,
@@ -348,7 +348,7 @@ impl Ack {
     }
 
     /// Advances the handshake that this acknowledgement belongs to.
-    fn advance_handshake(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
+    fn apply_to_session(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
             outbound.freeing_answers.closes = 0;
@@ -394,7 +394,7 @@ impl Ack {
                 None => AckOutcome::Unknown,
             },
             AckKind::Replayed => {
-                outbound.note_batch_written();
+                outbound.note_qos0_batch_written();
                 return Step::Done(None);
             }
         };

@@ -314,7 +314,7 @@ impl EndSession {
         let Self { client_id, last_connect } = self;
         let Some(slot) = broker.receivers.sessions.find(client_id.as_bytes()) else { return };
         let seen = broker.receivers.sessions.get(slot).is_some_and(|session| {
-            session.last_connect == last_connect && session.kind().belongs_to_clients()
+            session.last_connect == last_connect && session.kind().is_created_by_clients()
         });
         if !seen || !broker.cluster.has(Capability::Removals) {
             return;

@@ -186,7 +186,7 @@ impl Connect {
         let own = session.filter(|session| session.admits(&self.principal));
         if let Some(foreign) = session
             && own.is_none()
-            && (foreign.link.is_some() || !self.may_replace_foreign_session(broker, foreign))
+            && (foreign.link.is_some() || !self.may_replace_other_users_session(broker, foreign))
         {
             return Some(CloseReason::NotAuthorized);
         }
@@ -222,7 +222,7 @@ impl Connect {
 
     /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and it
     /// asks for a Clean Start or the session has no messages. With `clean_start_across_users`, a Clean Start is enough.
-    fn may_replace_foreign_session(&self, broker: &Broker, session: &Session) -> bool {
+    fn may_replace_other_users_session(&self, broker: &Broker, session: &Session) -> bool {
         let is_assigned = broker.cluster.has(Capability::Scopes)
             && broker
                 .registry
@@ -313,7 +313,7 @@ impl Connect {
         broker.replace_will(slot, self.will, effects);
         broker.catch_up(slot, effects);
         let holds_qos0 =
-            broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+            broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.has_queued_qos0());
         effects.push(Effect::Route(RouteChange::Attached {
             session: slot,
             connection,
@@ -355,7 +355,7 @@ impl Connect {
             effects.push(send(connection, packet));
             let resends =
                 mutant!(mutants, InflightNotResent, right = &mut *effects, wrong = &mut Effects::of(None));
-            session.outbound.resend_unacknowledged(terms, connection, now, resends);
+            session.outbound.reset_window_and_resend_unacked(terms, connection, now, resends);
             for (filter, subscription) in session.filters.of_system().take(MAX_RESUMED_REPLAYS) {
                 if subscription.options.qos > QoS::AtMostOnce || keeps_qos0 {
                     session.outbound.replay(filter.clone(), next_retained);

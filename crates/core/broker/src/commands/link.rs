@@ -75,7 +75,7 @@ pub enum LinkChange {
     /// does not have yet become dead letters.
     Skip(u64),
     /// Adds a stream or a work queue, or replaces its rules. Both are stored as links, so `ChangeLink::name` must be the internal name that
-    /// [`link_name`](crate::receivers::collectors::CollectorKind::link_name) builds.
+    /// [`internal_link_name`](crate::receivers::collectors::CollectorKind::internal_link_name) builds.
     Collect(CollectorRules),
     /// Retries or removes jobs of a work queue, from cluster version 5 on. The queue stores the request number, so that the proposer can
     /// see that the change was applied.
@@ -390,7 +390,12 @@ impl TakeLink {
                 era: None,
             };
             effects.push(send(connection, packet));
-            session.outbound.resend_unacknowledged(WindowTerms::fixed(window), connection, now, effects);
+            session.outbound.reset_window_and_resend_unacked(
+                WindowTerms::fixed(window),
+                connection,
+                now,
+                effects,
+            );
         });
         broker.pump(slot, effects);
     }

@@ -171,7 +171,7 @@ impl Broker {
     pub(crate) fn fill(&mut self, slot: SessionSlot, budget: u32, effects: &mut Effects) -> u32 {
         let mut work = WorkBudget { left: budget, ..WorkBudget::default() };
         let session = self.receivers.sessions.get(slot);
-        let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
+        let held_qos0 = session.is_some_and(|session| session.outbound.has_queued_qos0());
         let live = session.and_then(|session| self.cluster.live(session));
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
@@ -203,7 +203,7 @@ impl Broker {
             });
             positions[1] = session.outbound.next_sequence() + 1;
             session.reread_dropped_stream_messages(&self.receivers.collectors);
-            (session.outbound.holds_qos0(), session.outbound.replays_retained())
+            (session.outbound.has_queued_qos0(), session.outbound.replays_retained())
         });
         let (holds_qos0, replays_retained) = pumped.unwrap_or_default();
         if held_qos0 && !holds_qos0 {

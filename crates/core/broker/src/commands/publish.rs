@@ -42,19 +42,19 @@ impl Publish {
         self.note_stale_alias(broker);
         let keyed = self.hash_key(broker);
         if self.defer_if_no_room(keyed, broker, effects) {
-            return self.hand_back(broker, effects);
+            return self.return_to_connection(broker, effects);
         }
         let answer = Answer::for_publish(&self);
-        let memory = match self.check_for_duplicate(keyed, broker) {
+        let memory = match self.note_packet_id_and_detect_duplicate(keyed, broker) {
             Arrival::New(memory) => memory,
-            Arrival::Known if self.is_routed_by_mutant(broker) => Memory::Nothing,
+            Arrival::Known if self.is_redelivered_by_mutant(broker) => Memory::Nothing,
             // A duplicate is acknowledged like its original, even if the message would be rejected now [MQTT-4.3.3-10].
             Arrival::Known => return answer.send(ReasonCode::Success, effects),
         };
-        match self.decide_on_new_message(keyed, broker, effects) {
+        match self.check_key_and_pass_gate(keyed, broker, effects) {
             Decision::Accept(accepted) => {
                 answer.hold_packet_id(broker, memory);
-                answer.send_and_publish(accepted, broker, effects);
+                answer.send_ack_and_deliver_message(accepted, broker, effects);
             }
             Decision::Drop => {
                 answer.hold_packet_id(broker, memory);
@@ -75,7 +75,7 @@ impl Publish {
     }
 
     /// Decides what becomes of a new message, and uses up its idempotency key.
-    fn decide_on_new_message(
+    fn check_key_and_pass_gate(
         mut self,
         keyed: Option<Keyed>,
         broker: &mut Broker,
@@ -111,10 +111,12 @@ impl Publish {
         let reason = match self.verdict {
             PublishVerdict::Refuse(reason) => reason,
             PublishVerdict::StaleAlias => PublishVerdict::STALE_ALIAS_CODE,
-            PublishVerdict::Admit => match broker.admit_from_session(self.session, self.message, effects) {
-                Ok(accepted) => return Decision::Accept(accepted),
-                Err(refusal) => count_refusal_and_pick_code(refusal, is_v5(self.session, broker), broker),
-            },
+            PublishVerdict::Admit => {
+                match broker.admit_or_divert_to_side_queue(self.session, self.message, effects) {
+                    Ok(accepted) => return Decision::Accept(accepted),
+                    Err(refusal) => count_refusal_and_pick_code(refusal, is_v5(self.session, broker), broker),
+                }
+            }
         };
         // MQTT 3.x can reject a message only by closing the connection, and the client would then reconnect and resend it forever.
         if matches!(reason, ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
@@ -214,7 +216,7 @@ impl Answer {
         effects.push(send(self.connection, packet));
     }
 
-    fn send_and_publish(&self, accepted: Accepted, broker: &mut Broker, effects: &mut Effects) {
+    fn send_ack_and_deliver_message(&self, accepted: Accepted, broker: &mut Broker, effects: &mut Effects) {
         let reason = if accepted.is_throttled {
             ReasonCode::QuotaExceeded
         } else if accepted.has_receivers() {

@@ -35,7 +35,7 @@ impl PublishBatch {
                 refused.insert(topic, outcome);
             }
             outcomes.push(outcome);
-            if broker.is_entry_full() {
+            if broker.is_entry_at_copy_limit() {
                 break;
             }
         }

@@ -34,7 +34,7 @@ impl PublishDue {
                     broker.publish_dead_letter((queue, key), handle, message, effects)
                 }
             }
-            if broker.is_entry_full() {
+            if broker.is_entry_at_copy_limit() {
                 return;
             }
         }

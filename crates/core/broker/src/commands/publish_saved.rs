@@ -51,7 +51,7 @@ impl PublishSaved {
         let mut outcomes = Vec::new();
         for message in self.messages {
             outcomes.push(message.publish(broker, effects));
-            if matches!(outcomes.last(), Some(SavedOutcome::Waits(_))) || broker.is_entry_full() {
+            if matches!(outcomes.last(), Some(SavedOutcome::Waits(_))) || broker.is_entry_at_copy_limit() {
                 break;
             }
         }
@@ -130,7 +130,7 @@ fn bring_up_to_date(message: &mut Message, Broker { cluster, store, .. }: &Broke
     let (mut topic, mut due) = (message.topic.clone(), sent);
     if let Some(delay) = cluster.delay_of(&message.topic) {
         let is_replaced =
-            |key| cluster.has_newer_value(ValueName::Timer(key), store.delayed.find_by_key(key), sent);
+            |key| cluster.has_newer_value(ValueName::Timer(key), store.delayed.number_by_key(key), sent);
         if delay.key_hash(cluster.seed).is_some_and(is_replaced) {
             return false;
         }

@@ -139,7 +139,7 @@ impl Relay {
                 acks.extend(source.end(reason, slot, &mut marks, broker));
             }
             answer.steps += 1;
-            if broker.is_entry_full() {
+            if broker.is_entry_at_copy_limit() {
                 break;
             }
         }

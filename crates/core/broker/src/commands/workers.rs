@@ -91,7 +91,7 @@ impl Broker {
                 .receivers
                 .sessions
                 .get(slot)
-                .filter(|session| !session.ending && session.kind().belongs_to_clients());
+                .filter(|session| !session.ending && session.kind().is_created_by_clients());
             if let Some(subscription) = session.and_then(|session| session.filters.get(&old)).copied() {
                 self.remove_subscription(slot, old.as_bytes(), effects);
                 self.add_subscription(slot, share.clone(), subscription, effects);

@@ -34,17 +34,17 @@ pub(super) fn forecast(
         let address = row.by.as_ref().and_then(|by| by.address);
         touched.is_everybody
             || bans_client_id
-            || row.user().is_none_or(|name| touched.users.contains(name))
+            || row.user_name_without_tenant().is_none_or(|name| touched.users.contains(name))
             || intent.bans.of("", "", address, now).is_some()
     };
     let mut counts = BTreeMap::<_, u64>::new();
     let mut count = |row: &DelayedMessage| {
-        let name = row.user().unwrap_or_default();
+        let name = row.user_name_without_tenant().unwrap_or_default();
         if intent.covers_user(name)
             && is_suspect(row)
             && let Some(cause) = cause_of(rights, source, row)
         {
-            *counts.entry((row.owner().into(), cause, intent.disables(name))).or_default() += 1;
+            *counts.entry((row.qualified_user_name().into(), cause, intent.disables(name))).or_default() += 1;
         }
     };
     if touched.is_everybody || bans_client_id || bans_address {
@@ -121,7 +121,7 @@ fn becomes_denied(
         None => added.is_some(),
     };
     let is_client =
-        broker.receivers.receiver(&by.client_id).is_none_or(|receiver| receiver.kind.belongs_to_clients());
+        broker.receivers.receiver(&by.client_id).is_none_or(|receiver| receiver.kind.is_created_by_clients());
     let is_denied = is_revoked
         || intent.bans.of(&by.client_id, &by.user, address, broker.date()).is_some()
         || is_client

@@ -121,7 +121,7 @@ impl NewLimits {
         if old.session(name).is_some_and(|session| session.ending) {
             return None;
         }
-        let messages = Some(old.size_of(name).messages).filter(|messages| *messages > 0)?;
+        let messages = Some(old.size_charged_to(name).messages).filter(|messages| *messages > 0)?;
         let old_quota = old.tenant_of(name).and_then(|id| old.stored_quota(id));
         let new_quota = old.tenant_of(name).and_then(|id| self.quotas.get(&id).copied()).unwrap_or(old_quota);
         let before = self.overflow(old, &broker.receivers.queue_rules, old_quota, name);
@@ -171,7 +171,7 @@ impl NewLimits {
                 .map(|excess| excess.by)
                 .unwrap_or_default(),
             QueueName::Session(_) | QueueName::Group(_) => {
-                above(ledger.size_of(name), (limits.messages, limits.bytes))
+                above(ledger.size_charged_to(name), (limits.messages, limits.bytes))
             }
         };
         let user = ledger.session(name).filter(|session| session.user != ANONYMOUS).map(|session| {

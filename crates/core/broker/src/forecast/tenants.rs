@@ -54,7 +54,8 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
         for slot in source.read(|broker| unread_queues(broker, link)) {
             for loss in left_in_queue(source, slot, &names) {
                 unread.messages += loss.messages;
-                unread.bytes += source.read(|broker| broker.ledger().size_of(QueueName::Session(slot)).bytes);
+                unread.bytes +=
+                    source.read(|broker| broker.ledger().size_charged_to(QueueName::Session(slot)).bytes);
                 found(loss);
             }
         }

@@ -55,7 +55,7 @@ impl Broker {
         }
         let replaced = delay
             .key_hash(self.cluster.seed)
-            .and_then(|key| self.store.delayed.get(self.store.delayed.find_by_key(key)?));
+            .and_then(|key| self.store.delayed.get(self.store.delayed.number_by_key(key)?));
         if !self.cluster.has(Capability::DelayedCharged) || mutant!(self.cluster.mutants, DelayedUnowned) {
             let has_row = replaced.is_some() || self.store.delayed.len() < MAX_DELAYED;
             return (has_row && self.queues().trim_streams_to_fit(u64::from(size) + ITEM_BYTES))
@@ -65,8 +65,9 @@ impl Broker {
         let owner = self.delayed_owner(user, &delay.topic);
         // When a delayed message replaces one with the same key, the old one's size is deducted in the limit check. That applies only if it
         // belongs to the same user, or was stored by a release that recorded no owner.
-        let replaced =
-            replaced.filter(|old| old.by.is_none() || *old.owner() == *owner.user).map(|old| old.size);
+        let replaced = replaced
+            .filter(|old| old.by.is_none() || *old.qualified_user_name() == *owner.user)
+            .map(|old| old.size);
         if replaced.is_none()
             && let Some(limit) = FanOut::exceeded_keep_limit(&delay.topic, self)
         {
@@ -110,7 +111,7 @@ impl Broker {
                 ..self.delayed_owner(name, &delay.topic)
             })
         });
-        key.and_then(|key| self.store.delayed.find_by_key(key))
+        key.and_then(|key| self.store.delayed.number_by_key(key))
             .into_iter()
             .for_each(|number| _ = self.forget_delayed(number));
         let saved_at = message.saved_at();

@@ -99,7 +99,7 @@ impl Broker {
             .receivers
             .sessions
             .get(slot)
-            .filter(|session| self.cluster.has_events() && session.kind().belongs_to_clients());
+            .filter(|session| self.cluster.has_events() && session.kind().is_created_by_clients());
         let message = session
             .and_then(|session| self.event(kind, &session.client_id, &session.principal.0, true, fields));
         self.publish_event(message, effects)

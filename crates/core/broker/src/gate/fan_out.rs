@@ -98,7 +98,7 @@ struct Birth {
 impl Birth {
     /// Returns the data of a Sparkplug birth message, if a link receives it or the broker retains a copy of it.
     #[inline]
-    fn in_message(
+    fn for_birth_message(
         broker: &Broker,
         message: &Message,
         publisher: Option<SessionSlot>,
@@ -121,7 +121,7 @@ impl Birth {
 
     /// If a link receives a Sparkplug death message on `topic`, identifies the birth that the death ends, so that a drop can be recorded
     /// for that device. Returns `None` for all other messages.
-    fn ended_by_death(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
+    fn for_death_message(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
         if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
             return None;
         }
@@ -213,8 +213,8 @@ impl FanOut {
             &message.topic,
             publisher,
         );
-        let birth = Birth::in_message(broker, &message, publisher, &matched)
-            .or_else(|| Birth::ended_by_death(broker, &message.topic, &matched));
+        let birth = Birth::for_birth_message(broker, &message, publisher, &matched)
+            .or_else(|| Birth::for_death_message(broker, &message.topic, &matched));
         Self { birth, ..Self::new(message, matched, retention) }
     }
 
@@ -294,7 +294,7 @@ impl FanOut {
         publisher: Option<SessionSlot>,
     ) -> Self {
         let matched = matching(broker, &stored.topic, stored.qos, publisher, None);
-        let birth = Birth::ended_by_death(broker, &stored.topic, &matched);
+        let birth = Birth::for_death_message(broker, &stored.topic, &matched);
         Self {
             matched,
             qos: stored.qos,
@@ -343,10 +343,10 @@ impl FanOut {
 
     /// Sends the message to connected receivers, queues it for the others, and retains it if requested.
     pub(crate) fn deliver(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
-        self.count_copies(broker);
+        self.count_copies_faults_and_skipped(broker);
         self.send_replaced(broker, effects);
         let is_spread = self.is_spread(broker);
-        let (handle, unstored) = self.bytes.assign_handle(broker);
+        let (handle, unstored) = self.bytes.into_handle_and_unstored_message(broker);
         self.retention.record_change_date(unstored.as_ref(), broker);
         let expires_at = match self.moved {
             Some(lifetime) if !mutant!(broker.cluster.mutants, MoveAgesAnew) => lifetime.expires_at,
@@ -377,8 +377,8 @@ impl FanOut {
             holds_reference: !is_new,
             custody: Custody::Nobody,
         };
-        run.prepare_receivers(&mut self.matched, is_spread);
-        run.give_to_all(self.matched);
+        run.filter_and_catch_up_receivers(&mut self.matched, is_spread);
+        run.deliver_copies(self.matched);
         run.take_sample();
         let replaced = run.retain(self.retention);
         let custody = run.custody;
@@ -393,7 +393,7 @@ impl FanOut {
     }
 
     /// Counts the copies, and what the matching has found beside them.
-    fn count_copies(&mut self, broker: &mut Broker) {
+    fn count_copies_faults_and_skipped(&mut self, broker: &mut Broker) {
         broker.counts.copies += u64::from(self.copy_count());
         if !self.matched.faults.is_empty() {
             broker.counts.faults.add(&self.matched.faults);
@@ -408,7 +408,7 @@ impl FanOut {
 
 impl MessageBytes {
     /// The handle that the message has or will get, and the message with its id if it is not stored yet.
-    fn assign_handle(self, broker: &Broker) -> (MessageHandle, Option<Message>) {
+    fn into_handle_and_unstored_message(self, broker: &Broker) -> (MessageHandle, Option<Message>) {
         match self {
             Self::Unstored(mut message) => {
                 let handle = broker.store.messages.next();
@@ -458,7 +458,7 @@ struct FanOutRun<'a> {
 impl FanOutRun<'_> {
     /// Takes out the receivers that get no copy now, and gives the others their earlier messages. This comes before any delivery, because
     /// queueing may evict messages, which is safe only while the store's reference counts are up to date.
-    fn prepare_receivers(&mut self, matched: &mut Matched, is_spread: bool) {
+    fn filter_and_catch_up_receivers(&mut self, matched: &mut Matched, is_spread: bool) {
         if !matched.full_links.is_empty() {
             self.leave_out_full_links(matched);
         }
@@ -480,7 +480,7 @@ impl FanOutRun<'_> {
     }
 
     /// Gives each receiver its copy. Streams come before sessions, since their readers need the message's position.
-    fn give_to_all(&mut self, matched: Matched) {
+    fn deliver_copies(&mut self, matched: Matched) {
         if !self.system {
             for receiver in matched.denied {
                 self.broker.queues().count_matched(1);

@@ -165,7 +165,7 @@ impl Publisher {
     }
 
     /// The session of a connected client that has sent a PUBLISH.
-    fn client(self) -> Option<SessionSlot> {
+    fn session_if_client_publish(self) -> Option<SessionSlot> {
         if let Self::Client(slot) = self { Some(slot) } else { None }
     }
 
@@ -224,11 +224,11 @@ impl Broker {
                 if !self.may_publish(publisher, &message.topic, message.published_by.as_deref()) {
                     return Err(Refusal::Denied);
                 }
-                if let Some(user) = self.user_for_limits(publisher, &message)
-                    && let Some(limit) = self.make_room_or_find_limit(&message, user, effects)
+                if let Some(user) = self.user_hash_if_limits_apply(publisher, &message)
+                    && let Some(limit) = self.expire_then_check_storage_limits(&message, user, effects)
                     && !(limit == Limit::TenantRetained && self.isolates_tenants(publisher))
                 {
-                    self.count_limit(limit, &message.topic);
+                    self.count_limit_reached(limit, &message.topic);
                     return Err(Refusal::Limit(limit));
                 }
                 if publisher.may_delay()
@@ -236,16 +236,18 @@ impl Broker {
                 {
                     return self.store_delayed(publisher, &delay, message, effects);
                 }
-                Box::new(self.find_receivers(publisher, message))
+                Box::new(self.build_fan_out(publisher, message))
             }
         };
         let mut is_throttled = false;
         match publisher.rule_at_full_queue(&self.cluster) {
-            AtFullQueue::Refuse => match fan_out.queue_admission(publisher.client(), self, effects) {
-                QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
-                QueueAdmission::Reserve => is_throttled = true,
-                QueueAdmission::Free => {}
-            },
+            AtFullQueue::Refuse => {
+                match fan_out.queue_admission(publisher.session_if_client_publish(), self, effects) {
+                    QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
+                    QueueAdmission::Reserve => is_throttled = true,
+                    QueueAdmission::Free => {}
+                }
+            }
             AtFullQueue::Exceed => *fan_out = fan_out.admitted(),
             AtFullQueue::UseReserve => {}
         }
@@ -254,13 +256,13 @@ impl Broker {
 
     /// Makes the check for full queues that a link's message would have to pass, and returns true if a queue of the message's own tenant
     /// rejects it. The message is not published, but the check may evict others.
-    pub(crate) fn evict_or_find_tenant_full(
+    pub(crate) fn evict_then_check_tenant_queue_full(
         &mut self,
         link: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> bool {
-        self.find_receivers(Publisher::Link(link), message.clone()).evict_or_find_tenant_full(self, effects)
+        self.build_fan_out(Publisher::Link(link), message.clone()).evict_or_find_tenant_full(self, effects)
     }
 
     /// Whether this is a link that keeps tenants apart. At a tenant's quota of retained messages it delivers without retaining: waiting
@@ -298,7 +300,7 @@ impl Broker {
     }
 
     /// Counts that a message on this topic has reached a limit.
-    pub(crate) fn count_limit(&mut self, limit: Limit, topic: &Topic) {
+    pub(crate) fn count_limit_reached(&mut self, limit: Limit, topic: &Topic) {
         self.counts.counters.reached.count(limit);
         self.counts.at_quotas.note(
             limit,
@@ -309,7 +311,7 @@ impl Broker {
 
     /// Whether this log entry has delivered so many copies that a command must leave its remaining messages to a later entry. Commands
     /// check this after each message, so their first message is always handled.
-    pub(crate) fn is_entry_full(&self) -> bool {
+    pub(crate) fn is_entry_at_copy_limit(&self) -> bool {
         self.counts.copies >= MAX_COPIES_PER_ENTRY && self.cluster.has(Capability::ChargedCopies)
     }
 
@@ -328,7 +330,7 @@ impl Broker {
 
     /// Publishes all of a link's messages, or none. If `may_exceed_budget` returns true, they are admitted even though the disk budget is
     /// used up.
-    pub(crate) fn publish_all(
+    pub(crate) fn publish_all_or_none(
         &mut self,
         publisher: Publisher,
         messages: Vec<Message>,
@@ -343,14 +345,14 @@ impl Broker {
             }
         }
         for message in messages {
-            self.find_receivers(publisher, message).admitted().deliver(Permit(()), self, effects);
+            self.build_fan_out(publisher, message).admitted().deliver(Permit(()), self, effects);
         }
         Ok(())
     }
 
     /// The hash of the user whose limits on retained messages apply to this message. `None` if this publisher's messages are not rejected
-    /// for those limits or for a disk shortage ([`make_room_or_find_limit`](Self::make_room_or_find_limit)).
-    fn user_for_limits(&self, publisher: Publisher, message: &Message) -> Option<u64> {
+    /// for those limits or for a disk shortage ([`expire_then_check_storage_limits`](Self::expire_then_check_storage_limits)).
+    fn user_hash_if_limits_apply(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
             // MQTT 3.x clients are exempt, because their messages could be rejected only by closing the connection. Instead, the node stops
             // reading from such a client, and the messages that it has already read are accepted.
@@ -374,18 +376,18 @@ impl Broker {
     }
 
     /// The limit that keeps a client's message from being retained now, if any.
-    pub(crate) fn make_retained_room_or_find_limit(
+    pub(crate) fn expire_then_check_session_limits(
         &mut self,
         slot: SessionSlot,
         message: &Message,
         effects: &mut Effects,
     ) -> Option<Limit> {
         let user = self.receivers.sessions.get(slot)?.user;
-        self.make_room_or_find_limit(message, user, effects)
+        self.expire_then_check_storage_limits(message, user, effects)
     }
 
     /// Returns the limit that a new message would exceed, if any: the disk reserve, or a limit on retained messages.
-    fn make_room_or_find_limit(
+    fn expire_then_check_storage_limits(
         &mut self,
         message: &Message,
         user: u64,
@@ -436,7 +438,7 @@ impl Broker {
 
     /// Finds the receivers of an admitted message.
     #[inline(always)]
-    fn find_receivers(&self, publisher: Publisher, mut message: Message) -> FanOut {
+    fn build_fan_out(&self, publisher: Publisher, mut message: Message) -> FanOut {
         // A dead letter, a message that a link republishes, and the retained copy of a Sparkplug birth are new messages, so they must not
         // keep the id or the key of their original. A link has derived a key of its own.
         if matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. }) {

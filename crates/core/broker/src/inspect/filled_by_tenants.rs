@@ -47,7 +47,7 @@ impl Broker {
             Some(FilledByTenants {
                 receiver: session.receiver(),
                 owner: tenant_of(first).filter(|_| is_owned),
-                bytes: ledger.size_of(name).weight(),
+                bytes: ledger.size_charged_to(name).weight(),
                 limit: ledger.limits(name).bytes,
             })
         })

@@ -126,7 +126,7 @@ impl<'a> Inspector<'a> {
             reader_window: outbound.window_limits.at_qos2.map(core::num::NonZeroU16::get),
             has_guessed_ids: outbound.freeing_answers.is_guessed,
             resumed_handshakes: session.outbound.resumed_handshakes,
-            is_stuck: self.cluster.live(session).is_some() && outbound.is_stuck(),
+            is_stuck: self.cluster.live(session).is_some() && outbound.is_window_full_of_resumed_qos2(),
             unreleased: session.inbound.held_packet_ids().collect(),
             inflight,
             queued_messages: outbound.queue().len(),

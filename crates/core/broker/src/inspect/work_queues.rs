@@ -121,7 +121,7 @@ impl Inspector<'_> {
 
     /// Adds to what a scan has found in the keys of `queue` all that takes no scan.
     fn view_after(self, scan: &WorkScan, queue: &WorkQueue) -> Option<WorkView> {
-        let link = self.link(&CollectorKind::Queue.link_name(&queue.name))?;
+        let link = self.link(&CollectorKind::Queue.internal_link_name(&queue.name))?;
         let workers = self.receivers.workers(self.cluster, self.rights, queue);
         let named = workers.iter().take(MAX_LISTED_WORKERS).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));

@@ -52,7 +52,7 @@ fn sum(broker: &Broker, tenant: &Tenant) -> TenantUse {
         all.subscriptions += if session.link.is_none() { length(session.filters.len()) } else { 0 };
         all.streams += u64::from(session.kind() == ReceiverKind::Stream);
         all.queues += u64::from(session.kind() == ReceiverKind::WorkQueue);
-        stored = stored.plus(broker.ledger().size_of(QueueName::Session(slot)));
+        stored = stored.plus(broker.ledger().size_charged_to(QueueName::Session(slot)));
     }
     for (_, group) in receivers.groups.iter() {
         if !group.abandoned && registry.tenants.of_share(&group.filter) == id {

@@ -183,7 +183,7 @@ impl Receivers {
             let connected = session.last_connect;
             self.sessions.change_inbound(slot, |inbound| {
                 if cluster.has(Capability::StandardFirst) {
-                    inbound.note_reuse_of_held_id(packet_id);
+                    inbound.note_misuse_if_id_held(packet_id);
                 }
                 inbound.note_non_qos2_packet_id(packet_id, dup, connected);
             });
@@ -248,7 +248,7 @@ impl Receivers {
     }
 
     pub(crate) fn collector_slot(&self, kind: CollectorKind, name: &str) -> Option<SessionSlot> {
-        self.links.get(kind.link_name(name).as_bytes()).copied()
+        self.links.get(kind.internal_link_name(name).as_bytes()).copied()
     }
 
     /// Whether a shared subscription has an offline member, whose session keeps the subscription alive.
@@ -268,7 +268,7 @@ impl Receivers {
     pub(crate) fn has_qos0_for_connection(&self, slot: SessionSlot) -> bool {
         self.sessions
             .get(slot)
-            .is_some_and(|session| session.connection.is_some() && session.outbound.holds_qos0())
+            .is_some_and(|session| session.connection.is_some() && session.outbound.has_queued_qos0())
     }
 }
 

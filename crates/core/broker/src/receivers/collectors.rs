@@ -103,7 +103,7 @@ impl CollectorKind {
     /// The name of the internal link that feeds the stream or work queue `name`. The result contains a `/`, so it cannot collide with a
     /// link that an operator has named.
     #[must_use]
-    pub fn link_name(self, name: &str) -> String {
+    pub fn internal_link_name(self, name: &str) -> String {
         self.receiver_kind().name_with_suffix(name)
     }
 
@@ -151,7 +151,7 @@ impl Collector {
     }
 
     /// The in-memory jobs of a work queue that are already sorted into a queue per ordering key. A stream has none.
-    pub fn jobs_in_memory(&self) -> impl Iterator<Item = &Delivery> {
+    pub fn keyed_jobs_in_memory(&self) -> impl Iterator<Item = &Delivery> {
         self.key_queues().flat_map(|key_queue| &key_queue.jobs)
     }
 
@@ -319,7 +319,7 @@ impl Collectors {
     }
 
     /// The work queues whose jobs or dead letters wait for something, and perhaps one more, by slot.
-    pub(crate) fn busy_queues(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
+    pub(crate) fn queues_with_pending_work(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
         self.index.busy.iter().filter_map(|slot| Some((*slot, self.queue(*slot)?)))
     }
 

@@ -63,7 +63,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// The total size charged to a receiver: its queue, plus any stream contents, jobs, or messages that consumers have returned.
-    pub(crate) fn size_of(&self, name: QueueName) -> Amount {
+    pub(crate) fn size_charged_to(&self, name: QueueName) -> Amount {
         let queued = self.receivers.queue(name).map(Queue::size).unwrap_or_default();
         let slot = match name {
             QueueName::Session(slot) => slot,
@@ -90,7 +90,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// The total size of the in-memory parts of all session and shared-subscription queues.
-    pub(crate) fn queues_in_memory(&self) -> Amount {
+    pub(crate) fn queue_totals_in_memory(&self) -> Amount {
         let sessions = self.receivers.sessions.indexes().totals();
         let groups = self.receivers.groups.on_disk();
         let (group_messages, group_bytes) = self.receivers.groups.waiting();
@@ -101,7 +101,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// The total size of the on-disk parts of all session and shared-subscription queues.
-    pub(crate) fn queues_on_disk(&self) -> Amount {
+    pub(crate) fn queue_totals_on_disk(&self) -> Amount {
         let sessions = self.receivers.sessions.indexes().totals().on_disk;
         let groups = self.receivers.groups.on_disk();
         Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
@@ -109,10 +109,12 @@ impl<'a> Ledger<'a> {
 
     /// The on-disk size of all queues, streams, work queues and delayed messages. A message is counted once for each of its owners.
     pub(crate) fn total_on_disk(&self) -> Amount {
-        self.queues_on_disk().plus(self.receivers.collectors.size_on_disk()).plus(self.store.delayed.size())
+        self.queue_totals_on_disk()
+            .plus(self.receivers.collectors.size_on_disk())
+            .plus(self.store.delayed.size())
     }
 
-    fn key_queues_in_memory(&self) -> Amount {
+    fn key_queue_totals_in_memory(&self) -> Amount {
         if self.charges_key_queues() { self.receivers.collectors.sums().in_memory } else { Amount::default() }
     }
 
@@ -136,7 +138,7 @@ impl<'a> Ledger<'a> {
     /// The disk capacity from which the storage budget is computed, as a configured percentage. `None` until it has been determined from
     /// the capacities that the nodes report.
     #[must_use]
-    pub fn budget_basis(&self) -> Option<BudgetBasis> {
+    pub fn disk_capacity_for_budget(&self) -> Option<BudgetBasis> {
         if self.cluster.has(Capability::BudgetBasis) && !mutant!(self.cluster.mutants, DiskLowersBudget) {
             self.store.budget.basis
         } else {
@@ -147,23 +149,24 @@ impl<'a> Ledger<'a> {
     /// The size of the disk budget, and how much of it is used.
     #[must_use]
     pub fn budget_usage(&self) -> BacklogUse {
-        let in_memory = self.queues_in_memory().plus(self.key_queues_in_memory());
+        let in_memory = self.queue_totals_in_memory().plus(self.key_queue_totals_in_memory());
 
         // The exact usage is unknown, so take the lower of two overestimates, for memory and for disk. A sum over queues counts a shared
         // message several times, and the store's totals lag behind removals.
         let used =
             in_memory.bytes.saturating_sub(self.bytes_of_ended_queues()).min(self.store.messages.bytes())
-                + self.total_on_disk().weight().min(self.store.budget.estimated_bytes());
+                + self.total_on_disk().weight().min(self.store.budget.estimated_backlog_bytes());
         let configured = self.settings.backlog_budget;
         let percent = u64::from(self.settings.backlog_disk_percent).min(100);
         let share_of_disk = |basis: BudgetBasis| basis.disk / 100 * percent;
-        let basis = self.budget_basis().filter(|basis| percent > 0 && share_of_disk(*basis) < configured);
+        let basis =
+            self.disk_capacity_for_budget().filter(|basis| percent > 0 && share_of_disk(*basis) < configured);
         let budget = match basis {
             Some(basis) => Some(share_of_disk(basis)),
             None if configured < u64::MAX => Some(configured),
             None => None,
         };
-        BacklogUse { used, budget, basis, messages_on_disk: self.queues_on_disk().messages }
+        BacklogUse { used, budget, basis, messages_on_disk: self.queue_totals_on_disk().messages }
     }
 
     /// The on-disk bytes of all streams, delayed messages, per-key job queues and failed jobs. A shared message is counted once for each of

@@ -236,7 +236,7 @@ impl Queue {
     /// The expiry time and position of each item that can expire. The on-disk part appears as one item at `IN_BACKLOG`.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = (Timestamp, u64)> {
         let placed = self.content.chunks.iter().flat_map(|chunk| chunk.iter());
-        let on_disk = self.backlog().and_then(Backlog::expires_at).map(|at| (at, IN_BACKLOG));
+        let on_disk = self.backlog().and_then(Backlog::earliest_run_expiry).map(|at| (at, IN_BACKLOG));
         placed.filter_map(|(position, item)| Some((item.delivery()?.expires_at?, *position))).chain(on_disk)
     }
 

@@ -49,7 +49,7 @@ use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::habits::Habits;
 use crate::values::message::PublishedBy;
 use crate::values::principal::Principal;
-use crate::values::receiver::{Receiver, ReceiverKind, link_name};
+use crate::values::receiver::{Receiver, ReceiverKind, link_name_from_client_id};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
@@ -212,7 +212,7 @@ impl Session {
     /// Whether a client of this user may connect to the session. Any user may claim an imported session whose user is unknown.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
-        self.kind().belongs_to_clients() && (self.principal == *principal || is_unclaimed)
+        self.kind().is_created_by_clients() && (self.principal == *principal || is_unclaimed)
     }
 
     /// Makes this user the session's user. The caller must have checked [`admits`](Self::admits).
@@ -234,7 +234,7 @@ impl Session {
     pub(crate) fn set_link(&mut self, link: Box<Link>) {
         self.link = Some(link);
         self.linked = Some(Box::new(Receiver::from_suffixed_name(
-            link_name(self.client_id.as_str()).unwrap_or_default(),
+            link_name_from_client_id(self.client_id.as_str()).unwrap_or_default(),
         )));
         self.outbound.is_link = true;
     }

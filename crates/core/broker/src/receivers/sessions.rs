@@ -123,7 +123,7 @@ impl Sessions {
 
     /// The number of a session's messages in flight. `None` if the session cannot be sent another message now.
     pub(crate) fn load(&self, slot: SessionSlot) -> Option<u64> {
-        self.get(slot)?.outbound.inflight_if_ready()
+        self.get(slot)?.outbound.inflight_count_if_can_send()
     }
 
     /// The possible workers whose sessions have changed, and which work queues must therefore rank again.
@@ -548,7 +548,7 @@ pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
     match session.connection {
         Some(connection) => ConsumerState {
             boot: Some(connection.origin()),
-            load: session.outbound.inflight_if_ready().filter(|_| !is_unranked),
+            load: session.outbound.inflight_count_if_can_send().filter(|_| !is_unranked),
             is_unranked,
             user: session.user,
             grants: session.grants.as_ref().map_or(0, |grants| grants.digest),

@@ -174,8 +174,8 @@ impl MessageStream {
     /// Call it when `next_deadline` is due.
     pub(crate) fn shorten(&mut self) -> Removed {
         match self.bytes().saturating_sub(self.rules.maximum) {
-            0 => self.items.drop_oldest(Amount { messages: u64::MAX, bytes: 0 }),
-            bytes => self.items.drop_oldest(Amount { messages: 0, bytes }),
+            0 => self.items.drop_from_oldest_run(Amount { messages: u64::MAX, bytes: 0 }),
+            bytes => self.items.drop_from_oldest_run(Amount { messages: 0, bytes }),
         }
     }
 

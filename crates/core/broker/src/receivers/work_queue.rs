@@ -257,7 +257,7 @@ impl WorkQueue {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
-        let in_doubt = self.in_doubt.as_deref().and_then(Backlog::expires_at);
+        let in_doubt = self.in_doubt.as_deref().and_then(Backlog::earliest_run_expiry);
         self.indexes.deadlines.first().map(|(at, _)| *at).into_iter().chain(in_doubt).min()
     }
 

@@ -25,7 +25,7 @@ use crate::stores::acl::grants::Grants;
 use crate::stores::references::Messages;
 use crate::stores::retained::RetainedMessages;
 use crate::stores::samples::Samples;
-use crate::values::receiver::{GroupId, SessionSlot, link_name};
+use crate::values::receiver::{GroupId, SessionSlot, link_name_from_client_id};
 use crate::values::timestamp::LogIndex;
 
 /// Builds a state row by row, so that loading needs no second copy in memory. The loaded rows are not marked as changed, so the next
@@ -142,7 +142,7 @@ impl BrokerBuilder {
             }
             Row::Collector(slot, collector) => {
                 collector
-                    .jobs_in_memory()
+                    .keyed_jobs_in_memory()
                     .for_each(|job| self.broker.store.messages.add_references(job.handle, job.size, 1));
                 self.broker.receivers.collectors.restore(slot, collector);
                 Ok(())
@@ -188,7 +188,7 @@ impl BrokerBuilder {
         match session {
             Some(session) if session.outbound.queue().positions().end <= position => {
                 refer(&mut self.broker.store.messages, &item);
-                session.outbound.restore_queued(position, item);
+                session.outbound.restore_queue_item(position, item);
                 Ok(())
             }
             Some(_) | None => Err(Error::QueuePosition { slot, position }),
@@ -353,7 +353,8 @@ impl BrokerBuilder {
         session.outbound.freeing_answers = freeing_answers;
         session.outbound.set_unfreed_ids(unfreed_ids);
         if let Some(link) = link {
-            let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());
+            let name = link_name_from_client_id(session.client_id.as_str())
+                .and_then(|name| Utf8String::try_from(name).ok());
             if let Some(name) = name
                 && !session.ending
             {

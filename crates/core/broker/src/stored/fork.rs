@@ -91,7 +91,7 @@ impl Broker {
                 // backups are also used to move a cluster whose clients have stopped, and their open handshakes must then complete exactly
                 // once.
                 if kind != ForkKind::Restore && !mutant!(mutants, ForkKeepsHeldIds) {
-                    session.inbound.forget_contents();
+                    session.inbound.forget_all_but_held_packet_ids();
                     session.inbound.shrink();
                 }
                 if session.link.is_none() && !mutant!(mutants, ForkReusesIds) {

@@ -229,7 +229,7 @@ impl Import {
                     expires_at: message.message_expiry.map(|seconds| now.plus_seconds(seconds)),
                     size: message.size(),
                     subscription_identifiers: imported.subscription_identifiers,
-                    link_time: outbound.link_time(*now),
+                    link_time: outbound.arrival_time_if_link(*now),
                     passed_on: false,
                     extra_lifetime: ExtraLifetime::NONE,
                     mark: Mark::None,

@@ -226,7 +226,7 @@ impl<'a> Rights<'a> {
     /// The client's rights under the ACL. `None` if no ACL is loaded, or for the internal session of a bridge, stream or work queue, to
     /// which the ACL does not apply.
     pub(crate) fn of(self, client: ClientIdentity<'a>) -> Option<StoredRights<'a>> {
-        (self.list.is_loaded() && client.kind.belongs_to_clients()).then(|| {
+        (self.list.is_loaded() && client.kind.is_created_by_clients()).then(|| {
             StoredRights(ClientRights {
                 list: self.list,
                 subject: self.subject(client),
@@ -256,7 +256,7 @@ impl<'a> ClientIdentity<'a> {
     /// The topic namespace of the client's tenant. `None` without a tenant, and for internal sessions such as those of bridges.
     #[inline]
     pub(crate) fn namespace(self) -> Option<Namespace<'a>> {
-        self.tenant.filter(|_| self.kind.belongs_to_clients())?;
+        self.tenant.filter(|_| self.kind.is_created_by_clients())?;
         Some(Namespace::split_client_id(self.client_id)?.0)
     }
 }

@@ -58,7 +58,7 @@ pub struct BudgetState {
     /// returns.
     pub nodes: BTreeMap<NodeId, NodeCapacity>,
     /// The disk size from which the limit for all queues is computed, as a percentage. Read it through
-    /// `Ledger::budget_basis`.
+    /// `Ledger::disk_capacity_for_budget`.
     pub basis: Option<BudgetBasis>,
     /// When the queues' disk space is used up, the broker searches for messages to evict. This is the back-off after a long search that
     /// found none.
@@ -104,7 +104,7 @@ impl BudgetState {
 
     /// Returns the current back-off from searching for messages to evict: in this tenant, or cluster-wide if `tenant` is `None`. Returns
     /// `None` if a search may run now.
-    pub(crate) fn active_search_pause(
+    pub(crate) fn active_eviction_backoff(
         &self,
         tenant: Option<TenantId>,
         now: Timestamp,
@@ -118,7 +118,7 @@ impl BudgetState {
         Some(SearchPause { from_weight: 0, applies_to_lossless: true, ..last })
     }
 
-    pub(crate) fn begin_search_pause(
+    pub(crate) fn begin_eviction_backoff(
         &mut self,
         tenant: Option<TenantId>,
         pause: SearchPause,
@@ -132,7 +132,7 @@ impl BudgetState {
     }
 
     /// The estimated bytes of all on-disk queues: the last measurement, plus the change since then.
-    pub(crate) fn estimated_bytes(&self) -> u64 {
+    pub(crate) fn estimated_backlog_bytes(&self) -> u64 {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }
 

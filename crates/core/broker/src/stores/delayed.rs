@@ -59,7 +59,7 @@ pub struct DelayedMessages {
     /// The messages by due time: first those with a relative delay, then those with an absolute date. The two use different clocks.
     by_time: [BTreeSet<(Timestamp, u64)>; 2],
     by_key: BTreeMap<[u64; 2], u64>,
-    /// The numbers of the messages by [`publisher_key`]. One user may own messages in many tenants.
+    /// The numbers of the messages by [`hash_user_name`]. One user may own messages in many tenants.
     by_publisher: BTreeSet<(u64, u64)>,
     /// The total size of each user's delayed messages, for per-user limits. The user's latest publisher identity is kept too, so that
     /// messages from the same publisher can share one allocation.
@@ -92,12 +92,12 @@ impl DelayedMessage {
 
     /// The name of the publisher's user; empty if it is anonymous or unknown.
     #[must_use]
-    pub fn owner(&self) -> &str {
+    pub fn qualified_user_name(&self) -> &str {
         self.by.as_ref().map_or("", |by| &by.user)
     }
 
     /// The publisher's user name. The owner of a tenant's message has the tenant before it. `None` if it is unknown.
-    pub(crate) fn user(&self) -> Option<&str> {
+    pub(crate) fn user_name_without_tenant(&self) -> Option<&str> {
         let by = self.by.as_ref()?;
         if by.tenant.is_some()
             && let Some((_, user)) = Namespace::split_client_id(&by.user)
@@ -180,15 +180,17 @@ impl DelayedMessages {
         self.by_number.range(first..).map(|(_, message)| message)
     }
 
-    /// The messages whose [`user`](DelayedMessage::user) is `name`, from the number `first` on.
+    /// The messages whose [`user_name_without_tenant`](DelayedMessage::user_name_without_tenant) is `name`, from the number `first` on.
     pub(crate) fn published_by(
         &self,
         name: Option<&str>,
         first: u64,
     ) -> impl Iterator<Item = &DelayedMessage> {
-        let key = publisher_key(name);
+        let key = hash_user_name(name);
         let numbers = self.by_publisher.range((key, first)..=(key, u64::MAX));
-        numbers.filter_map(|(_, number)| self.get(*number)).filter(move |message| message.user() == name)
+        numbers
+            .filter_map(|(_, number)| self.get(*number))
+            .filter(move |message| message.user_name_without_tenant() == name)
     }
 
     pub(crate) fn size(&self) -> Amount {
@@ -196,7 +198,7 @@ impl DelayedMessages {
     }
 
     /// Finds the pending message that a publisher wants to replace or cancel with this key, and returns its number.
-    pub(crate) fn find_by_key(&self, key: [u64; 2]) -> Option<u64> {
+    pub(crate) fn number_by_key(&self, key: [u64; 2]) -> Option<u64> {
         self.by_key.get(&key).copied()
     }
 
@@ -209,13 +211,13 @@ impl DelayedMessages {
     /// Inserts a message without marking it for the next checkpoint.
     pub(crate) fn restore(&mut self, mut message: DelayedMessage) {
         self.update_totals(&message, Amount::default(), message.amount());
-        if let Some((_, last)) = self.by_user.get_mut(message.owner())
+        if let Some((_, last)) = self.by_user.get_mut(message.qualified_user_name())
             && let Some(by) = &mut message.by
         {
             if by == last { *by = Arc::clone(last) } else { *last = Arc::clone(by) }
         }
         self.by_time[usize::from(message.is_date)].insert((message.due, message.number));
-        self.by_publisher.insert((publisher_key(message.user()), message.number));
+        self.by_publisher.insert((hash_user_name(message.user_name_without_tenant()), message.number));
         if let Some(key) = message.key {
             self.by_key.insert(key, message.number);
         }
@@ -235,7 +237,7 @@ impl DelayedMessages {
         }
         let (old, last) = self
             .by_user
-            .remove(message.owner())
+            .remove(message.qualified_user_name())
             .unwrap_or_else(|| (Amount::default(), message.by.clone().unwrap_or_default()));
         let mut new = old;
         new.replace_part(before, after);
@@ -257,14 +259,14 @@ impl DelayedMessages {
     }
 
     /// The users with delayed messages, in descending order of bytes.
-    pub(crate) fn owners_by_size(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn owners_largest_first(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_size.iter().rev().map(|(_, user)| user)
     }
 
     pub(crate) fn delete(&mut self, number: u64) -> Option<DelayedMessage> {
         let message = self.by_number.remove(&number)?;
         self.by_time[usize::from(message.is_date)].remove(&(message.due, number));
-        self.by_publisher.remove(&(publisher_key(message.user()), number));
+        self.by_publisher.remove(&(hash_user_name(message.user_name_without_tenant()), number));
         if let Some(key) = &message.key {
             self.by_key.remove(key);
         }
@@ -307,6 +309,6 @@ impl DelayedMessages {
 }
 
 /// Names that share a key only cost time, so the hash needs no seed.
-fn publisher_key(name: Option<&str>) -> u64 {
+fn hash_user_name(name: Option<&str>) -> u64 {
     name.map_or(u64::MAX, |name| user(0, name.as_bytes()))
 }

@@ -200,7 +200,7 @@ impl Backlog {
     }
 
     /// Counts how many items at the front of the queue have consecutive positions, up to `max`. They can be read from disk as one range.
-    pub(crate) fn count_consecutive(&self, max: u64) -> u64 {
+    pub(crate) fn count_consecutive_at_front(&self, max: u64) -> u64 {
         let first = self.first_position();
         let mut count = 0;
         for run in &self.runs {
@@ -213,13 +213,13 @@ impl Backlog {
     }
 
     /// Whether the backlog may still contain a QoS 0 item.
-    pub(crate) fn holds_qos0(&self) -> bool {
+    pub(crate) fn may_hold_qos0(&self) -> bool {
         self.first_position() < self.qos0_below
     }
 
     /// The earliest time at which a whole range of items has expired, and can be dropped without reading the disk. `None` if no range
     /// expires.
-    pub(crate) fn expires_at(&self) -> Option<Timestamp> {
+    pub(crate) fn earliest_run_expiry(&self) -> Option<Timestamp> {
         self.expires_at
     }
 
@@ -281,17 +281,19 @@ impl Backlog {
 
     /// Records that another on-disk queue also holds the message just appended, so dropping it here may free no space. Does nothing unless
     /// the newest item is at `position`.
-    pub(crate) fn mark_shared(&mut self, position: u64, size: u32) {
-        self.change_newest_run(position, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
+    pub(crate) fn mark_newest_as_shared(&mut self, position: u64, size: u32) {
+        self.try_change_run_of_newest_item(position, |run| {
+            run.shared = run.bytes.min(run.shared + u64::from(size))
+        });
     }
 
     /// Marks the message just appended as reference-counted, for estimating when the disk space that queues share becomes free. Returns
     /// false if the newest item is not at `position`, or is already marked.
-    pub(crate) fn mark_sample(&mut self, position: u64, sample: Sample) -> bool {
-        self.change_newest_run(position, |run| run.sample = Some(sample))
+    pub(crate) fn try_mark_newest_as_refcounted(&mut self, position: u64, sample: Sample) -> bool {
+        self.try_change_run_of_newest_item(position, |run| run.sample = Some(sample))
     }
 
-    fn change_newest_run(&mut self, position: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
+    fn try_change_run_of_newest_item(&mut self, position: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
         let Some(run) =
             self.runs.last_mut().filter(|run| run.positions().end == position + 1 && run.sample.is_none())
         else {
@@ -304,7 +306,7 @@ impl Backlog {
     }
 
     /// Removes the first item, which was read from disk.
-    pub(crate) fn take_first(&mut self, delivery: &Delivery) -> Removed {
+    pub(crate) fn remove_first(&mut self, delivery: &Delivery) -> Removed {
         if let Some(run) = self.runs.first_mut() {
             self.digest ^= run.digest_part();
             run.since = run.since.max(delivery.link_time);
@@ -315,7 +317,7 @@ impl Backlog {
 
     /// Drops enough of the oldest items to free `wanted`, but at most the first range of the queue's summary. The items are not read from
     /// disk, so their size is estimated from that range's average.
-    pub(crate) fn drop_oldest(&mut self, wanted: Amount) -> Removed {
+    pub(crate) fn drop_from_oldest_run(&mut self, wanted: Amount) -> Removed {
         let Some(run) = self.runs.first() else { return Removed::default() };
         let average = run.bytes.div_ceil(run.count);
         let messages = wanted.messages.max(wanted.bytes.div_ceil(average.max(1))).clamp(1, run.count);
@@ -366,7 +368,7 @@ impl Backlog {
 
     /// Drops the newest items: the whole last range of the queue's summary. Dropping fewer would fragment the summary, because positions
     /// are not reused and each gap begins a new range.
-    pub(crate) fn drop_newest(&mut self) -> Removed {
+    pub(crate) fn drop_newest_run(&mut self) -> Removed {
         match self.runs.len().checked_sub(1) {
             Some(last) => self.replace_run(last, None),
             None => Removed::default(),
@@ -510,11 +512,11 @@ mod tests {
     fn estimated_queue_size_is_exact_again_once_a_partly_dropped_range_is_consumed() {
         let mut backlog = backlog([1, 1, 1, 97, 50, 50].map(|size| item(size, None)));
         assert_eq!(
-            backlog.drop_oldest(Amount { messages: 2, bytes: 0 }).size,
+            backlog.drop_from_oldest_run(Amount { messages: 2, bytes: 0 }).size,
             Amount { messages: 2, bytes: 50 }
         );
-        backlog.take_first(&item(1, None));
-        backlog.take_first(&item(97, None));
+        backlog.remove_first(&item(1, None));
+        backlog.remove_first(&item(97, None));
         assert_eq!(backlog.size(), Amount { messages: 2, bytes: 100 }, "the estimate ends with its run");
         assert_eq!((backlog.first_position(), backlog.digest()), (14, backlog.recompute_digest()));
     }
@@ -522,9 +524,9 @@ mod tests {
     #[test]
     fn positions_of_dropped_items_are_not_reused() {
         let mut backlog = backlog((0..6).map(|_| item(1, None)));
-        assert_eq!(backlog.drop_newest().size.messages, 2);
+        assert_eq!(backlog.drop_newest_run().size.messages, 2);
         assert_eq!(backlog.push(&item(1, None), Timestamp(2), SHORTEST), 16);
-        assert_eq!((backlog.message_count(), backlog.count_consecutive(100)), (5, 4));
+        assert_eq!((backlog.message_count(), backlog.count_consecutive_at_front(100)), (5, 4));
     }
 
     #[test]
@@ -532,13 +534,13 @@ mod tests {
         let times = [Some(9), None, Some(1), Some(1), Some(5), Some(7), Some(6), Some(6), Some(8)];
         let mut backlog = backlog(times.map(|at| item(1, at)));
         assert_eq!(
-            (backlog.expires_at(), backlog.drop_first_expiring_run().size.messages),
+            (backlog.earliest_run_expiry(), backlog.drop_first_expiring_run().size.messages),
             (Some(Timestamp(7)), 4)
         );
         assert_eq!(
-            (backlog.expires_at(), backlog.drop_first_expiring_run().size.messages),
+            (backlog.earliest_run_expiry(), backlog.drop_first_expiring_run().size.messages),
             (Some(Timestamp(8)), 1)
         );
-        assert_eq!((backlog.expires_at(), backlog.message_count()), (None, 4), "one never expires");
+        assert_eq!((backlog.earliest_run_expiry(), backlog.message_count()), (None, 4), "one never expires");
     }
 }

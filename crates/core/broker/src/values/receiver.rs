@@ -67,7 +67,7 @@ impl ReceiverKind {
 
     /// Whether MQTT clients create this kind of receiver, so that users, bans and the ACL apply. Operators define the other kinds.
     #[must_use]
-    pub fn belongs_to_clients(self) -> bool {
+    pub fn is_created_by_clients(self) -> bool {
         match self {
             Self::Client | Self::SharedGroup => true,
             Self::Link | Self::Stream | Self::WorkQueue | Self::DeadLetters | Self::SideQueue => false,
@@ -132,8 +132,8 @@ impl Receiver {
 
     /// The client id or filter under which the receiver is stored, such as `$link/plant/stream`.
     #[must_use]
-    pub fn stored_name(&self) -> String {
-        let prefix = if self.kind.belongs_to_clients() { "" } else { CLIENT_ID_PREFIX };
+    pub fn stored_client_id_or_filter(&self) -> String {
+        let prefix = if self.kind.is_created_by_clients() { "" } else { CLIENT_ID_PREFIX };
         format!("{prefix}{}", self.kind.name_with_suffix(self.name.as_str()))
     }
 }
@@ -169,7 +169,7 @@ pub fn link_client_id(name: &str) -> Option<Utf8String> {
 
 /// Extracts NAME from the internal client id `$link/NAME` (see [`link_client_id`]). Returns `None` for an ordinary client id.
 #[must_use]
-pub fn link_name(client_id: &str) -> Option<&str> {
+pub fn link_name_from_client_id(client_id: &str) -> Option<&str> {
     client_id.strip_prefix(CLIENT_ID_PREFIX)
 }
 

@@ -75,7 +75,7 @@ impl Node {
             ["ann", "bob"].map(|name| UserEdit { name: name.into(), ..UserEdit::default() }),
         )));
         for (name, change) in
-            [("out".to_owned(), link("{}")), (CollectorKind::Queue.link_name("j"), queue("j", 1, 0))]
+            [("out".to_owned(), link("{}")), (CollectorKind::Queue.internal_link_name("j"), queue("j", 1, 0))]
         {
             let read_at = node.broker.index();
             node.apply(ClusterCommand::ChangeLink(ChangeLink { name: text(&name), read_at, change }).into());

@@ -135,7 +135,7 @@ impl Names<'_> {
     }
 
     fn client_id(&self, id: &mut Utf8String) {
-        let stored = match link_name(id) {
+        let stored = match link_name_from_client_id(id) {
             Some(link) => link_client_id(&self.link(link)),
             None => self.0.namespace().stored_client_id(id),
         };

@@ -11,7 +11,7 @@ use crate::command::strategy::{ORIGIN, cluster_command, connection_command};
 fn numbered(first: u64, commands: &[ConnectionCommand]) -> NumberedCommands {
     let mut out = BytesMut::new();
     for command in commands {
-        append_length_prefixed(command, &mut out);
+        append_length_prefixed_command(command, &mut out);
     }
     NumberedCommands {
         origin: ORIGIN,
@@ -121,6 +121,6 @@ proptest! {
         let mut batch = BatchWriter::new(Timestamp(1), 0);
         batch.add_numbered(&numbered(1, &commands));
         let expected = commands.iter().all(|one| matches!(one, ConnectionCommand::Publish(_) | ConnectionCommand::Acknowledge(_)));
-        prop_assert_eq!(BatchReader::new(batch.finish()).expect("a batch").has_only_handshakes(), expected);
+        prop_assert_eq!(BatchReader::new(batch.finish()).expect("a batch").has_only_publishes_and_acks(), expected);
     }
 }

@@ -59,7 +59,7 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
                 Packet::Job(_) | Packet::Answer => unread.push_back(packet),
                 Packet::Result => {
                     window.note_publish_read();
-                    window.note_answer_written();
+                    window.note_final_ack_written();
                     sent.push(Packet::Answer);
                 }
                 Packet::Ack(id) => {
@@ -73,7 +73,7 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
         }
         while in_flight < limit {
             let id = ids.next().and_then(PacketId::new).expect("not 0");
-            window.note_request_written(now, id, in_flight == 0);
+            window.note_publish_or_pubrel_written(now, id, in_flight == 0);
             in_flight += 1;
             sent.push(Packet::Job(id));
         }

@@ -113,7 +113,8 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
                 held[step].drain(..).for_each(|id| later(work + reader.distance, Event::Answer(id, is_last)));
             }
         }
-        outcome.reported_batch = window.take_new_batch_size().map_or(outcome.reported_batch, NonZeroU16::get);
+        outcome.reported_batch =
+            window.take_new_ack_batch_size().map_or(outcome.reported_batch, NonZeroU16::get);
         if let Some(most) = window.take_new_limit() {
             outcome.commands += 1;
             later(commit, Event::Limit(most.get().into()));

@@ -63,7 +63,7 @@ fn lasting_session_and_older_cluster_publish_nothing_and_report_each_message() {
     for (connect, cluster_version) in [(client(Version::V5), 8), (Connect::new(Version::V5, text("c")), 7)] {
         let (mut pair, mut outputs) = (superseded(connect, true, cluster_version), Vec::new());
         assert_eq!((pair.proposed.len(), pair.disconnect_reason), (0, SUPERSEDED));
-        pair.connection.discard_early_messages(&mut pair.buffer, &mut outputs);
+        pair.connection.report_lost_pipelined_messages(&mut pair.buffer, &mut outputs);
         assert_eq!(outputs, vec![Output::Dropped(DropReason::NotConnected); 4]);
     }
 }

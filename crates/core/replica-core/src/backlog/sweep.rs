@@ -75,7 +75,7 @@ impl Sweep {
             }
             Row::Collector(_, collector) => {
                 collector.backlogs().for_each(|backlog| self.backlog(Some(backlog)));
-                collector.jobs_in_memory().for_each(|job| self.in_memory(job));
+                collector.keyed_jobs_in_memory().for_each(|job| self.in_memory(job));
             }
             Row::Delayed(message) => {
                 self.measure.live += ITEM_BYTES;

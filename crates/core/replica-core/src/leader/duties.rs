@@ -71,7 +71,7 @@ impl Duties {
     }
 
     pub(super) fn next_deadline(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
-        match self.next_system_update(facts, config) {
+        match self.next_sys_topics_update_at(facts, config) {
             Some(system_due) if facts.has_work => Some(system_due.min(self.work_due)),
             None if facts.has_work => Some(self.work_due),
             system_due => system_due,
@@ -80,7 +80,7 @@ impl Duties {
 
     /// When the next `$SYS` update is due. The first update of a term is due at once. If `$SYS` is turned off, updates are due only until
     /// they have cleared its remaining values.
-    fn next_system_update(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
+    fn next_sys_topics_update_at(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
         if config.system.is_zero() && !facts.has_system {
             return None;
         }
@@ -96,7 +96,7 @@ impl Duties {
         config: &Config,
         queues: &mut Queues,
     ) {
-        if self.next_system_update(facts, config).is_some_and(|due| due <= now) {
+        if self.next_sys_topics_update_at(facts, config).is_some_and(|due| due <= now) {
             let interval = u32::try_from(config.system.as_millis()).unwrap_or(u32::MAX);
             queues.propose(&ClusterCommand::PublishSystem(PublishSystem {
                 leader: config.node,
@@ -117,7 +117,7 @@ impl Duties {
         self.work_due = now;
     }
 
-    pub(super) fn is_resting(&self, now: Moment, facts: &StateFacts) -> bool {
+    pub(super) fn is_long_idle(&self, now: Moment, facts: &StateFacts) -> bool {
         facts.may_rest && now - self.active_at > RESTS_AFTER
     }
 
@@ -138,7 +138,7 @@ impl Duties {
     ) {
         let interval = match facts.deadline {
             Some(deadline) if deadline <= time => DEADLINE_ADVANCE,
-            _ if self.is_resting(now, facts) => RESTING_ADVANCE,
+            _ if self.is_long_idle(now, facts) => RESTING_ADVANCE,
             _ => IDLE_ADVANCE,
         };
         // This check may run only once per `IDLE_TICK`. Propose now if the interval would be exceeded by the next check.

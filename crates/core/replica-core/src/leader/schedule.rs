@@ -140,7 +140,7 @@ struct Hold {
 impl Hold {
     /// Called when an entry is proposed, to score whether delaying its commands for batching paid off. `has_timed_out` means that it did
     /// not: the timer ended the wait, and not a new command.
-    fn update_credit(&mut self, has_timed_out: bool) {
+    fn score_batching_delay(&mut self, has_timed_out: bool) {
         if self.is_active {
             self.is_active = false;
             self.credit = if has_timed_out {
@@ -164,7 +164,7 @@ impl Schedule {
 
     /// Returns the time until which to delay the queued commands, or `None` if the caller must propose them now. Call it again when more
     /// commands arrive or an entry is applied.
-    pub(super) fn decide_delay(
+    pub(super) fn delay_or_start_entry(
         &mut self,
         now: Moment,
         waiting: WaitingCommands,
@@ -174,7 +174,7 @@ impl Schedule {
         let until = self
             .delay_unawaited(now, waiting)
             .or_else(|| self.delay_for_spacing(now, waiting, spacing))
-            .or_else(|| self.pause_or_note_entry(now, waiting));
+            .or_else(|| self.delay_for_pause_or_start_entry(now, waiting));
         if until.is_none() {
             self.unawaited_since = None;
             self.qos2_acks = 0;
@@ -204,7 +204,7 @@ impl Schedule {
     }
 
     /// Applies the third rule. If that does not delay the commands, notes that their entry is made.
-    fn pause_or_note_entry(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
+    fn delay_for_pause_or_start_entry(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
         // Waiting to batch pays off only if another client request comes soon. Predict its arrival from the gap between the last two.
         let mut next_request = None;
         if waiting.has_new_request {
@@ -234,8 +234,8 @@ impl Schedule {
         self.pause_ends = None;
         self.had_request = self.has_request;
         self.has_request = false;
-        self.for_request.update_credit(until.is_some());
-        self.for_ack.update_credit(until.is_some());
+        self.for_request.score_batching_delay(until.is_some());
+        self.for_ack.score_batching_delay(until.is_some());
         None
     }
 }
@@ -264,16 +264,16 @@ mod tests {
         let mut held = 0;
         for _ in 0..handshakes {
             *now = *now + ENTRY;
-            assert_eq!(schedule.pause_or_note_entry(*now, PUBLISH), None, "the pause is over");
+            assert_eq!(schedule.delay_for_pause_or_start_entry(*now, PUBLISH), None, "the pause is over");
             *now = *now + ENTRY;
             schedule.note_all_applied(*now);
-            if let Some(until) = schedule.pause_or_note_entry(*now, PUBREL) {
+            if let Some(until) = schedule.delay_for_pause_or_start_entry(*now, PUBREL) {
                 held += 1;
                 if !waits {
                     continue;
                 }
                 *now = until;
-                assert_eq!(schedule.pause_or_note_entry(*now, PUBREL), None);
+                assert_eq!(schedule.delay_for_pause_or_start_entry(*now, PUBREL), None);
             }
             *now = *now + ENTRY;
             schedule.note_all_applied(*now);
@@ -298,17 +298,26 @@ mod tests {
             Schedule { for_request: Hold { credit: 1, ..Hold::default() }, ..Schedule::default() },
             Moment::START,
         );
-        schedule.pause_or_note_entry(start, PUBLISH);
+        schedule.delay_for_pause_or_start_entry(start, PUBLISH);
         let applied = start + Duration::from_secs(1);
         schedule.note_all_applied(applied);
-        assert_eq!(Schedule { ..schedule }.pause_or_note_entry(applied, PUBLISH), None, "requests are rare");
+        assert_eq!(
+            Schedule { ..schedule }.delay_for_pause_or_start_entry(applied, PUBLISH),
+            None,
+            "requests are rare"
+        );
         schedule.last_request = Some(applied);
         for now in [applied, applied + ENTRY] {
-            assert_eq!(schedule.pause_or_note_entry(now, PUBLISH), Some(applied + MAX_PAUSE + HOLD));
+            assert_eq!(
+                schedule.delay_for_pause_or_start_entry(now, PUBLISH),
+                Some(applied + MAX_PAUSE + HOLD)
+            );
         }
         assert_eq!(
-            schedule
-                .pause_or_note_entry(applied + ENTRY, WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }),
+            schedule.delay_for_pause_or_start_entry(
+                applied + ENTRY,
+                WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }
+            ),
             None
         );
     }
@@ -316,7 +325,7 @@ mod tests {
     /// A schedule whose last entry was made at the start, and is applied.
     fn after_an_entry() -> Schedule {
         let mut schedule = Schedule::default();
-        assert_eq!(schedule.decide_delay(Moment::START, PUBLISH, Spacing::None), None);
+        assert_eq!(schedule.delay_or_start_entry(Moment::START, PUBLISH, Spacing::None), None);
         schedule.note_all_applied(Moment::START + ENTRY);
         schedule
     }
@@ -324,8 +333,9 @@ mod tests {
     #[test]
     fn commit_interval_delays_urgent_commands_too_but_no_large_entry() {
         let (start, interval) = (Moment::START, Duration::from_millis(8));
-        let held =
-            |after, waiting| after_an_entry().decide_delay(start + after, waiting, Spacing::Fixed(interval));
+        let held = |after, waiting| {
+            after_an_entry().delay_or_start_entry(start + after, waiting, Spacing::Fixed(interval))
+        };
         assert_eq!(
             held(ENTRY, WaitingCommands { urgency: Urgency::Urgent, ..PUBLISH }),
             Some(start + interval)
@@ -337,8 +347,9 @@ mod tests {
     #[test]
     fn group_commit_delays_only_a_few_ordinary_commands() {
         let (now, gathers_until) = (Moment::START + ENTRY, Moment::START + 5 * ENTRY);
-        let held =
-            |waiting| after_an_entry().decide_delay(now, waiting, Spacing::GroupCommit { gathers_until });
+        let held = |waiting| {
+            after_an_entry().delay_or_start_entry(now, waiting, Spacing::GroupCommit { gathers_until })
+        };
         assert_eq!(held(PUBLISH), Some(gathers_until));
         assert_eq!(
             held(WaitingCommands { expects_a_node: true, ..PUBLISH }),
@@ -352,24 +363,27 @@ mod tests {
     fn unawaited_commands_wait_for_the_next_entry_and_later_ones_do_not_prolong_that() {
         let (mut schedule, first) = (after_an_entry(), Moment::START + ENTRY);
         let due = first + UNAWAITED_AT_LEADER;
-        assert_eq!(schedule.decide_delay(first, PUBACK, Spacing::None), Some(due));
-        assert_eq!(schedule.decide_delay(first + ENTRY, PUBACK, Spacing::None), Some(due));
-        assert_eq!(schedule.decide_delay(due, PUBACK, Spacing::None), None);
+        assert_eq!(schedule.delay_or_start_entry(first, PUBACK, Spacing::None), Some(due));
+        assert_eq!(schedule.delay_or_start_entry(first + ENTRY, PUBACK, Spacing::None), Some(due));
+        assert_eq!(schedule.delay_or_start_entry(due, PUBACK, Spacing::None), None);
         schedule.note_all_applied(due);
-        assert_eq!(schedule.decide_delay(due, PUBACK, Spacing::None), Some(due + UNAWAITED_AT_LEADER));
-        assert_eq!(schedule.decide_delay(due + ENTRY, PUBLISH, Spacing::None), None);
+        assert_eq!(
+            schedule.delay_or_start_entry(due, PUBACK, Spacing::None),
+            Some(due + UNAWAITED_AT_LEADER)
+        );
+        assert_eq!(schedule.delay_or_start_entry(due + ENTRY, PUBLISH, Spacing::None), None);
     }
 
     #[test]
     fn small_entry_waits_a_limited_time_for_the_entry_in_flight() {
         let (mut schedule, now) = (Schedule::default(), Moment::START);
-        assert_eq!(schedule.pause_or_note_entry(now, PUBLISH), None);
+        assert_eq!(schedule.delay_for_pause_or_start_entry(now, PUBLISH), None);
         assert_eq!(
-            schedule.pause_or_note_entry(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }),
+            schedule.delay_for_pause_or_start_entry(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }),
             None
         );
-        assert_eq!(schedule.pause_or_note_entry(now, PUBLISH), Some(now + OVERLAP_AFTER));
-        assert_eq!(schedule.pause_or_note_entry(now + OVERLAP_AFTER, PUBLISH), None);
+        assert_eq!(schedule.delay_for_pause_or_start_entry(now, PUBLISH), Some(now + OVERLAP_AFTER));
+        assert_eq!(schedule.delay_for_pause_or_start_entry(now + OVERLAP_AFTER, PUBLISH), None);
     }
 
     /// Simulates 1000 QoS 2 messages, one at a time, and returns how often the leader delayed the first of PUBREL and PUBREC. With
@@ -378,15 +392,20 @@ mod tests {
         let one = WaitingCommands { new_qos2_acks: 1, ..PUBREL };
         let handshake = |_: &u32| {
             *now = *now + ENTRY;
-            assert_eq!(schedule.pause_or_note_entry(*now, PUBLISH), None);
+            assert_eq!(schedule.delay_for_pause_or_start_entry(*now, PUBLISH), None);
             schedule.note_all_applied(*now);
-            let held = schedule.decide_delay(*now, one, Spacing::None);
-            let is_paired =
-                held.is_some() && has_second && schedule.decide_delay(*now, one, Spacing::None).is_none();
+            let held = schedule.delay_or_start_entry(*now, one, Spacing::None);
+            let is_paired = held.is_some()
+                && has_second
+                && schedule.delay_or_start_entry(*now, one, Spacing::None).is_none();
             if let Some(until) = held.filter(|_| !is_paired) {
                 *now = until;
                 assert_eq!(
-                    schedule.decide_delay(*now, WaitingCommands { new_qos2_acks: 0, ..one }, Spacing::None),
+                    schedule.delay_or_start_entry(
+                        *now,
+                        WaitingCommands { new_qos2_acks: 0, ..one },
+                        Spacing::None
+                    ),
                     None
                 );
             }

@@ -146,7 +146,7 @@ impl Voters {
         if is_spared || self.has_waited_for_all { Some(is_spared) } else { None }
     }
 
-    pub(crate) fn has_waited_for_all(&self) -> bool {
+    pub(crate) fn has_waited_for_voter_reports(&self) -> bool {
         self.has_waited_for_all
     }
 
@@ -233,8 +233,8 @@ impl Voters {
     /// stop changing.
     fn successor_if_stuck(&self, beat: Duration, leader: NodeId, local: Vitals) -> Option<NodeId> {
         let limit = beat * MAX_DELAY_BEATS;
-        let is_stuck =
-            self.client_delays(local).any(|(_, delay)| delay >= limit) && !self.serves_majority(local, limit);
+        let is_stuck = self.health_and_client_delay_per_voter(local).any(|(_, delay)| delay >= limit)
+            && !self.serves_majority(local, limit);
         // A leader whose disk hangs can make every follower lag. So lag does not count if a majority may have disks that work. That
         // includes a silent voter, which the next leader may reach.
         let syncs = |vitals: &Vitals| vitals.syncing_for.is_some_and(|time| time < beat / 2);
@@ -268,14 +268,16 @@ impl Voters {
     }
 
     /// For each voter that is heard: whether it is healthy, and how long its clients wait.
-    fn client_delays(&self, local: Vitals) -> impl Iterator<Item = (bool, Duration)> {
+    fn health_and_client_delay_per_voter(&self, local: Vitals) -> impl Iterator<Item = (bool, Duration)> {
         let heard = self.all.iter().filter_map(|(_, vitals)| vitals.as_ref());
         heard.map(move |vitals| (vitals.is_healthy, vitals.lag.max(vitals.stall).max(local.lag)))
     }
 
     fn serves_majority(&self, local: Vitals, within: Duration) -> bool {
         self.is_majority(
-            self.client_delays(local).filter(|(is_healthy, delay)| *is_healthy && *delay < within).count(),
+            self.health_and_client_delay_per_voter(local)
+                .filter(|(is_healthy, delay)| *is_healthy && *delay < within)
+                .count(),
         )
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use quartet_broker::ConnectionCommand;
-use quartet_codec::batch::append_length_prefixed;
+use quartet_codec::batch::append_length_prefixed_command;
 
 /// A command with this many bytes of messages is encoded in advance, and gets a parcel of its own. Copying a smaller one takes less than a
 /// microsecond. A lower limit would make more parcels, and each costs its node one turn at the leader.
@@ -24,7 +24,7 @@ impl<'a> OutgoingCommand<'a> {
             return Self { command, encoded: None };
         }
         let mut encoded = BytesMut::new();
-        append_length_prefixed(command, &mut encoded);
+        append_length_prefixed_command(command, &mut encoded);
         Self { command, encoded: Some(encoded) }
     }
 
@@ -34,7 +34,7 @@ impl<'a> OutgoingCommand<'a> {
 
     /// Appends the command to `out`, and returns its length. A large command is moved without a copy if `out` is empty.
     pub(super) fn append_to(self, out: &mut BytesMut) -> usize {
-        let Some(encoded) = self.encoded else { return append_length_prefixed(self.command, out) };
+        let Some(encoded) = self.encoded else { return append_length_prefixed_command(self.command, out) };
         let length = encoded.len();
         out.unsplit(encoded);
         length

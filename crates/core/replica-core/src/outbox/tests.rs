@@ -22,7 +22,7 @@ fn filled(commands: &[(u64, u64)]) -> Outbox {
 fn filled_after_pauses(paused: &[u64], commands: &[(u64, u64)]) -> Outbox {
     let mut outbox = Outbox::default();
     outbox.set_live_boot(Some(LOCAL), Moment::START);
-    paused.iter().for_each(|serial| outbox.pause(*serial));
+    paused.iter().for_each(|serial| outbox.pause_connection(*serial));
     for (index, (serial, receivers)) in (0..).zip(commands) {
         let connection = ConnectionId { node: LOCAL.node, boot: LOCAL.boot, serial: *serial };
         let command = ConnectionCommand::Disconnect(Disconnect::lost(connection, SessionSlot(index)));
@@ -47,7 +47,7 @@ fn rounds(mut outbox: Outbox) -> Vec<Vec<usize>> {
                 };
                 indexes.push(end.session.0 as usize);
             }
-            outbox.free_capacity(cost, Moment::START);
+            outbox.free_fan_out_and_pack_waiting(cost, Moment::START);
         }
         (!indexes.is_empty()).then_some(indexes)
     };
@@ -89,7 +89,7 @@ fn fair_queue_keeps_per_connection_order_and_the_in_flight_limit() {
 #[test]
 fn outbox_releases_all_delayed_commands_when_the_node_is_declared_down() {
     let mut outbox = filled(&[(1, 40_000); 3]);
-    assert!(outbox.delayed_bytes(1) > 0);
+    assert!(outbox.waiting_bytes_of_connection(1) > 0);
     outbox.set_live_boot(None, Moment::START);
     assert_eq!(rounds(outbox), [[0, 1, 2]]);
 }
@@ -97,9 +97,9 @@ fn outbox_releases_all_delayed_commands_when_the_node_is_declared_down() {
 #[test]
 fn paused_connection_keeps_its_order_and_delays_no_other() {
     let mut outbox = filled_after_pauses(&[1, 1, 3], &[(3, 0), (1, 100), (1, 0), (2, 0)]);
-    assert_eq!([(); 2].map(|()| outbox.resume(1, Moment::START)), [false, true]);
-    assert!(outbox.delayed_bytes(1) == 0 && outbox.delayed_bytes(3) > 0);
-    outbox.flush_delayed(Moment::START);
+    assert_eq!([(); 2].map(|()| outbox.resume_connection(1, Moment::START)), [false, true]);
+    assert!(outbox.waiting_bytes_of_connection(1) == 0 && outbox.waiting_bytes_of_connection(3) > 0);
+    outbox.resume_and_pack_all_waiting(Moment::START);
     assert_eq!(rounds(outbox), [[3, 1, 2, 0]]);
 }
 
@@ -127,7 +127,7 @@ fn large_command_keeps_its_place_and_is_not_copied_in_the_outbox_even_after_a_pa
             buffers.extend(outgoing.encoded.as_ref().map(|bytes| bytes.as_ptr()));
             outbox.push(outgoing, 0, Urgency::Urgent, Moment::default, |_| WindowCost::default());
         }
-        outbox.resume(1, Moment::START);
+        outbox.resume_connection(1, Moment::START);
         let parcels = outbox.take_parcels();
         assert_eq!(Vec::from_iter(parcels.iter().map(|parcel| parcel.count)), [2, 1, 1, 1, 1]);
         assert_eq!(buffers, [1, 3, 4].map(|large| parcels[large].commands.as_ptr()));

@@ -64,7 +64,7 @@ impl Batches {
     }
 
     fn each(&mut self, dispositions: Vec<Disposition>, took: Duration) {
-        let (count, is_probe) = (dispositions.len(), self.history.search.round_position() > 0);
+        let (count, is_probe) = (dispositions.len(), self.history.search.round_resumes_after() > 0);
         let last_written = dispositions.iter().rposition(|disposition| *disposition == Disposition::Written);
         let positions = self.positions(count);
         let (list, history) =
@@ -76,7 +76,7 @@ impl Batches {
         let (ends_search, mut has_failed) = (is_probe && last_written.is_some(), false);
         for (nth, (disposition, place)) in dispositions.into_iter().zip(&self.sent).enumerate() {
             let Pending { record, state } = &mut list[*place];
-            history.search.move_past(record.position());
+            history.search.advance_round_past(record.position());
             *state = match disposition {
                 Disposition::Written => {
                     history.search.note_success(record.position());
@@ -101,7 +101,7 @@ impl Batches {
         history.next_batch();
         history.taken_ahead.drain(..history.taken_ahead.len().saturating_sub(MOST_TAKEN_AHEAD));
         if has_failed {
-            history.search.count_failed_step();
+            history.search.advance_round_after_failure();
         }
         if ends_search { self.ahead.clear() } else { history.size.passed(count, took) }
     }
@@ -195,7 +195,7 @@ impl Batches {
         // Where each time-out costs the patience, only a much quicker target is worth a larger batch.
         self.history.size.timed_out(count, self.history.has_only_batch_keys.then_some(took / 2));
         if count > 1 {
-            self.history.trouble.divide_failed_batch();
+            self.history.trouble.split_failed_batch_by_tenant();
             self.history.next_batch();
         }
         count > 1
@@ -227,7 +227,7 @@ impl Batches {
                 .iter()
                 .filter(|pending| pending.state == State::Fresh)
                 .map(|pending| pending.record.position());
-            history.search.require_second_success(position, hint, open, |proven| {
+            history.search.require_second_success_if_unsure(position, hint, open, |proven| {
                 self.is_ordered || proven != self.newest
             });
         }
@@ -238,7 +238,7 @@ impl Batches {
             }
             _ => {
                 self.asked = hint.wait();
-                history.search.count_failed_step();
+                history.search.advance_round_after_failure();
             }
         }
     }
@@ -248,7 +248,7 @@ impl Batches {
         self.history.advance();
         (self.history.divided, self.failed_alone) = (0, 0);
         if let Some(positions) = self.positions(1) {
-            if self.history.search.round_position() == 0 {
+            if self.history.search.round_resumes_after() == 0 {
                 self.history.search.note_success(*positions.start());
             }
             self.history.patience.succeeded(positions, std::iter::empty());

@@ -38,7 +38,7 @@ pub enum Watch {
     /// Find out whether somebody waits: add the session's records, and show those after this position to
     /// [`Batches::note_records_behind_window`].
     Look(u64),
-    /// Others wait for a slow request. If the target allows it, call [`Batches::abandon_slow_request`].
+    /// Others wait for a slow request. If the target allows it, call [`Batches::abandon_request_and_isolate_tenant`].
     Leave,
 }
 
@@ -48,7 +48,7 @@ impl Batches {
     pub fn advice_for_open_request(&self, count: usize, took: Duration) -> Watch {
         let pace = &self.history.pace;
         let now = self.history.patience.now;
-        let owner = self.owner_of_request(count);
+        let owner = self.tenant_of_request(count);
         if pace.held_with(&owner, count, took) < pace.hold(now) || !self.may_move_for_slowness(&owner, took) {
             return Watch::Wait;
         }
@@ -67,12 +67,12 @@ impl Batches {
 
     /// Answers `Watch::Leave`, in place of [`staged`](Self::staged). A target with transactions must roll the request back. Any other must
     /// pass it on to the side queue, which awaits its answer and does not send it again.
-    pub fn abandon_slow_request(&mut self, count: usize, took: Duration) {
-        let owner = self.owner_of_request(count);
+    pub fn abandon_request_and_isolate_tenant(&mut self, count: usize, took: Duration) {
+        let owner = self.tenant_of_request(count);
         self.history.pace.busy_until(self.history.patience.now);
         self.pause = Duration::ZERO;
         self.is_partly_sent = false;
-        self.move_tenant_or_divide_batches(&owner, self.expected_request_time(&owner, took));
+        self.move_tenant_or_split_by_tenant(&owner, self.expected_request_time(&owner, took));
     }
 
     /// Answers `Watch::Look` with the next records in the link's queue, under the positions that they will get. Without any, the messages
@@ -112,7 +112,7 @@ impl Batches {
             Answer::Partly => 1,
             Answer::Each(_) | Answer::Whole(..) => return self.history.pace.busy_until(now),
         };
-        let owner = self.owner_of_request(count);
+        let owner = self.tenant_of_request(count);
         // A link whose batches take all that waits keeps up, however busy it is.
         let keeps_up = owner == Owner::Several && count < self.limit() && took < HOLD / 2;
         self.history.pace.answered(owner, count, took, now);
@@ -123,7 +123,7 @@ impl Batches {
 
     /// Moves the slowest of those who hold up others. Call this only when all that is written is committed, or the side queue could
     /// overtake it.
-    pub(super) fn move_slowest_tenant(&mut self) {
+    pub(super) fn isolate_slowest_tenant_if_blocking(&mut self) {
         if !self.allows_side_queues() {
             return;
         }
@@ -142,16 +142,16 @@ impl Batches {
         let slowest = holders.into_iter().rev().find(|(took, owner)| match owner {
             Owner::Nobody => false,
             Owner::Several => pace.may_divide(*took, now),
-            Owner::Tenant(name) => self.fresh_records().any(|record| record.tenant() == Some(name)),
+            Owner::Tenant(name) => self.unwritten_records().any(|record| record.tenant() == Some(name)),
         });
         if let Some((took, owner)) = slowest
             && (*owner == Owner::Several || self.holds_up_others(owner, took))
         {
-            self.move_tenant_or_divide_batches(&owner.clone(), took);
+            self.move_tenant_or_split_by_tenant(&owner.clone(), took);
         }
     }
 
-    fn move_tenant_or_divide_batches(&mut self, owner: &Owner, took: Duration) {
+    fn move_tenant_or_split_by_tenant(&mut self, owner: &Owner, took: Duration) {
         let now = self.history.patience.now;
         self.history.next_batch();
         if let Owner::Tenant(name) = owner {
@@ -183,7 +183,7 @@ impl Batches {
         };
         behind.hidden > self.newest
             || behind.owners.iter().any(|(owner, position)| *position > self.newest && counts(owner))
-            || self.fresh_records().any(|record| counts(&Owner::of(record)))
+            || self.unwritten_records().any(|record| counts(&Owner::of(record)))
     }
 
     /// How long a request of `owner` takes, if the open one has taken `took`.
@@ -191,12 +191,12 @@ impl Batches {
         self.history.pace.usual(owner, self.history.patience.now).unwrap_or_default().max(took)
     }
 
-    fn fresh_records(&self) -> impl Iterator<Item = &Record> {
+    fn unwritten_records(&self) -> impl Iterator<Item = &Record> {
         self.pending.iter().filter(|pending| pending.state == State::Fresh).map(|pending| &pending.record)
     }
 
     /// Whose records the first `count` of the `Stage` step are.
-    pub(super) fn owner_of_request(&self, count: usize) -> Owner {
+    pub(super) fn tenant_of_request(&self, count: usize) -> Owner {
         let mut records = self.sent.iter().take(count).map(|place| &self.list()[*place].record);
         match records.next() {
             Some(first) if records.all(|record| record.tenant() == first.tenant()) => Owner::of(first),

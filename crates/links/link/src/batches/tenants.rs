@@ -57,14 +57,14 @@ impl Tenants {
         record.tenant().is_some_and(|name| self.with_side_queue.contains(name))
     }
 
-    pub(super) fn must_follow_side_queue(&self, record: &Record) -> bool {
+    pub(super) fn is_tenant_diverted(&self, record: &Record) -> bool {
         !self.waiting.is_empty() && record.tenant().is_some_and(|name| self.waiting.contains(name))
     }
 }
 
 impl Trouble {
     /// Divides the batch that has last failed, if it has the records of several tenants.
-    pub(super) fn divide_failed_batch(&mut self) {
+    pub(super) fn split_failed_batch_by_tenant(&mut self) {
         if let Some((Owner::Several, last)) = self.suspect {
             self.divided = self.divided.max(last);
         }
@@ -88,7 +88,7 @@ impl Batches {
     }
 
     /// Says whether the cluster may still drop a message that moves. No tenant then moves for being slow.
-    pub fn set_moves_may_drop(&mut self, may_drop: bool) {
+    pub fn set_moves_may_drop_messages(&mut self, may_drop: bool) {
         self.tenants.moves_may_drop = may_drop;
     }
 
@@ -146,7 +146,7 @@ impl Batches {
         let suspect = match answer {
             Answer::Whole(count, _) => {
                 let last = self.sent.iter().take(*count).next_back();
-                last.map(|place| (self.owner_of_request(*count), self.list()[*place].record.position()))
+                last.map(|place| (self.tenant_of_request(*count), self.list()[*place].record.position()))
             }
             Answer::Each(all)
                 if !all.contains(&Disposition::Written)
@@ -175,7 +175,7 @@ impl Batches {
 
     /// If `step` would hold up the other tenants for too long, returns a shorter wait in its place. After that wait the failing tenant's
     /// records move, or the batch is divided by tenant.
-    pub(super) fn shorten_wait_for_other_tenants(&mut self, step: &BatchStep) -> Option<BatchStep> {
+    pub(super) fn isolate_failure_and_shorten_wait(&mut self, step: &BatchStep) -> Option<BatchStep> {
         let (pause, why): (_, &dyn Display) = match step {
             BatchStep::Postpone(pause, why) => (*pause, why),
             BatchStep::Fail(stall) => (self.wait(), stall),
@@ -203,7 +203,7 @@ impl Batches {
         let owner = if is_search { None } else { suspect.as_ref().map(|(owner, _)| owner.clone()) };
         match owner.or_else(first)? {
             Owner::Nobody => return None,
-            Owner::Several => self.history.trouble.divide_failed_batch(),
+            Owner::Several => self.history.trouble.split_failed_batch_by_tenant(),
             Owner::Tenant(name) => {
                 self.tenants.asked = asked.saturating_sub(left);
                 self.move_failing_tenant(name);

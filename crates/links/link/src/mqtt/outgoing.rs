@@ -83,7 +83,7 @@ impl BridgeHistory {
     fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
         let refusal = self.search.note_rejection(position, rejection);
         if refusal.is_none() {
-            self.search.count_failed_step();
+            self.search.advance_round_after_failure();
         }
         refusal
     }
@@ -178,7 +178,7 @@ impl Outgoing {
                 output.dead_letters.push((record, Refusal::skipped()));
             } else if let Some((_, refusal)) = self.history.at_fault.take_if(|(at, _)| *at == position) {
                 output.dead_letters.push((record, refusal));
-            } else if position <= self.history.search.round_position()
+            } else if position <= self.history.search.round_resumes_after()
                 && !self.history.search.is_on_last_try(position)
             {
                 self.suspects.insert(position, record);
@@ -254,7 +254,7 @@ impl Outgoing {
     /// Ends the handshake of a message that the broker will not get.
     pub(super) fn leave_out(&mut self, record: &Record, reason: ReasonCode, output: &mut BridgeOutput) {
         let packet_id = record.delivery.packet_id;
-        self.history.search.restart_round_if_gone(|first| first == record.position());
+        self.history.search.restart_round_if_first_suspect_gone(|first| first == record.position());
         self.is_moving |= reason.is_error() && self.suspects.is_empty();
         // The broker may hold this identifier since an earlier connection. Only PUBREL frees it.
         if record.delivery.dup && record.message.qos.min(self.connack.maximum_qos) == QoS::ExactlyOnce {

@@ -129,7 +129,7 @@ impl Link {
             batches.set_time(self.now);
             match batches.advice_for_open_request(count, open_for) {
                 Watch::Leave if target.kind != Kind::Kafka => {
-                    batches.abandon_slow_request(count, open_for);
+                    batches.abandon_request_and_isolate_tenant(count, open_for);
                     return true;
                 }
                 Watch::Look(after) => {
@@ -516,7 +516,7 @@ fn lines_that_may_have_arrived_are_neither_divided_nor_moved_within_the_patience
 fn slow_tenant_moves_only_where_a_move_drops_nothing() {
     for may_drop in [false, true] {
         let mut batches = shared(BatchHistory::default(), 1, 2);
-        batches.set_moves_may_drop(may_drop);
+        batches.set_moves_may_drop_messages(may_drop);
         assert!(matches!(batches.next_step(), BatchStep::Stage(_)));
         let took = Duration::from_secs(10);
         batches.set_time(took);
@@ -525,7 +525,7 @@ fn slow_tenant_moves_only_where_a_move_drops_nothing() {
             if may_drop { Watch::Wait } else { Watch::Leave }
         );
         if !may_drop {
-            batches.abandon_slow_request(1, took);
+            batches.abandon_request_and_isolate_tenant(1, took);
             assert!(
                 batches.is_moved_for_slowness(&of_tenant("acme", 1))
                     && !batches.is_moved_for_slowness(&of_tenant("bolt", 2))

@@ -104,7 +104,7 @@ impl Tally {
     /// How many good voters can be lost, whichever they are, so that one of the rest still reaches a majority.
     pub(super) fn tolerated_losses(&self) -> usize {
         let tolerated_in = |set: &Vec<u64>| {
-            let mut groups = self.reachable_counts(set, Condition::Good);
+            let mut groups = self.reachable_count_per_voter(set, Condition::Good);
             groups.sort_by(|a, b| b.cmp(a));
             // At worst, those that reach the most are lost, and the next one has counted on all of them.
             let survived = (0..).zip(groups).take_while(|(lost, reached)| *reached >= majority(set) + lost);
@@ -116,7 +116,7 @@ impl Tally {
     /// Whether the cluster keeps serving if the members with these names are lost.
     pub(super) fn survives_loss_of(&self, names: &[String]) -> bool {
         let lost = self.members.iter().filter(|member| names.contains(&member.name));
-        self.check_loss(&Vec::from_iter(lost.map(|member| member.node_id))).is_ok()
+        self.check_majority_without(&Vec::from_iter(lost.map(|member| member.node_id))).is_ok()
     }
 
     /// Checks that the cluster keeps serving while a member is stopped. A cluster of one passes, since its operator expects the outage.
@@ -125,7 +125,7 @@ impl Tally {
     /// Says what is missing.
     pub fn check_stop(&self, node_id: u64) -> Result<(), Shortfall> {
         let has_vote = self.voter_sets.iter().any(|set| set.contains(&node_id));
-        if !has_vote || self.members.len() == 1 { Ok(()) } else { self.check_loss(&[node_id]) }
+        if !has_vote || self.members.len() == 1 { Ok(()) } else { self.check_majority_without(&[node_id]) }
     }
 
     /// Checks that the voters `remaining` can commit after the voter `removed` has left for good.
@@ -142,7 +142,7 @@ impl Tally {
         )
     }
 
-    fn check_loss(&self, lost: &[u64]) -> Result<(), Shortfall> {
+    fn check_majority_without(&self, lost: &[u64]) -> Result<(), Shortfall> {
         self.voter_sets.iter().try_for_each(|set| self.check_majority_remains(set, lost, Condition::Good))
     }
 
@@ -170,18 +170,18 @@ impl Tally {
     }
 
     /// For each voter of `set` in the condition `least` or better: how many such voters it could lead, itself included.
-    fn reachable_counts(&self, set: &[u64], least: Condition) -> Vec<usize> {
+    fn reachable_count_per_voter(&self, set: &[u64], least: Condition) -> Vec<usize> {
         let fit = Vec::from_iter(self.members_in(set).filter(|voter| voter.condition >= least));
         fit.iter().map(|leader| fit.iter().filter(|other| leader.can_talk_with(other)).count()).collect()
     }
 
     fn largest_reachable_count(&self, set: &[u64], least: Condition) -> usize {
-        self.reachable_counts(set, least).into_iter().max().unwrap_or(0)
+        self.reachable_count_per_voter(set, least).into_iter().max().unwrap_or(0)
     }
 
     /// Whether two voters of `set` answer, and cannot talk with each other.
     fn has_network_cut(&self, set: &[u64]) -> bool {
-        let groups = self.reachable_counts(set, Condition::DiskHangs);
+        let groups = self.reachable_count_per_voter(set, Condition::DiskHangs);
         groups.iter().any(|reached| *reached < groups.len())
     }
 }

@@ -63,7 +63,7 @@ pub(super) struct ConnectPermit {
 
 impl ConnectWait {
     /// The wait of a CONNECT that has just been read. If the node or a limit refuses it, it tries until [`CONNECT_PATIENCE`] after now.
-    pub(super) async fn wait_for_first_attempt(
+    pub(super) async fn wait_for_turn_and_take_permit(
         self,
         login_line: Option<PlaceInLine>,
         in_line: Arc<PlaceInLine>,
@@ -79,11 +79,11 @@ impl ConnectWait {
         };
         timeout(LONGEST_LINE, turn).await.map_err(|_| ConnectRefusal::ConnectionRateExceeded)?;
         let place = self.wait_for_admission(until).await?;
-        Ok(ConnectPermit { place, ..self.drain_and_take_permit().await? })
+        Ok(ConnectPermit { place, ..self.drain_others_and_take_permit().await? })
     }
 
     /// The wait of a CONNECT that is admitted.
-    pub(super) async fn drain_and_take_permit(self) -> Result<ConnectPermit, ConnectRefusal> {
+    pub(super) async fn drain_others_and_take_permit(self) -> Result<ConnectPermit, ConnectRefusal> {
         let before =
             self.context.recent.last(self.client_id.as_bytes()).filter(|seen| seen.serial != self.serial);
         let finished = self.drain_other_connections(before.as_ref()).await;

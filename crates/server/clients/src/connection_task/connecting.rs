@@ -77,7 +77,9 @@ impl Task {
         let in_line = Arc::new(self.context.connect_lines.join(connect.client_id.as_bytes(), self.id.serial));
         let login_line = self.arrival.login_line.take();
         let waiting = Some(
-            self.connect_wait(&connect).wait_for_first_attempt(login_line, Arc::clone(&in_line)).boxed(),
+            self.connect_wait(&connect)
+                .wait_for_turn_and_take_permit(login_line, Arc::clone(&in_line))
+                .boxed(),
         );
         self.connecting = Some(Box::new(PendingConnect { connect, in_line: Some(in_line), waiting }));
         Input::ConnectDeferred
@@ -107,7 +109,7 @@ impl Task {
         };
         self.place = place.or(self.place.take());
         let applied = self.context.replica.applied();
-        if self.poll_client_gone(transport) {
+        if self.note_close_and_check_nothing_left(transport) {
             return self.input(Input::PeerClosed);
         }
         if self.waits_for_later_owner(finished) {
@@ -119,16 +121,15 @@ impl Task {
             return self.input(Input::ConnectRefused(ConnectRefusal::NotServing));
         }
         let (client_id, replica) = (connecting.connect.client_id.clone(), &self.context.replica);
-        if !self
-            .connection
-            .renew_connect(&mut connecting.connect, applied, || replica.has_lasting_session(&client_id))
-        {
+        if !self.connection.try_refresh_connect_read_index(&mut connecting.connect, applied, || {
+            replica.has_lasting_session(&client_id)
+        }) {
             return self.give_up_session();
         }
         let is_crowded = connecting.in_line.as_ref().is_some_and(|in_line| in_line.length() > LONG_LINE);
         self.connection.set_facts(self.context.facts());
         let skips_session =
-            is_crowded && self.connection.needs_no_session(&connecting.connect, &self.incoming.buffer);
+            is_crowded && self.connection.has_left_with_only_qos0(&connecting.connect, &self.incoming.buffer);
         self.follow(before);
         if skips_session {
             return self.give_up_session();
@@ -181,7 +182,10 @@ impl Task {
 
     /// Handles a CONNECT that another one has superseded: proposes it again, if that is allowed.
     pub(super) fn superseded(&mut self) {
-        match self.connecting.take_if(|_| self.connection.try_begin_retry(!self.incoming.buffer.is_empty())) {
+        match self
+            .connecting
+            .take_if(|_| self.connection.try_begin_connect_retry(!self.incoming.buffer.is_empty()))
+        {
             Some(connecting) => self.wait_again(connecting),
             None => self.give_up_session(),
         }
@@ -202,7 +206,8 @@ impl Task {
     }
 
     fn wait_again(&mut self, mut connecting: Box<PendingConnect>) {
-        connecting.waiting = Some(self.connect_wait(&connecting.connect).drain_and_take_permit().boxed());
+        connecting.waiting =
+            Some(self.connect_wait(&connecting.connect).drain_others_and_take_permit().boxed());
         self.connecting = Some(connecting);
     }
 }

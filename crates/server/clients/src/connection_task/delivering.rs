@@ -70,13 +70,13 @@ impl Task {
                 && self.connection.reading() == Reading::Ahead
             {
                 self.connecting = None;
-                if self.poll_client_gone(transport) {
+                if self.note_close_and_check_nothing_left(transport) {
                     self.input(Input::PeerClosed);
                 }
             }
             if matches!(item, MailboxItem::Close(CloseReason::Superseded)) {
                 // What becomes of the connection depends on whether the client has sent more.
-                self.poll_client_gone(transport);
+                self.note_close_and_check_nothing_left(transport);
             }
             self.open(now, item);
         }
@@ -179,7 +179,7 @@ impl Task {
             // On an open socket, `next_item` has already turned a `Stored` item into a `Packet` with its message.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
             // A client that has gone needs no route.
-            MailboxItem::AwaitRoutes(_) if self.connection.has_left() => {}
+            MailboxItem::AwaitRoutes(_) if self.connection.has_client_left_before_connack() => {}
             MailboxItem::AwaitRoutes(entry) => {
                 let mut wait = self.context.replica.wait_for_routes(entry).boxed();
                 self.taken.routes = (&mut wait).now_or_never().is_none().then_some(wait);

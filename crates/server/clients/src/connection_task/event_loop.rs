@@ -65,7 +65,7 @@ impl Task {
         }
         // The next connection of this client must not wait for the last bytes of this one.
         (self.connecting, self.arrival.login_line) = (None, None);
-        self.connection.discard_early_messages(&mut self.incoming.buffer, &mut self.outputs);
+        self.connection.report_lost_pipelined_messages(&mut self.incoming.buffer, &mut self.outputs);
         self.carry_out(None);
         if self.connection.is_over() {
             self.mailbox.finish.end();
@@ -105,7 +105,7 @@ impl Task {
         {
             timer.as_mut().reset(deadline);
         }
-        let reads = self.wants_bytes();
+        let reads = self.should_wait_for_readable();
         let writes = !self.outgoing.buffer.is_closed() && transport.has_due(&self.outgoing.buffer);
         tokio::select! {
             () = self.mailbox.arrived() => Event::Mailbox,
@@ -144,12 +144,12 @@ impl Task {
             Event::Upload { is_evicted: false } | Event::Writable => {}
             Event::CrowdedOut => {
                 // The socket stays open if its CONNECT has already arrived, or waits for a permit.
-                if self.try_read_pending(transport) && self.half_open.is_some() {
+                if self.read_and_handle_if_allowed(transport) && self.half_open.is_some() {
                     self.input(Input::Stop(StopReason::HalfOpen));
                 }
             }
             Event::Timer => {
-                let drained = self.try_read_pending(transport);
+                let drained = self.read_and_handle_if_allowed(transport);
                 self.wake(transport, drained);
             }
         }

@@ -89,10 +89,13 @@ impl Incoming {
 
 impl Task {
     /// Whether the task should wait for bytes in the socket.
-    pub(super) fn wants_bytes(&self) -> bool {
+    pub(super) fn should_wait_for_readable(&self) -> bool {
         match self.connection.reading() {
             Reading::Open => self.incoming.permit.is_none() && !self.incoming.uploading.waits(),
-            Reading::Ahead => self.incoming.buffer.len() < MAX_PIPELINED && !self.connection.has_left(),
+            Reading::Ahead => {
+                self.incoming.buffer.len() < MAX_PIPELINED
+                    && !self.connection.has_client_left_before_connack()
+            }
             Reading::Buffered | Reading::Paused | Reading::Closed => false,
         }
     }
@@ -100,7 +103,7 @@ impl Task {
     /// Takes in the next bytes, from the socket or from the buffer. If no permit is free for that, the task waits for one.
     pub(super) fn receive(&mut self, transport: &mut impl Transport) {
         if self.connection.reading() == Reading::Ahead {
-            return self.read_ahead(transport);
+            return self.buffer_until_connack(transport);
         }
         match self.try_take_permit() {
             Ok(permit) => self.receive_with_permit(transport, permit),
@@ -111,8 +114,8 @@ impl Task {
     /// Like [`receive`](Self::receive), with a permit at hand.
     pub(super) fn receive_with_permit(&mut self, transport: &mut impl Transport, permit: ProposalPermit) {
         match self.connection.reading() {
-            Reading::Buffered => self.handle_buffered(transport, permit),
-            Reading::Open => _ = self.read_and_handle(transport, permit, ReadSource::Runtime),
+            Reading::Buffered => self.handle_buffered_unless_client_gone(transport, permit),
+            Reading::Open => _ = self.read_once_and_handle(transport, permit, ReadSource::Runtime),
             Reading::Ahead | Reading::Paused | Reading::Closed => {}
         }
     }
@@ -148,7 +151,7 @@ impl Task {
     }
 
     /// Reads once and handles the bytes. Returns whether anything arrived, including the close.
-    fn read_and_handle(
+    fn read_once_and_handle(
         &mut self,
         transport: &mut impl Transport,
         mut permit: ProposalPermit,
@@ -168,13 +171,15 @@ impl Task {
                 }
             }
             // The client closed the socket right after sending CONNECT, and may be connected to another node by now.
-            ReadOutcome::Bytes(_) if !self.connection.is_connected() && self.poll_peer_closed(transport) => {
+            ReadOutcome::Bytes(_)
+                if !self.connection.is_connected() && self.read_ahead_to_detect_close(transport) =>
+            {
                 self.connection.note_client_left();
-                self.handle_bytes(applied, &mut permit);
+                self.feed_buffer_to_connection(applied, &mut permit);
             }
             ReadOutcome::Bytes(_) => {
                 self.log_unexpected_tls();
-                self.handle_bytes(applied, &mut permit);
+                self.feed_buffer_to_connection(applied, &mut permit);
             }
         }
         true
@@ -187,14 +192,14 @@ impl Task {
         transport: &mut impl Transport,
     ) -> Option<BoxFuture<'static, ProposalPermit>> {
         for _ in 0..MAX_READS_AT_ONCE {
-            if self.connection.disconnect_reason().is_some() || !self.may_read() {
+            if self.connection.disconnect_reason().is_some() || !self.is_open_for_reading() {
                 return None;
             }
             let permit = match self.try_take_permit() {
                 Ok(permit) => permit,
                 Err(waiting) => return Some(waiting),
             };
-            if !self.read_and_handle(transport, permit, ReadSource::System) {
+            if !self.read_once_and_handle(transport, permit, ReadSource::System) {
                 if self.mailbox.finish.may_have_more() && self.context.replica.is_finishing(self.id.serial) {
                     let replica = self.context.replica.clone();
                     let bytes = Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size);
@@ -214,22 +219,26 @@ impl Task {
         None
     }
 
-    fn may_read(&self) -> bool {
+    fn is_open_for_reading(&self) -> bool {
         self.connection.reading() == Reading::Open && !self.incoming.uploading.waits()
     }
 
     /// Passes already buffered bytes to the connection, with a permit for the resulting proposals.
-    fn handle_buffered(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
+    fn handle_buffered_unless_client_gone(
+        &mut self,
+        transport: &mut impl Transport,
+        mut permit: ProposalPermit,
+    ) {
         // This call may propose the CONNECT of a client that has just authenticated, so first check that the client is still there.
-        if !self.connection.is_connected() && self.poll_client_gone(transport) {
+        if !self.connection.is_connected() && self.note_close_and_check_nothing_left(transport) {
             return self.input(Input::PeerClosed);
         }
         let applied = self.context.replica.applied();
-        self.handle_bytes(applied, &mut permit);
+        self.feed_buffer_to_connection(applied, &mut permit);
     }
 
     /// Passes the buffer to the connection, and performs the outputs that result. `applied` is the log index from before the read.
-    fn handle_bytes(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
+    fn feed_buffer_to_connection(&mut self, applied: LogIndex, permit: &mut ProposalPermit) {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
         self.connection.set_facts(self.context.facts());
@@ -286,7 +295,7 @@ impl Task {
     }
 
     /// Buffers input that arrives before CONNACK, to notice if the client closes. The data is not processed yet (invariant 8).
-    fn read_ahead(&mut self, transport: &mut impl Transport) {
+    fn buffer_until_connack(&mut self, transport: &mut impl Transport) {
         for _ in 0..MAX_READS_AT_ONCE {
             let left = MAX_PIPELINED.saturating_sub(self.incoming.buffer.len());
             if left == 0 {
@@ -306,16 +315,16 @@ impl Task {
 
     /// Asks the operating system whether the client has closed, and tells the connection if so. Returns true if the client has closed and
     /// has left no data to handle.
-    pub(super) fn poll_client_gone(&mut self, transport: &mut impl Transport) -> bool {
-        if self.poll_peer_closed(transport) {
+    pub(super) fn note_close_and_check_nothing_left(&mut self, transport: &mut impl Transport) -> bool {
+        if self.read_ahead_to_detect_close(transport) {
             self.connection.note_client_left();
         }
-        self.connection.has_left() && self.incoming.buffer.is_empty()
+        self.connection.has_client_left_before_connack() && self.incoming.buffer.is_empty()
     }
 
-    /// Asks the operating system whether the client has closed the socket. Buffers pending data like [`read_ahead`](Self::read_ahead),
-    /// because the close shows only after that data.
-    pub(super) fn poll_peer_closed(&mut self, transport: &mut impl Transport) -> bool {
+    /// Asks the operating system whether the client has closed the socket. Buffers pending data like
+    /// [`buffer_until_connack`](Self::buffer_until_connack), because the close shows only after that data.
+    pub(super) fn read_ahead_to_detect_close(&mut self, transport: &mut impl Transport) -> bool {
         // If more data is pending than may be buffered, only the runtime's readiness flag can reveal the close.
         let heard = transport.has_heard_close();
         for _ in 0..MAX_READS_AT_ONCE {
@@ -333,14 +342,14 @@ impl Task {
     }
 
     /// Reads the socket's pending data once. Returns `false` if reading is not allowed now, so that unread data may remain.
-    pub(super) fn try_read_pending(&mut self, transport: &mut impl Transport) -> bool {
-        if self.incoming.permit.is_some() || !self.may_read() {
+    pub(super) fn read_and_handle_if_allowed(&mut self, transport: &mut impl Transport) -> bool {
+        if self.incoming.permit.is_some() || !self.is_open_for_reading() {
             return false;
         }
         match self.try_take_permit() {
             Ok(permit) => {
                 // After a pause of the process, the runtime runs its timers before it hears of the bytes that have come meanwhile.
-                self.read_and_handle(transport, permit, ReadSource::System);
+                self.read_once_and_handle(transport, permit, ReadSource::System);
                 true
             }
             Err(_) => false,

@@ -26,10 +26,10 @@ impl Task {
             self.count_topic(&message);
         }
         // If the client has closed its socket, perhaps long ago, use the Raft log, which decides whether the connection may still publish.
-        let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
+        let behind = self.connection.has_client_left_before_connack() || self.connection.has_qos0_in_log();
         let logged = match behind || message.retain {
             true => Some(message),
-            false => self.context.qos0.route_or_hand_back(
+            false => self.context.qos0.route_unless_log_needed(
                 session,
                 self.id.serial,
                 &self.mailbox,

@@ -84,7 +84,7 @@ impl Supervisor {
                 let version = if decodes { Some(self.context.replica.cluster_version()) } else { None };
                 let key = (link.name.clone(), link.link.changed_at, version);
                 let mut part = before.remove(&key).unwrap_or_default();
-                self.supervise_link(link, &mut part, &status);
+                self.start_or_stop_link_tasks(link, &mut part, &status);
                 supervised.insert(key, part);
             }
             drop(before);
@@ -93,7 +93,7 @@ impl Supervisor {
     }
 
     /// Ends the link's task if it is over or has lost the link, and starts one if it is this node's turn.
-    fn supervise_link(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
+    fn start_or_stop_link_tasks(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
         if let Some((task, taken_before)) = &mut part.task {
             // Check whether the link was taken from this node. A task that is waiting for its target would not notice.
             let is_lost =

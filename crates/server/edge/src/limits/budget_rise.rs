@@ -17,8 +17,9 @@ pub(super) struct BudgetRise(Option<(Instant, BudgetBasis)>);
 impl BudgetRise {
     /// Proposes a higher disk budget if one is due. If the proposal is lost, a later call repeats it.
     pub(super) fn look(&mut self, replica: &Replica) {
-        let (is_first, higher) = replica
-            .read(|broker| (broker.ledger().budget_basis().is_none(), broker.ledger().higher_budget_basis()));
+        let (is_first, higher) = replica.read(|broker| {
+            (broker.ledger().disk_capacity_for_budget().is_none(), broker.ledger().higher_budget_basis())
+        });
         // `higher_basis` builds the replica's status, which is expensive. So call it only when the cheap read above found a higher basis.
         let higher = higher.and_then(|_| higher_basis(replica));
         if let Some(basis) = if is_first { higher } else { self.steady(higher, Instant::now()) } {

@@ -9,7 +9,7 @@ use quartet_admin::plan::{Draft, Prepare};
 use quartet_broker::Intent;
 use quartet_broker::{
     Broker, Capability, ClusterCommand, CollectorKind, MAX_QUEUE_RULES, QueueRule, Receiver, ReceiverKind,
-    RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name,
+    RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name_from_client_id,
 };
 use quartet_packet::Utf8String;
 use quartet_units::{ByteSize, Span, parse_size, parse_span};
@@ -139,7 +139,7 @@ impl Service {
 pub(super) fn holder(kind: Holder, name: &str) -> Result<RuleHolder, Status> {
     let text = match kind {
         Holder::Link => link_client_id(name),
-        Holder::Queue => link_client_id(&CollectorKind::Queue.link_name(name)),
+        Holder::Queue => link_client_id(&CollectorKind::Queue.internal_link_name(name)),
         Holder::User | Holder::Session => Utf8String::try_from(name).ok(),
     };
     let text = text.filter(|_| (1..=LONGEST_NAME).contains(&name.len())).ok_or_else(|| {
@@ -154,7 +154,7 @@ pub(super) fn holder(kind: Holder, name: &str) -> Result<RuleHolder, Status> {
 /// stay for ever.
 fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     let RuleHolder::Session(id) = holder else { return Ok(()) };
-    match link_name(id.as_str()).filter(|name| {
+    match link_name_from_client_id(id.as_str()).filter(|name| {
         broker.inspect().link(name).is_none() && broker.receivers().queue_rules().get(holder).is_none()
     }) {
         Some(name) => Err(match Receiver::from_suffixed_name(name) {
@@ -243,7 +243,8 @@ pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
     let (holder, name) = match holder {
         RuleHolder::User(name) => (Holder::User, name.as_str().to_owned()),
         RuleHolder::Session(id) => {
-            match link_name(id.as_str()).map(|link| (link, Receiver::from_suffixed_name(link))) {
+            match link_name_from_client_id(id.as_str()).map(|link| (link, Receiver::from_suffixed_name(link)))
+            {
                 None => (Holder::Session, id.as_str().to_owned()),
                 Some((_, Receiver { kind: ReceiverKind::WorkQueue, name })) => {
                     (Holder::Queue, name.as_str().to_owned())

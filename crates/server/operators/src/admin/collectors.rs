@@ -39,7 +39,7 @@ impl Service {
         name: &str,
         plan: impl FnOnce(&Broker) -> Result<LinkChange, Status>,
     ) -> Prepared<'_, ()> {
-        let (replica, link) = (self.replica(), kind.link_name(name));
+        let (replica, link) = (self.replica(), kind.internal_link_name(name));
         self.check_serving()?;
         check_cluster_version(replica, Capability::Collectors.first_version(), "streams and work queues")?;
         let (read_at, before, change) =
@@ -116,7 +116,7 @@ pub(super) fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Re
             "a cluster has at most {most} streams and work queues; use wildcards, or remove one"
         )));
     }
-    match link_client_id(&kind.link_name(name))
+    match link_client_id(&kind.internal_link_name(name))
         .filter(|id| broker.inspect().last_connect(id.as_str()).is_some())
     {
         Some(id) => Err(refused(format!(

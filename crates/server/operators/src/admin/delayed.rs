@@ -84,7 +84,7 @@ impl Prepare<CancelDelayed> for Service {
             numbers.iter().filter_map(|number| broker.delayed().get(*number)).cloned().collect()
         });
         let mut counts = BTreeMap::<_, u64>::new();
-        waiting.iter().for_each(|one| *counts.entry(one.owner()).or_default() += 1);
+        waiting.iter().for_each(|one| *counts.entry(one.qualified_user_name()).or_default() += 1);
         let deletions = counts
             .into_iter()
             .map(|(user, count)| MessageLoss::new(Owner::Delayed(user.into()), Cause::Deleted, count))

@@ -126,7 +126,7 @@ impl Prepare<PurgeJobs> for Service {
         let seen = self.see(&name)?;
         Ok(Draft::new(Vec::new(), intent(&name, [change.clone()]), async move {
             let removed = |broker: &Broker| {
-                let session = link_client_id(&CollectorKind::Queue.link_name(&name))
+                let session = link_client_id(&CollectorKind::Queue.internal_link_name(&name))
                     .and_then(|id| broker.inspect().session(id.as_str()));
                 session.map_or(0, |session| session.undelivered.of(Undelivered::Removed))
             };
@@ -155,14 +155,15 @@ impl Service {
         self.check_serving()?;
         check_cluster_version(self.replica(), Capability::CommonGates.first_version(), "changes of jobs")?;
         self.of_queue(name, |_| ())?;
-        Ok(self
-            .replica()
-            .read(|broker| (broker.index(), broker.inspect().link(&CollectorKind::Queue.link_name(name)))))
+        Ok(self.replica().read(|broker| {
+            (broker.index(), broker.inspect().link(&CollectorKind::Queue.internal_link_name(name)))
+        }))
     }
 
     async fn change_jobs(&self, name: &str, (read_at, link): Seen, change: JobChange) -> Result<(), Status> {
         let change = LinkChange::Jobs(rand::random::<u64>().max(1), change);
-        commit(self.replica(), &CollectorKind::Queue.link_name(name), read_at, link.as_ref(), change).await
+        commit(self.replica(), &CollectorKind::Queue.internal_link_name(name), read_at, link.as_ref(), change)
+            .await
     }
 
     /// Returns the end position of the queue's list of failed or in-doubt jobs, and the number of jobs in that list.
@@ -300,7 +301,7 @@ impl Service {
 fn intent(queue: &str, changes: impl IntoIterator<Item = JobChange>) -> Intent {
     let links = changes
         .into_iter()
-        .map(|change| (CollectorKind::Queue.link_name(queue), LinkChange::Jobs(0, change)));
+        .map(|change| (CollectorKind::Queue.internal_link_name(queue), LinkChange::Jobs(0, change)));
     Intent { links: links.collect(), ..Intent::default() }
 }
 

@@ -65,7 +65,7 @@ impl Planner for Service {
 ///
 /// # Errors
 /// Says why the file is not to be loaded.
-pub async fn check_access_file(replica: Replica, list: AccessList) -> Result<(), String> {
+pub async fn check_and_log_acl_file_losses(replica: Replica, list: AccessList) -> Result<(), String> {
     // To refuse the first ACL would leave the cluster open.
     let effect = if replica.access().borrow().list.is_loaded() { Effect::Costly } else { Effect::Urgent };
     let losses = count_losses(replica, Intent { acl: Some(list), ..Intent::default() }, effect)
@@ -81,7 +81,8 @@ pub async fn check_access_file(replica: Replica, list: AccessList) -> Result<(),
 }
 
 async fn count_losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
-    let outdated = if effect == Effect::Costly { catch_up(&replica).await.err() } else { None };
+    let outdated =
+        if effect == Effect::Costly { catch_up_if_losses_need_force(&replica).await.err() } else { None };
     let until = Instant::now() + if effect == Effect::Urgent { URGENT_TIME } else { PLAN_TIME };
     let turn = if effect == Effect::Urgent { None } else { TURNS.acquire().await.ok() };
     let losses_need_force = replica.read(|broker| broker.settings().losses_need_force);
@@ -121,7 +122,7 @@ async fn count_losses(replica: Replica, intent: Intent, effect: Effect) -> Resul
 }
 
 /// Waits until this node has the cluster's present state, if a loss may need force. The error says that it still has an older one.
-async fn catch_up(replica: &Replica) -> Result<(), PlannedLoss> {
+async fn catch_up_if_losses_need_force(replica: &Replica) -> Result<(), PlannedLoss> {
     let is_current = |now: &Serving| matches!(now, Serving::Yes | Serving::AccessList | Serving::Standby);
     // A node that has not caught up since its start does not know the settings either.
     let needs_force =

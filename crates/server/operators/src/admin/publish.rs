@@ -52,7 +52,7 @@ impl HttpPublisher {
     }
 
     /// Whether the publisher's JWT or login service allows the topic. The ACL is checked when the log entry is applied.
-    fn is_granted(&self, topic: &Topic, cluster_version: u16) -> bool {
+    fn is_allowed_by_login_grants(&self, topic: &Topic, cluster_version: u16) -> bool {
         let Self::User(ClientIdentity { principal, grants, .. }, ..) = self else { return true };
         let tenant = self.tenancy().map(|tenancy| &*tenancy.tenant.name);
         let subject = Subject { tenant, ..Subject::new(principal.0.as_str(), HTTP_CLIENT_ID) };
@@ -108,7 +108,10 @@ impl Service {
         for (place, (key, message)) in messages.into_iter().enumerate() {
             match self.build_command(publisher, key, message, valid_until) {
                 Ok(command)
-                    if publisher.is_granted(&command.message.topic, self.replica().cluster_version()) =>
+                    if publisher.is_allowed_by_login_grants(
+                        &command.message.topic,
+                        self.replica().cluster_version(),
+                    ) =>
                 {
                     pending.push((place, command))
                 }
@@ -160,13 +163,13 @@ impl Service {
             },
             content: u64::from_be_bytes(truncated_sha256(&encoded)),
             valid_until,
-            login: self.record_publisher(publisher, &mut message)?,
+            login: self.stamp_publisher_and_build_login(publisher, &mut message)?,
             message,
         })
     }
 
     /// Records the publisher in `message.published_by`. Returns the login details if the publisher is a user.
-    fn record_publisher(
+    fn stamp_publisher_and_build_login(
         &self,
         publisher: &HttpPublisher,
         message: &mut Message,

@@ -140,7 +140,7 @@ impl Perform<ApplyResources> for Service {
         let owner = request.owner.clone();
         let force = request.force;
         let rules = handler_for(kind);
-        self.catch_up(&owner).await?;
+        self.check_ready_and_commit_noop(&owner).await?;
         let compare::Changes { mut changes, before, after } = self.changes_of(request).await?;
         if !force
             && let Some(why) = reason_to_need_force(
@@ -212,12 +212,12 @@ impl Service {
     }
 
     /// Commits an empty change to bring this node up to date: the previous request may have been handled by another node, or by the leader.
-    async fn catch_up(&self, owner: &str) -> Result<(), Status> {
-        self.check_can_apply(owner).await?;
+    async fn check_ready_and_commit_noop(&self, owner: &str) -> Result<(), Status> {
+        self.wait_for_version_and_check_owner(owner).await?;
         self.commit(None, RegistryChange::Annotate(Vec::new(), None)).await.map(drop)
     }
 
-    async fn check_can_apply(&self, owner: &str) -> Result<(), Status> {
+    async fn wait_for_version_and_check_owner(&self, owner: &str) -> Result<(), Status> {
         self.check_serving_or_unavailable()?;
         let deadline = Instant::now() + FIRST_UPGRADE;
         while !Capability::Annotations.is_in(self.replica().cluster_version()) && Instant::now() < deadline {
@@ -251,7 +251,7 @@ fn without_empty_fields(mut value: Value) -> Value {
 }
 
 /// Converts `text` to a JSON integer or boolean if it is one, so that it needs no quotes in an exported file.
-fn to_typed_json(text: &str) -> Value {
+fn to_json_int_bool_or_string(text: &str) -> Value {
     text.parse()
         .ok()
         .filter(|value: &Value| value.is_i64() || value.is_boolean())

@@ -125,7 +125,7 @@ fn left_out(count: usize) -> u64 {
 
 /// The name of an internal session's kind, such as a link or a stream. `None` for receivers that belong to MQTT clients.
 pub(super) fn kind(kind: ReceiverKind) -> Option<String> {
-    (!kind.belongs_to_clients()).then(|| kind.name().to_owned())
+    (!kind.is_created_by_clients()).then(|| kind.name().to_owned())
 }
 
 #[cfg(test)]

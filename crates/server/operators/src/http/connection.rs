@@ -167,7 +167,7 @@ impl Connection {
         );
         self.deadline.set(if path == BACKUP { PART_TIMEOUT } else { REQUEST_TIMEOUT });
         request.extensions_mut().insert(peer);
-        Ok(self.port.routes.call(request).await?.map(|body| self.with_part_timeout(body)))
+        Ok(self.port.routes.call(request).await?.map(|body| self.with_write_idle_timeout(body)))
     }
 
     async fn answer_publish(
@@ -198,7 +198,7 @@ impl Connection {
     }
 
     /// Extends the deadline each time the client reads a part of a streamed body. A client that stops reading a backup then times out.
-    fn with_part_timeout(self: &Arc<Self>, body: Body) -> Body {
+    fn with_write_idle_timeout(self: &Arc<Self>, body: Body) -> Body {
         if body.size_hint().exact().is_some() {
             self.deadline.set(REQUEST_TIMEOUT);
             return body;

@@ -92,7 +92,7 @@ async fn a_truncation_returns_when_it_is_on_disk() {
         append(&mut log, entry(index, 40)).await;
     }
     let next = writer.requests.next().unwrap();
-    writer.write_group(next);
+    writer.collect_and_write_group(next);
     let on_disk = |writer: &Writer| writer.shared.database.last_index(0).unwrap();
     assert_eq!(on_disk(&writer), Some(9));
 
@@ -103,7 +103,7 @@ async fn a_truncation_returns_when_it_is_on_disk() {
     assert_eq!(reader.try_get_log_entries(0..10).await.unwrap().len(), 5, "nobody reads them any more");
     assert_eq!(on_disk(&writer), Some(9));
     let next = writer.requests.next().unwrap();
-    writer.write_group(next);
+    writer.collect_and_write_group(next);
     assert!(futures::poll!(&mut truncated).is_ready());
     assert_eq!(on_disk(&writer), Some(4));
     drop(truncated);
@@ -157,7 +157,7 @@ async fn commit_position_is_written_only_with_its_entries_and_adds_no_sync() {
     writer.batch_bytes = 1;
     for expected in [false, true] {
         let next = writer.requests.next().unwrap();
-        writer.write_group(next);
+        writer.collect_and_write_group(next);
         assert_eq!(on_disk(&writer), expected);
     }
     assert_eq!(log.statistics().syncs, 2);

@@ -95,7 +95,7 @@ impl StateMachine {
             EntryPayload::Blank | EntryPayload::Membership(_) => long_work::may_be_long(1, 0, subscriptions),
         };
         loop {
-            match long_work::run(is_long, || self.try_apply(entry))? {
+            match long_work::run(is_long, || self.try_apply_and_perform_effects(entry))? {
                 Err(panicked) => self.recover(panicked).await?,
                 Ok(Some(Failure::Diverged(index))) => {
                     // Record the divergence on disk before this node stops, so that its next start rebuilds the state.
@@ -110,7 +110,10 @@ impl StateMachine {
 
     /// Applies one entry and performs its effects. The inner result is the failure that the `Member` detected afterwards, if any, or `Err`
     /// with the command that panicked.
-    fn try_apply(&mut self, entry: &Entry) -> Result<Result<Option<Failure>, Poisoned>, Error> {
+    fn try_apply_and_perform_effects(
+        &mut self,
+        entry: &Entry,
+    ) -> Result<Result<Option<Failure>, Poisoned>, Error> {
         let own = self.member.read(Member::origin);
         let begun = Instant::now();
         let mut applier = self.applier.lock();

@@ -43,15 +43,15 @@ pub(crate) fn fail_if_marked_stale(log: &RaftLog) -> Result<(), Error> {
 }
 
 /// Records a committed entry that the log lacks.
-pub(crate) async fn note_missing_commit(
+pub(crate) async fn persist_missing_commit(
     log: &RaftLog,
     EntryId { term, index }: EntryId,
 ) -> Result<(), Error> {
     Ok(log.save_slot(COMMITTED_ELSEWHERE_SLOT, &encode_note(ENTRY, [term, index])).await?)
 }
 
-/// The entry of the last [`note_missing_commit`].
-pub(crate) fn read_noted_commit(log: &RaftLog) -> Result<EntryId, Error> {
+/// The entry of the last [`persist_missing_commit`].
+pub(crate) fn read_missing_commit(log: &RaftLog) -> Result<EntryId, Error> {
     let Some(note) = log.slot(COMMITTED_ELSEWHERE_SLOT)? else { return Ok(EntryId::default()) };
     let Some((ENTRY, [term, index])) = decode_note(&note) else {
         return Err(unreadable_error("note of a committed entry"));

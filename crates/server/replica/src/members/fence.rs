@@ -47,10 +47,11 @@ pub(crate) async fn watch_for_rival_clusters(formed: Arc<Formed>, gates: Arc<Gat
         let mut first_met = None;
         while !formed.shutdown.has_failed() {
             let members = Vec::from_iter(formed.other_members().await.into_iter().map(|(_, member)| member));
-            let seeds = seeds_outside_membership(&formed, &members);
+            let seeds = non_member_seeds_if_forked(&formed, &members);
             let has_waited = first_met.is_some_and(|at: Instant| at.elapsed() >= ELECTION_WAIT);
             let has_seeds = !seeds.is_empty();
-            let has_met = greet_all(&formed, &gates, [members, seeds].concat(), has_waited).await;
+            let has_met =
+                poll_and_resolve_rival_clusters(&formed, &gates, [members, seeds].concat(), has_waited).await;
             first_met = if has_met { Some(first_met.unwrap_or_else(Instant::now)) } else { None };
             sleep(PAUSE).await;
             if !has_met && !formed.is_replaced() {
@@ -83,7 +84,7 @@ pub(crate) fn own_greeting(formed: &Formed, gates: &Gates) -> Greeting {
 pub(crate) fn handle_fence_notice(formed: &Formed, fence: Fence) {
     let own = Greeting { lineage: own_lineage(formed), ..Greeting::default() };
     let other = Greeting { lineage: fence.by.clone(), ..Greeting::default() };
-    match meet(&own, &other, fork_context(formed, false)) {
+    match meet(&own, &other, context_for_fork_verdict(formed, false)) {
         Verdict::Fence => formed.shutdown.fail(Error::Fenced(fence.into())),
         Verdict::Follow => {
             formed.has_met_successor.store(true, Ordering::Release);
@@ -94,7 +95,12 @@ pub(crate) fn handle_fence_notice(formed: &Formed, fence: Fence) {
 }
 
 /// Sends Hello to all `nodes`, and acts on each answer from a related cluster or a rival restore. Returns whether to ask again.
-async fn greet_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_waited: bool) -> bool {
+async fn poll_and_resolve_rival_clusters(
+    formed: &Formed,
+    gates: &Gates,
+    nodes: Vec<MemberRecord>,
+    has_waited: bool,
+) -> bool {
     wait_for_any_name(&Vec::from_iter(nodes.iter().map(|node| node.peer_address.clone()))).await;
     let mut answers = FuturesUnordered::from_iter(nodes.into_iter().map(|node| async move {
         let hello = ask_at_once(&formed.config, &node.name, &node.peer_address)
@@ -113,7 +119,7 @@ async fn greet_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has
             unrelated.push((node, hello));
             continue;
         }
-        let verdict = meet(&own, &other, fork_context(formed, has_waited));
+        let verdict = meet(&own, &other, context_for_fork_verdict(formed, has_waited));
         has_met = true;
         may_serve &= verdict == Verdict::Continue;
         gates.has_met_relative.store(true, Ordering::Release);
@@ -159,11 +165,11 @@ fn own_lineage(formed: &Formed) -> Lineage {
     formed.view.roster.read().lineage(formed.identity.cluster_id)
 }
 
-fn fork_context(formed: &Formed, has_waited: bool) -> Meeting<'_> {
+fn context_for_fork_verdict(formed: &Formed, has_waited: bool) -> Meeting<'_> {
     Meeting { site: &formed.config.placement.site, has_waited, mutants: Mutants::default() }
 }
 
-fn seeds_outside_membership(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
+fn non_member_seeds_if_forked(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
     let is_fork = !own_lineage(formed).predecessors.is_empty();
     let seeds = formed.config.seeds.iter().filter(|seed| {
         is_fork && seed.name != formed.config.name && members.iter().all(|member| member.name != seed.name)

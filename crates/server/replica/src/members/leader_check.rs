@@ -9,7 +9,7 @@ use tonic::Status;
 use crate::disk::judge::entry_id;
 use crate::formed::Formed;
 use crate::members::committed;
-use crate::members::others_led::ask_whether_peers_hear_leader;
+use crate::members::others_led::poll_leader_and_commits_briefly;
 
 /// Whether one of these entries of a leader would replace an entry that this node has committed.
 pub(crate) fn contradicts_log(formed: &Formed, entries: impl IntoIterator<Item = LogId>) -> bool {
@@ -27,7 +27,7 @@ pub(crate) async fn check_leader(
     // Either that leader or this node may run on an old copy. The exchange stops the one that is its own only voter.
     if contradicts_log || formed.is_only_voter() {
         match formed.peers.member(NodeId(vote.leader_id.voted_for)) {
-            Some(_) => _ = Box::pin(ask_whether_peers_hear_leader(formed)).await,
+            Some(_) => _ = Box::pin(poll_leader_and_commits_briefly(formed)).await,
             None => Box::pin(committed::hear_unknown_leader(formed, entry_id(commit))).await,
         }
     }

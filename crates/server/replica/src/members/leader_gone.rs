@@ -65,7 +65,7 @@ struct SuspectedLeader {
 }
 
 /// Checks whether the leader's process is gone each time a stream to or from it breaks, until the replica stops.
-pub(crate) async fn watch_for_dead_leader(formed: Arc<Formed>) {
+pub(crate) async fn campaign_when_leader_dies(formed: Arc<Formed>) {
     loop {
         tokio::select! {
             () = formed.contact.suspected.notified() => {}
@@ -77,7 +77,7 @@ pub(crate) async fn watch_for_dead_leader(formed: Arc<Formed>) {
             if suspect.is_outdated(&formed) {
                 break;
             }
-            let ends = suspect.poll_voters(&formed).await;
+            let ends = suspect.poll_quorum_for_last_log_ids(&formed).await;
             // The last messages of the leader may still be in transit. The most complete log is known once the logs do not grow any more.
             if let Some(ends) = &ends
                 && before.as_ref() == Some(ends)
@@ -94,7 +94,7 @@ pub(crate) async fn watch_for_dead_leader(formed: Arc<Formed>) {
 }
 
 /// Whether this node knows `leader` as the leader in `term`, and its address refuses connections.
-pub(crate) async fn is_gone(formed: &Formed, term: u64, leader: NodeId) -> bool {
+pub(crate) async fn probe_whether_leader_gone(formed: &Formed, term: u64, leader: NodeId) -> bool {
     match leader_to_probe(formed) {
         Some(suspect) if suspect.vote.leader_id.term == term && suspect.leader == leader => {
             refuses_connections(&suspect.address).await
@@ -140,20 +140,20 @@ impl SuspectedLeader {
     }
 
     /// The log positions of the voters that find the leader gone, including this node, if they are a quorum.
-    async fn poll_voters(&self, formed: &Formed) -> Option<BTreeMap<u64, Option<LogId>>> {
+    async fn poll_quorum_for_last_log_ids(&self, formed: &Formed) -> Option<BTreeMap<u64, Option<LogId>>> {
         if !refuses_connections(&self.address).await {
             return None;
         }
         let node = formed.node().0;
         let others = self.membership.voter_ids().filter(|voter| ![node, self.leader.0].contains(voter));
-        let answers = join_all(others.map(|voter| self.ask_voter(formed, voter))).await;
+        let answers = join_all(others.map(|voter| self.ask_voter_if_leader_gone(formed, voter))).await;
         let mut ends: BTreeMap<_, _> = answers.into_iter().flatten().collect();
         ends.insert(node, last_log_id(formed));
         if is_quorum(&self.membership, &ends) { Some(ends) } else { None }
     }
 
     /// Asks `voter`. Returns its id and log position if the leader is gone for it too.
-    async fn ask_voter(&self, formed: &Formed, voter: u64) -> Option<(u64, Option<LogId>)> {
+    async fn ask_voter_if_leader_gone(&self, formed: &Formed, voter: u64) -> Option<(u64, Option<LogId>)> {
         let member = self.membership.membership().get_node(&voter)?;
         let ask = async {
             let mut client = formed.peers.channels(NodeId(voter), member)?.control.clone();

@@ -41,18 +41,20 @@ pub const ENTRIES_MISSING: [&str; 2] = [
 ];
 
 /// Asks the peers at the start, and then periodically while this node has no leader, until the replica stops.
-pub(crate) async fn ask_peers_until_stopped(formed: Arc<Formed>) {
-    if let Some(Err(error)) = formed.shutdown.stopping.run_until_cancelled(keep_asking_peers(&formed)).await {
+pub(crate) async fn poll_peer_status_until_stopped(formed: Arc<Formed>) {
+    if let Some(Err(error)) =
+        formed.shutdown.stopping.run_until_cancelled(poll_peers_for_leader_and_commits(&formed)).await
+    {
         formed.shutdown.fail(error);
     }
 }
 
-async fn keep_asking_peers(formed: &Formed) -> Result<(), Error> {
+async fn poll_peers_for_leader_and_commits(formed: &Formed) -> Result<(), Error> {
     let judge = &formed.peers.disk_judge;
     // The highest missing entry that is noted on the disk, and the highest that was logged.
     let mut noted = EntryId::default();
     let mut logged = EntryId::default();
-    let mut are_others_led = exchange_status_with_members(formed, FIRST_ANSWER).await;
+    let mut are_others_led = poll_leader_and_commits_within(formed, FIRST_ANSWER).await;
     // A member that has refused this node has made it fail. Such a node must not get in at the others.
     if formed.shutdown.has_failed() {
         return Ok(());
@@ -68,7 +70,7 @@ async fn keep_asking_peers(formed: &Formed) -> Result<(), Error> {
         let is_lacking = log.is_ok_and(|log| entry_id(log.last_log_id) < committed);
         if is_lacking && noted < committed {
             noted = committed;
-            stale::note_missing_commit(&formed.log, committed).await?;
+            stale::persist_missing_commit(&formed.log, committed).await?;
         }
         let is_standby = formed.view.roster.read().stands_by(formed.node()) == Some(true);
         rounds = if is_lacking && !is_standby && !are_others_led && !hears_leader(formed) {
@@ -83,7 +85,7 @@ async fn keep_asking_peers(formed: &Formed) -> Result<(), Error> {
             tracing::warn!(entry = committed.index, "{}: {}", formed.config.name, ENTRIES_MISSING.join("; "));
         }
         tick(LIVENESS).await;
-        are_others_led = !hears_leader(formed) && ask_whether_peers_hear_leader(formed).await;
+        are_others_led = !hears_leader(formed) && poll_leader_and_commits_briefly(formed).await;
         formed.contact.are_others_led.store(are_others_led, Ordering::Relaxed);
     }
 }
@@ -100,19 +102,26 @@ pub(crate) fn hears_leader(formed: &Formed) -> bool {
     formed.led().is_some_and(|ago| ago < LIVENESS) && !formed.is_replaced()
 }
 
-pub(crate) async fn ask_whether_peers_hear_leader(formed: &Formed) -> bool {
-    exchange_status_with_members(formed, LIVENESS / 2).await
+pub(crate) async fn poll_leader_and_commits_briefly(formed: &Formed) -> bool {
+    poll_leader_and_commits_within(formed, LIVENESS / 2).await
 }
 
 /// Asks all other members whether they hear a leader, and learns what they know to be committed. Returns true if one hears a leader.
-async fn exchange_status_with_members(formed: &Formed, patience: Duration) -> bool {
+async fn poll_leader_and_commits_within(formed: &Formed, patience: Duration) -> bool {
     let request = &proto::IsLedRequest { commits: committed::known(formed), ..Default::default() };
     let members = formed.other_members().await;
     let addresses = members.iter().map(|(node, member)| formed.peers.address_of(*node, member));
     wait_for_any_name(&Vec::from_iter(addresses)).await;
     let answers = members.into_iter().map(|(node, member)| async move {
-        let answer =
-            ask_if_member_is_led(formed, node, &member, |to| &to.control, request.clone(), patience).await?;
+        let answer = request_leader_and_commit_status(
+            formed,
+            node,
+            &member,
+            |to| &to.control,
+            request.clone(),
+            patience,
+        )
+        .await?;
         committed::hear(formed, answer.commits).await;
         Some(answer.is_led)
     });
@@ -120,7 +129,7 @@ async fn exchange_status_with_members(formed: &Formed, patience: Duration) -> bo
 }
 
 /// One call. `None` if the member does not answer in time.
-pub(super) async fn ask_if_member_is_led(
+pub(super) async fn request_leader_and_commit_status(
     formed: &Formed,
     node: NodeId,
     member: &MemberRecord,

@@ -12,7 +12,7 @@ use quartet_broker::NodeId;
 use quartet_raft_log::MemberRecord;
 
 use crate::formed::{Formed, LIVENESS};
-use crate::members::others_led::{ask_if_member_is_led, hears_leader};
+use crate::members::others_led::{hears_leader, request_leader_and_commit_status};
 use crate::peers::proto;
 use crate::tick::tick;
 
@@ -39,7 +39,7 @@ async fn keep_calling(formed: &Formed) {
         let (asked, term, peers) = (Instant::now(), formed.leadership.borrow().term, other_followers(formed));
         // A large packet can block its connection, so it does not take that of the votes.
         let answers = join_all(peers.iter().map(|(node, member)| {
-            ask_if_member_is_led(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)
+            request_leader_and_commit_status(formed, *node, member, |to| &to.log, request.clone(), PATIENCE)
         }))
         .await;
         let failed = peers
@@ -69,7 +69,7 @@ pub(crate) async fn reaches_majority_within(formed: &Formed, bytes: u64, within:
     let request = proto::IsLedRequest { commits: None, padding: vec![0; bytes as usize].into() };
     let peers = other_followers(formed);
     let mut answers = FuturesUnordered::from_iter(peers.iter().map(|(node, member)| {
-        ask_if_member_is_led(formed, *node, member, |to| &to.log, request.clone(), within)
+        request_leader_and_commit_status(formed, *node, member, |to| &to.log, request.clone(), within)
             .map(|answer| answer.and(Some(*node)))
     }));
     let mut reached = BTreeSet::from([formed.node()]);

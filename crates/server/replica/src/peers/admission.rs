@@ -31,11 +31,11 @@ pub(crate) fn begin_admission<T>(peers: &Arc<Peers>, request: &Request<T>) -> Re
     };
     let named = named_address(request.metadata()).map(str::to_owned);
     // The task outlives a caller that gives up, whose next call then finds the result.
-    let task = tokio::spawn(call_back(Arc::clone(peers), caller, member, named));
+    let task = tokio::spawn(call_back_and_admit(Arc::clone(peers), caller, member, named));
     Ok(task.map(|ended| ended.unwrap_or_else(|_| Err(Status::unavailable("this node is stopping")))).boxed())
 }
 
-async fn call_back(
+async fn call_back_and_admit(
     peers: Arc<Peers>,
     mut caller: PeerIdentity,
     member: MemberRecord,
@@ -45,7 +45,7 @@ async fn call_back(
     let known = channels.address.clone();
     let new = named.filter(|named| *named != known);
     let at_new = OptionFuture::from(new.as_ref().map(|new| hello::ask(&peers.config, &member.name, new)));
-    let (at_known, at_new) = future::join(ask_known_address(&peers, &channels), at_new).await;
+    let (at_known, at_new) = future::join(send_hello_to_known_address(&peers, &channels), at_new).await;
     if at_known.as_ref().is_some_and(|answer| !answer.is_from(caller.cluster_id, caller.node)) {
         peers.redial(caller.node);
     }
@@ -77,7 +77,7 @@ async fn call_back(
 }
 
 /// Uses the connection that is open, which still leads to the original if a clone has taken its host name.
-async fn ask_known_address(peers: &Peers, channels: &PeerChannels) -> Option<HelloResponse> {
+async fn send_hello_to_known_address(peers: &Peers, channels: &PeerChannels) -> Option<HelloResponse> {
     wait_for_name(&channels.address).await;
     let asked = Instant::now();
     let answer = hello::ask_on(&peers.config, channels.control.clone()).await;

@@ -57,11 +57,11 @@ type Answer = (Origin, Option<LogIndex>);
 /// Asks the peers until the replica stops. Nobody waits after that.
 pub(crate) async fn sync_routes_until_stopped(sync: RouteSync, stopping: CancellationToken) {
     let sync = Arc::new(sync);
-    stopping.run_until_cancelled(keep_asking_peers(&sync)).await;
+    stopping.run_until_cancelled(track_routes_known_to_peers(&sync)).await;
     sync.view.known_routes.known.send_replace(LogIndex(u64::MAX));
 }
 
-async fn keep_asking_peers(sync: &Arc<RouteSync>) {
+async fn track_routes_known_to_peers(sync: &Arc<RouteSync>) {
     let KnownRoutes { wanted, known } = &sync.view.known_routes;
     let mut wanted = wanted.subscribe();
     let mut asked = LogIndex(0);
@@ -104,20 +104,21 @@ async fn keep_asking_peers(sync: &Arc<RouteSync>) {
 impl Peer {
     fn start(sync: &Arc<RouteSync>, origin: Origin, first: LogIndex, answer: &mpsc::Sender<Answer>) -> Self {
         let (questions, asked) = watch::channel(first);
-        let calls = tokio::spawn(keep_calling_peer(Arc::clone(sync), origin, asked, answer.clone()));
+        let calls =
+            tokio::spawn(keep_applied_index_stream_open(Arc::clone(sync), origin, asked, answer.clone()));
         Self { progress: PeerProgress::default(), questions, _calls: AbortOnDropHandle::new(calls) }
     }
 }
 
 /// Makes one call after another, until this run of the peer is over, or proves to be of an older release.
-async fn keep_calling_peer(
+async fn keep_applied_index_stream_open(
     sync: Arc<RouteSync>,
     origin: Origin,
     asked: watch::Receiver<LogIndex>,
     answer: mpsc::Sender<Answer>,
 ) {
     loop {
-        let ended = call_peer(&sync, origin, asked.clone(), &answer).await;
+        let ended = run_applied_index_stream(&sync, origin, asked.clone(), &answer).await;
         answer.send((origin, None)).await.ok();
         let is_older = ended.is_err_and(|status| status.code() == Code::Unimplemented);
         if is_older || sync.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
@@ -127,7 +128,7 @@ async fn keep_calling_peer(
     }
 }
 
-async fn call_peer(
+async fn run_applied_index_stream(
     sync: &RouteSync,
     origin: Origin,
     asked: watch::Receiver<LogIndex>,

@@ -42,7 +42,7 @@ struct Waiting {
 
 impl Waiting {
     fn free(&mut self, cost: WindowCost) -> bool {
-        let has_released = self.outbox.free_capacity(cost, tick::now());
+        let has_released = self.outbox.free_fan_out_and_pack_waiting(cost, tick::now());
         if has_released {
             self.pickup.hurry();
         }
@@ -99,9 +99,9 @@ impl Inlet {
         }
     }
 
-    /// How many bytes of a connection's commands fair queueing is holding back; see [`Outbox::delayed_bytes`].
+    /// How many bytes of a connection's commands fair queueing is holding back; see [`Outbox::waiting_bytes_of_connection`].
     pub(crate) fn awaiting_turn(&self, serial: u64) -> usize {
-        self.waiting.lock().outbox.delayed_bytes(serial)
+        self.waiting.lock().outbox.waiting_bytes_of_connection(serial)
     }
 
     /// Waits until fair queueing holds back at most `bytes` of this connection's commands.
@@ -121,7 +121,7 @@ impl Inlet {
         serial: u64,
         wait: impl Future<Output = ()> + Send + 'static,
     ) {
-        self.waiting.lock().outbox.pause(serial);
+        self.waiting.lock().outbox.pause_connection(serial);
         self.resume_after(serial, wait);
     }
 
@@ -135,7 +135,7 @@ impl Inlet {
         tokio::spawn(async move {
             wait.await;
             let mut waiting = inlet.waiting.lock();
-            if waiting.outbox.resume(serial, tick::now()) {
+            if waiting.outbox.resume_connection(serial, tick::now()) {
                 waiting.pickup.hurry();
             }
             drop(waiting);
@@ -144,9 +144,9 @@ impl Inlet {
         });
     }
 
-    /// Releases all commands that fair queueing is holding back; see [`Outbox::flush_delayed`].
+    /// Releases all commands that fair queueing is holding back; see [`Outbox::resume_and_pack_all_waiting`].
     pub(crate) fn end_turns(&self) {
-        self.waiting.lock().outbox.flush_delayed(tick::now());
+        self.waiting.lock().outbox.resume_and_pack_all_waiting(tick::now());
         self.turned.notify_waiters();
     }
 
@@ -209,7 +209,7 @@ impl Inlet {
 
     /// The number of buffered commands, and their size in bytes.
     pub(crate) fn held(&self) -> (u64, u64) {
-        self.waiting.lock().outbox.commands_and_bytes()
+        self.waiting.lock().outbox.command_and_byte_counts()
     }
 }
 

@@ -52,7 +52,7 @@ impl Replica {
                 remedy: "quartet status lists the sites",
             });
         }
-        if others_led::ask_whether_peers_hear_leader(&formed).await || others_led::hears_leader(&formed) {
+        if others_led::poll_leader_and_commits_briefly(&formed).await || others_led::hears_leader(&formed) {
             return Err(Error::Members {
                 what: "the cluster still has a leader, so nothing has to be lost".to_owned(),
                 remedy: "run the command again, on a machine that reaches the leader",

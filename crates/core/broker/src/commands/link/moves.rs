@@ -54,8 +54,9 @@ impl Broker {
         else {
             return Ok(());
         };
-        let tally =
-            messages.first().and_then(|message| self.dead_letter_count_notes(from, to, message, source));
+        let tally = messages
+            .first()
+            .and_then(|message| self.updated_tenant_dead_letter_counts(from, to, message, source));
         let ledger = self.ledger();
         let now = self.cluster.time;
         let size = messages.iter().map(Message::size).fold(0, u32::saturating_add);
@@ -69,7 +70,12 @@ impl Broker {
             }
         } else {
             let may_exceed_budget = |broker: &Self| broker.ledger().is_within_reserve(to);
-            self.publish_all(Publisher::Moved { to, time: now }, messages, may_exceed_budget, effects)?;
+            self.publish_all_or_none(
+                Publisher::Moved { to, time: now },
+                messages,
+                may_exceed_budget,
+                effects,
+            )?;
         }
         if let Some(notes) = tally {
             for note in notes {
@@ -80,7 +86,7 @@ impl Broker {
     }
 
     /// The notes that count a dead letter for its tenant. Call this before it is queued in `letters`.
-    fn dead_letter_count_notes(
+    fn updated_tenant_dead_letter_counts(
         &self,
         from: SessionSlot,
         letters: SessionSlot,
@@ -118,7 +124,7 @@ impl Broker {
             return Ok(());
         };
         let Some(source) = source else {
-            return self.publish_all(Publisher::Moved { to, time }, messages, |_| true, effects);
+            return self.publish_all_or_none(Publisher::Moved { to, time }, messages, |_| true, effects);
         };
         let size = messages.iter().map(Message::size).fold(0, u32::saturating_add);
         if let Some(limit) = self.ledger().limit_of_move(to, size)

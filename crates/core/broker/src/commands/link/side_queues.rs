@@ -28,7 +28,7 @@ impl Broker {
     /// Checks a PUBLISH like [`admit_message`](Self::admit_message). If the session is a link's, the message may be accepted for a side
     /// queue instead.
     #[inline(always)]
-    pub(crate) fn admit_from_session(
+    pub(crate) fn admit_or_divert_to_side_queue(
         &mut self,
         slot: SessionSlot,
         message: Message,
@@ -63,7 +63,7 @@ impl Broker {
         } else {
             messages.into_iter().partition(|message| sides.contains_key(tenant_name(message)))
         };
-        self.publish_all(Publisher::Link(self.receivers.link_of(link)), direct, |_| false, effects)?;
+        self.publish_all_or_none(Publisher::Link(self.receivers.link_of(link)), direct, |_| false, effects)?;
         for message in aside {
             if let Some(side) = sides.get(tenant_name(&message)) {
                 self.put_in_side_queue(*side, message, self.cluster.time, source, effects);
@@ -119,7 +119,7 @@ impl Broker {
         let isolation = self.receivers.isolation(link)?;
         let tenant = tenant_name(message);
         let has_to_wait = self.receivers.used_side_queue(link, tenant).is_some()
-            || (isolation.is_on && self.evict_or_find_tenant_full(link, message, effects));
+            || (isolation.is_on && self.evict_then_check_tenant_queue_full(link, message, effects));
         if has_to_wait { self.open_side_queue(link, tenant, effects) } else { None }
     }
 

@@ -102,7 +102,7 @@ impl Broker {
 
     /// Keeps all that links hold under these names from their new tenants. That includes what came after the removal, since it may be a
     /// copy that another link has made. Runners with such messages stop, because they have judged those while the names were free.
-    pub(crate) fn fence_reused_tenant_names(&mut self, names: &[Box<str>], effects: &mut Effects) {
+    pub(crate) fn fence_old_messages_from_new_tenants(&mut self, names: &[Box<str>], effects: &mut Effects) {
         if !self.cluster.has(Capability::Moves) || mutant!(self.cluster.mutants, SuccessorUnnoticed) {
             return;
         }

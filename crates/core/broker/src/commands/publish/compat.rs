@@ -46,7 +46,7 @@ impl Publish {
             return Arrival::Known;
         }
         // Compare contents to detect resent messages only for clients. A link (a bridge to another system) detects them itself.
-        let recognises = session.kind().belongs_to_clients()
+        let recognises = session.kind().is_created_by_clients()
             && broker.cluster.has(Capability::Policies)
             && broker.cluster.settings.recognise_repetitions;
         if !recognises && !remembers {

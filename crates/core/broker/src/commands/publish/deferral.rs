@@ -31,7 +31,7 @@ impl Publish {
             return false;
         }
         let first_deferred = session.deferred;
-        let is_duplicate = self.is_open_duplicate(packet_id, keyed, session, broker);
+        let is_duplicate = self.is_duplicate_awaiting_pubrel(packet_id, keyed, session, broker);
         if first_deferred.is_some_and(|first| first != packet_id) {
             // A duplicate never waits. Its PUBREL could overtake it, and it would then be a new message.
             if is_duplicate && broker.cluster.has(Capability::StandardFirst) {
@@ -51,7 +51,7 @@ impl Publish {
     }
 
     /// Returns a deferred PUBLISH to its connection, which proposes it again.
-    pub(super) fn hand_back(self, broker: &Broker, effects: &mut Effects) {
+    pub(super) fn return_to_connection(self, broker: &Broker, effects: &mut Effects) {
         let session = broker.receivers.sessions.get(self.session);
         let is_first = session.is_some_and(|session| session.deferred == self.packet_id);
         effects.send(self.connection, || {
@@ -77,14 +77,16 @@ impl Publish {
                 Ok(_) | Err(KeyRefusal::OtherContent) => {}
             }
         }
-        let Some(limit) = self.make_room_or_find_limit(own_waiting, broker, effects) else { return true };
+        let Some(limit) = self.make_room_or_find_blocking_limit(own_waiting, broker, effects) else {
+            return true;
+        };
         broker.queues().count_refused(limit);
         false
     }
 
     /// Finds the limit that has no room for the message. One that will be refused needs none. `own_waiting` is the number of messages in
     /// the publisher's own queue.
-    fn make_room_or_find_limit(
+    fn make_room_or_find_blocking_limit(
         &self,
         own_waiting: u64,
         broker: &mut Broker,
@@ -93,7 +95,7 @@ impl Publish {
         if broker.cluster.settings.wait_for_room
             && self.message.retain
             && self.reason_to_refuse(broker).is_none()
-            && let Some(limit) = broker.make_retained_room_or_find_limit(self.session, &self.message, effects)
+            && let Some(limit) = broker.expire_then_check_session_limits(self.session, &self.message, effects)
         {
             return Some(limit);
         }

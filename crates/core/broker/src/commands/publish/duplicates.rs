@@ -19,7 +19,11 @@ use crate::values::publish::{Publish, PublishVerdict};
 
 impl Publish {
     /// Decides whether the PUBLISH is a new message or a QoS 2 duplicate, and records its packet identifier for later decisions.
-    pub(super) fn check_for_duplicate(&self, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
+    pub(super) fn note_packet_id_and_detect_duplicate(
+        &self,
+        keyed: Option<Keyed>,
+        broker: &mut Broker,
+    ) -> Arrival {
         let Some(packet_id) = self.packet_id else { return Arrival::New(Memory::Nothing) };
         if self.message.qos != QoS::ExactlyOnce {
             broker.receivers.note_non_qos2_packet_id(self.session, packet_id, self.dup, &broker.cluster);
@@ -31,12 +35,12 @@ impl Publish {
         let Some(session) = broker.receivers.sessions.get(self.session) else {
             return Arrival::New(Memory::Nothing);
         };
-        let arriving = self.arrival_facts(packet_id, keyed, session, broker);
+        let arriving = self.duplicate_detection_inputs(packet_id, keyed, session, broker);
         let mutants = broker.cluster.mutants;
         match broker
             .receivers
             .sessions
-            .change_inbound(self.session, |inbound| inbound.recognise_duplicate(arriving, mutants))
+            .change_inbound(self.session, |inbound| inbound.classify_and_record_publish(arriving, mutants))
         {
             None | Some(Recognised::Open) => Arrival::Known,
             Some(Recognised::Repeated) => {
@@ -52,7 +56,7 @@ impl Publish {
     }
 
     /// Whether this PUBLISH is a duplicate of a message that waits for its PUBREL.
-    pub(super) fn is_open_duplicate(
+    pub(super) fn is_duplicate_awaiting_pubrel(
         &self,
         packet_id: PacketId,
         keyed: Option<Keyed>,
@@ -67,10 +71,15 @@ impl Publish {
             return true;
         }
         self.message.qos == QoS::ExactlyOnce
-            && session.inbound.find_original(self.arrival_facts(packet_id, keyed, session, broker)).is_some()
+            && session
+                .inbound
+                .find_original_awaiting_pubrel(
+                    self.duplicate_detection_inputs(packet_id, keyed, session, broker),
+                )
+                .is_some()
     }
 
-    fn arrival_facts(
+    fn duplicate_detection_inputs(
         &self,
         packet_id: PacketId,
         keyed: Option<Keyed>,
@@ -126,7 +135,7 @@ impl Publish {
     }
 
     /// Whether a planted bug delivers this duplicate again.
-    pub(super) fn is_routed_by_mutant(&self, broker: &Broker) -> bool {
+    pub(super) fn is_redelivered_by_mutant(&self, broker: &Broker) -> bool {
         let mutants = broker.cluster.mutants;
         mutant!(mutants, HeldIdentifierRouted)
             || mutant!(mutants, RefusalBreaksHandshake) && self.reason_to_refuse(broker).is_some()

@@ -38,7 +38,7 @@ impl Broker {
         let registry = Some(&self.registry)
             .filter(|all| all.head.has_had_users || !all.bans.is_empty() || !all.tenants.is_empty())?;
         let session =
-            self.receivers.sessions.get(slot).filter(|session| session.kind().belongs_to_clients())?;
+            self.receivers.sessions.get(slot).filter(|session| session.kind().is_created_by_clients())?;
         registry.refusal(
             session.client_id.as_str(),
             session.principal.0.as_str(),
@@ -165,7 +165,7 @@ impl Broker {
             .receivers
             .sessions
             .get(slot)
-            .filter(|session| session.kind().belongs_to_clients())
+            .filter(|session| session.kind().is_created_by_clients())
             .and_then(|session| self.cluster.live(session));
         let keeps = mutant!(self.cluster.mutants, RevokedConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {

@@ -102,7 +102,7 @@ impl Switch {
     fn is_unchanged_since_read(&self, broker: &Broker) -> bool {
         let is_as_seen = |link: &ChangeLink| {
             broker.inspect().link(&link.name).is_none_or(|view| {
-                let messages = broker.ledger().size_of(QueueName::Session(view.slot)).messages
+                let messages = broker.ledger().size_charged_to(QueueName::Session(view.slot)).messages
                     + view.inflight
                     + view.dead_letters
                     + broker.inspect().waiting_aside(&link.name);

@@ -98,7 +98,7 @@ impl Broker {
             }
         }
         let new = edits.iter().filter(|edit| self.registry.tenants.named(&edit.name).is_none());
-        self.fence_reused_tenant_names(&Vec::from_iter(new.map(|edit| edit.name.clone())), effects);
+        self.fence_old_messages_from_new_tenants(&Vec::from_iter(new.map(|edit| edit.name.clone())), effects);
         for edit in edits {
             let before = self.registry.tenants.named(&edit.name).map(|tenant| Tenant::clone(tenant));
             let before = before.unwrap_or_else(|| self.new_tenant(&edit.name, asked_at));

@@ -155,15 +155,20 @@ impl FanOutRun<'_> {
         };
         let (to, outbound, maximum_packet_size) =
             (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size());
-        let (qos, held_qos0) = (outbound.delivery_qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
+        let (qos, held_qos0) =
+            (outbound.delivery_qos(QoS::ExactlyOnce, merged.qos), outbound.has_queued_qos0());
         let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
         self.broker.queues().count_matched(1);
         if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
             return self.send_once(to, merged, Label::Position(position, self.broker.cluster.time));
         }
         self.deliver(slot, to, qos, mark, merged);
-        let holds_qos0 =
-            self.broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+        let holds_qos0 = self
+            .broker
+            .receivers
+            .sessions
+            .get(slot)
+            .is_some_and(|session| session.outbound.has_queued_qos0());
         if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
             self.effects.push(Effect::Route(RouteChange::Attached {
                 session: slot,

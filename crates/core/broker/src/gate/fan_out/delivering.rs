@@ -79,7 +79,7 @@ impl FanOutRun<'_> {
     /// client the message is queued if earlier QoS 0 messages are still in the queue, so that it does not overtake them.
     fn keeps_qos0(&self, slot: SessionSlot, to: Option<ConnectionId>) -> bool {
         self.broker.receivers.sessions.get(slot).is_some_and(|session| match to {
-            Some(_) => session.outbound.holds_qos0(),
+            Some(_) => session.outbound.has_queued_qos0(),
             None => {
                 let queues = self.broker.cluster.settings.queue_qos0_messages && session.session_expiry > 0;
                 queues && !self.broker.cluster.proposal_cursors.short_of_disk()
@@ -125,7 +125,7 @@ impl FanOutRun<'_> {
         let link_time = if let Mark::Position(_) | Mark::Live(..) = mark {
             now
         } else {
-            session.outbound.link_time(self.link_time.unwrap_or(now))
+            session.outbound.arrival_time_if_link(self.link_time.unwrap_or(now))
         };
         let custody = match qos {
             QoS::AtMostOnce => Custody::Nobody,
@@ -239,7 +239,7 @@ impl FanOutRun<'_> {
             let ledger = self.broker.ledger();
             self.is_charged = ledger.tenant_of(name).is_some_and(|tenant| {
                 ledger
-                    .over_quota(tenant, self.load(), ledger.size_of(name).weight() / LEFT_FOR_OTHERS)
+                    .over_quota(tenant, self.load(), ledger.size_charged_to(name).weight() / LEFT_FOR_OTHERS)
                     .is_none()
             });
         }
@@ -386,7 +386,7 @@ impl FanOutRun<'_> {
         let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
             self.broker.counts.counters.retained_refused += 1;
-            self.broker.count_limit(limit, &topic);
+            self.broker.count_limit_reached(limit, &topic);
             // The new value cannot be retained, but subscribers have received it. So remove the old value, which is now stale.
             let is_outdated = self.broker.cluster.has(Capability::NoStaleRetained);
             return is_outdated.then(|| self.broker.store.retained.remove(&topic)).flatten();

@@ -217,7 +217,7 @@ impl FanOut {
             return could_take && broker.queues().blocks_publishers(name);
         }
         // An empty queue accepts one message that is larger than its limit. Otherwise that message would be rejected forever.
-        could_take || limit.is_shared_budget() || broker.ledger().size_of(name).messages > 0
+        could_take || limit.is_shared_budget() || broker.ledger().size_charged_to(name).messages > 0
     }
 
     /// Returns the limit that `copies` more messages would exceed in a session's queue, if any. The caller leaves QoS 0 copies out of that

@@ -46,7 +46,9 @@ impl FanOutRun<'_> {
     /// shared too. Call it before appending the message to a queue on disk.
     pub(super) fn share_bytes(&mut self) -> bool {
         if let (false, Some((first, position))) = (self.sharing.is_shared, self.sharing.holders.first()) {
-            self.broker.receivers.change_backlog(*first, |backlog| backlog.mark_shared(*position, self.size));
+            self.broker
+                .receivers
+                .change_backlog(*first, |backlog| backlog.mark_newest_as_shared(*position, self.size));
             self.sharing.is_shared = true;
         }
         self.sharing.is_shared
@@ -135,7 +137,10 @@ impl FanOutRun<'_> {
     /// `sample` stands for counts as free.
     pub(super) fn mark_sample(&mut self, sample: Sample) {
         for (name, position) in &self.sharing.holders {
-            if self.broker.receivers.change_backlog(*name, |backlog| backlog.mark_sample(*position, sample))
+            if self
+                .broker
+                .receivers
+                .change_backlog(*name, |backlog| backlog.try_mark_newest_as_refcounted(*position, sample))
                 == Some(true)
             {
                 self.broker.store.samples.hold(sample);

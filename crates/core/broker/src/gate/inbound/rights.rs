@@ -62,9 +62,9 @@ impl Broker {
             Publisher::Saved { checks_rights, .. } => {
                 !checks_rights || by.is_none_or(|by| self.may_still_publish(by, None, None, topic))
             }
-            Publisher::Delayed { added, address } => {
-                self.recorded_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
-            }
+            Publisher::Delayed { added, address } => self
+                .publisher_to_recheck(by)
+                .is_none_or(|by| self.may_still_publish(by, added, address, topic)),
             Publisher::DeadLetter
             | Publisher::Link(_)
             | Publisher::Moved { .. }
@@ -78,7 +78,7 @@ impl Broker {
 
     /// The client recorded as the publisher of a message that has no publishing session, such as a delayed message. `None` for an
     /// operator's request, which has no client id.
-    fn recorded_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
+    fn publisher_to_recheck<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
         by.filter(|by| {
             !by.client_id.is_empty()
                 && self.cluster.has(Capability::DelayedRechecked)
@@ -96,7 +96,7 @@ impl Broker {
     /// The hash of the user whose limits apply to a message that has no publishing session: a delayed or recovered message, or one sent
     /// over HTTP.
     pub(super) fn hash_of_recorded_user(&self, message: &Message) -> u64 {
-        let Some(by) = self.recorded_client(message.published_by.as_deref()) else { return ANONYMOUS };
+        let Some(by) = self.publisher_to_recheck(message.published_by.as_deref()) else { return ANONYMOUS };
         let tenant = self.tenant_of_publisher(&by.client_id, &message.topic);
         in_tenant(user(self.cluster.seed, by.user.as_bytes()), tenant)
     }

@@ -68,7 +68,7 @@ impl Inspector<'_> {
                     items.push(SubscriptionSummary {
                         client_id: client_id.clone(),
                         kind: session.kind(),
-                        principal: session.kind().belongs_to_clients().then(|| session.principal.clone()),
+                        principal: session.kind().is_created_by_clients().then(|| session.principal.clone()),
                         connection: self.cluster.live(session),
                         filter: filter.clone(),
                         subscription: *subscription,

@@ -50,7 +50,7 @@ impl DiskReads<'_> {
 
     /// The permanently failed jobs whose messages the leader must read to publish them as dead letters.
     pub(crate) fn dead_jobs(self) -> impl Iterator<Item = DueMessage> {
-        self.receivers.collectors.busy_queues().flat_map(|(slot, queue)| {
+        self.receivers.collectors.queues_with_pending_work().flat_map(|(slot, queue)| {
             let dead = queue
                 .indexes
                 .dead

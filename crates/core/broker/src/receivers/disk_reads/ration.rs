@@ -46,7 +46,7 @@ impl<'a> DiskReads<'a> {
         let indexes = self.receivers.sessions.indexes();
         let held = indexes.totals().inflight
             + indexes.totals().read_ahead
-            + Ledger::new(self.cluster, self.receivers, self.store).queues_in_memory().messages;
+            + Ledger::new(self.cluster, self.receivers, self.store).queue_totals_in_memory().messages;
         // The number of messages in memory from which disk reads are limited. The setting `queued_in_memory` is added because offline
         // clients may hold that many, and making other clients wait would never free those.
         let threshold = self.store.budget.smallest_memory_limit().map(|mark| {
@@ -87,7 +87,7 @@ impl Ration<'_> {
         else {
             return Some(wanted);
         };
-        let held = session.outbound.active_inflight_count() + ahead(&session.outbound);
+        let held = session.outbound.inflight_count_without_resumed() + ahead(&session.outbound);
         (held <= copies / 2).then(|| wanted.min(copies - held))
     }
 }

@@ -47,7 +47,7 @@ impl DiskReads<'_> {
             .chain(
                 self.receivers
                     .collectors
-                    .busy_queues()
+                    .queues_with_pending_work()
                     .flat_map(move |(slot, _)| self.key_queue_refills(slot)),
             )
     }
@@ -89,7 +89,7 @@ impl DiskReads<'_> {
             queue,
             backlog: backlog.id,
             from: backlog.first_position(),
-            count: backlog.count_consecutive(max_items),
+            count: backlog.count_consecutive_at_front(max_items),
         })
     }
 
@@ -109,7 +109,7 @@ impl DiskReads<'_> {
     pub(crate) fn key_queue_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
         let queue = self.receivers.collectors.queue(slot)?;
         let backlog = queue.key_queues.get(queue.indexes.needing_refill.get(&id)?)?.backlog.as_ref()?;
-        let count = backlog.count_consecutive(queue.key_queue_length());
+        let count = backlog.count_consecutive_at_front(queue.key_queue_length());
         Some(RefillRequest {
             queue: QueueName::Session(slot),
             backlog: id,

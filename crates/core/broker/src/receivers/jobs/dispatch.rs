@@ -45,7 +45,7 @@ impl Receivers {
     /// The work queues that have waiting jobs, and perhaps one more. A queue may come twice.
     pub(crate) fn queues_with_work(&self) -> impl Iterator<Item = SessionSlot> {
         self.collectors
-            .busy_queues()
+            .queues_with_pending_work()
             .map(|(slot, _)| slot)
             .chain(self.sessions.indexes().with_new_jobs.iter().copied())
     }
@@ -270,7 +270,7 @@ impl WorkQueues<'_> {
         let Some(key) = queue.indexes.needing_refill.get(&id).copied() else { return };
         queue.change(key, |key_queue| {
             for item in items {
-                key_queue.backlog.iter_mut().for_each(|backlog| _ = backlog.take_first(&item));
+                key_queue.backlog.iter_mut().for_each(|backlog| _ = backlog.remove_first(&item));
                 key_queue.push(item);
             }
             key_queue.backlog.take_if(|backlog| backlog.message_count() == 0);

@@ -73,7 +73,7 @@ impl WorkQueues<'_> {
     /// A failed job is kept until a receiver accepts its dead letter. This removes the jobs whose dead letters are among `taken`, the
     /// messages just accepted.
     pub(crate) fn letters_taken(&mut self, taken: &[MessageHandle], effects: &mut Effects) {
-        let awaited = self.receivers.collectors.busy_queues().flat_map(|(slot, queue)| {
+        let awaited = self.receivers.collectors.queues_with_pending_work().flat_map(|(slot, queue)| {
             taken
                 .iter()
                 .map(move |handle| (slot, handle.number()))

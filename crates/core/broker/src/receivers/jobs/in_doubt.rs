@@ -87,7 +87,7 @@ impl WorkQueues<'_> {
         let list =
             queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(budget.allocate_backlog_id(), 1)));
         while list.message_count() >= MAX_IN_DOUBT.messages || list.size().bytes >= MAX_IN_DOUBT.bytes {
-            budget.subtract_dropped(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
+            budget.subtract_dropped(list.drop_from_oldest_run(Amount { messages: 1, bytes: 0 }).size);
         }
         let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN_SECONDS));
         let position = list.push_or_start_run(&delivery, now, is_recent.then_some(SHORTEST_RUN));
@@ -97,7 +97,7 @@ impl WorkQueues<'_> {
 
     /// Removes the oldest batch from the list of jobs that workers may have lost, once the batch has been listed for a day.
     pub(crate) fn expire_in_doubt(&mut self, slot: SessionSlot) {
-        let is_due = |list: &Backlog| list.expires_at().is_some_and(|at| at <= self.cluster.time);
+        let is_due = |list: &Backlog| list.earliest_run_expiry().is_some_and(|at| at <= self.cluster.time);
         if self
             .receivers
             .collectors

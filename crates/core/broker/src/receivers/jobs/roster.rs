@@ -92,7 +92,7 @@ impl WorkQueues<'_> {
                 rosters.mark_stale(
                     *worker,
                     names.filter_map(|name| {
-                        links.get(CollectorKind::Queue.link_name(name).as_bytes()).copied()
+                        links.get(CollectorKind::Queue.internal_link_name(name).as_bytes()).copied()
                     }),
                 );
             }

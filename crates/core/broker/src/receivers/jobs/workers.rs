@@ -58,7 +58,7 @@ impl Receivers {
         filter: &TopicFilter,
         is_shared: bool,
     ) -> Option<Worker> {
-        let session = self.sessions.get(slot).filter(|session| session.kind().belongs_to_clients())?;
+        let session = self.sessions.get(slot).filter(|session| session.kind().is_created_by_clients())?;
         // Check the QoS again here, because an older release accepted any subscription under `$queue`, even at QoS 0.
         let subscription =
             *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
@@ -82,7 +82,7 @@ impl Receivers {
         };
         let [here_at_qos1, here_at_qos2] = queue.indexes.open_counts(slot);
         let here = here_at_qos1 + here_at_qos2;
-        if session.outbound.active_inflight_count() > here {
+        if session.outbound.inflight_count_without_resumed() > here {
             let counts =
                 self.collectors.queues_of_worker(slot).map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =

@@ -35,8 +35,8 @@ impl Ledger<'_> {
     #[must_use]
     pub fn is_corrected_by(&self, measure: BacklogMeasure) -> bool {
         let (now, then) = (
-            self.store.budget.estimated_bytes(),
-            BudgetState { measure, ..self.store.budget.clone() }.estimated_bytes(),
+            self.store.budget.estimated_backlog_bytes(),
+            BudgetState { measure, ..self.store.budget.clone() }.estimated_backlog_bytes(),
         );
         measure.index > self.store.budget.measure.index && now.abs_diff(then) > now / 100
     }
@@ -76,6 +76,6 @@ impl Ledger<'_> {
             let wanted = self.budget_usage().used.saturating_mul(PERCENT_OF_STORED);
             wanted.checked_div(self.settings.backlog_disk_percent.into()).unwrap_or(0)
         };
-        self.budget_basis().map_or_else(for_stored, |basis| basis.disk)
+        self.disk_capacity_for_budget().map_or_else(for_stored, |basis| basis.disk)
     }
 }

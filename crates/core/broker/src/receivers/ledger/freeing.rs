@@ -134,8 +134,9 @@ impl Ledger<'_> {
         }
         // A short search is cheap to repeat, so evict only from the largest receivers now and spare the clearly smaller receivers.
         if steps < SHORT_SEARCH_STEPS {
-            let weight =
-                |drop: &JointDrop| drop.first().map_or(0, |(largest, _)| self.size_of(*largest).weight());
+            let weight = |drop: &JointDrop| {
+                drop.first().map_or(0, |(largest, _)| self.size_charged_to(*largest).weight())
+            };
             let max_weight = drops.iter().map(|(_, drop)| weight(drop)).max().unwrap_or(0);
             drops.retain(|(_, drop)| clearly_above(weight(drop)) >= max_weight);
         }
@@ -147,8 +148,9 @@ impl Ledger<'_> {
     /// receivers examined.
     fn eviction_candidates(&self, claim: Claim) -> (Vec<Candidate>, u64) {
         // The size index is sorted only to within an eighth, so scan down to 7/8 of the threshold.
-        let is_about =
-            |threshold: u64| move |name: &QueueName| self.size_of(*name).weight() >= threshold / 8 * 7;
+        let is_about = |threshold: u64| {
+            move |name: &QueueName| self.size_charged_to(*name).weight() >= threshold / 8 * 7
+        };
         let threshold = claim.oldest_above.min(claim.above);
         let (tenant, outside_above) = claim.tenant.unzip();
         let queues = self.longest().take_while(is_about(outside_above.unwrap_or(threshold)));
@@ -157,7 +159,7 @@ impl Ledger<'_> {
         let names = BTreeSet::from_iter(queues.chain(of_tenant).chain(self.beyond_queues(MAX_CANDIDATES)));
         let mut candidates = Vec::new();
         for name in names.iter().copied().filter(|name| self.is_evictable(*name)) {
-            let weight = self.size_of(name).weight();
+            let weight = self.size_charged_to(name).weight();
             let drops_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
             let is_large_enough = match self.tenant_of(name) {
                 own if own == tenant && drops_oldest => weight > claim.oldest_above,

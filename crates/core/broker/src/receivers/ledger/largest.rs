@@ -58,7 +58,7 @@ impl Ledger<'_> {
 
     /// Chooses another receiver to evict from when the receiver `name` has reached `limit`. Returns `None` if no receiver qualifies.
     pub(crate) fn eviction_victim(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
-        let weight = |name| self.size_of(name).weight();
+        let weight = |name| self.size_charged_to(name).weight();
         let (threshold, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
         if limit == Limit::BacklogBudget {
             return self.budget_victims(self.claim_of(name)).first().map(|(loser, _)| *loser);
@@ -88,7 +88,7 @@ impl Ledger<'_> {
     pub(crate) fn claim_of(&self, name: QueueName) -> Claim {
         self.claim(
             self.tenant_of(name),
-            self.size_of(name).weight(),
+            self.size_charged_to(name).weight(),
             self.limits(name).when_full == WhenQueueFull::Keep,
         )
     }
@@ -105,7 +105,7 @@ impl Ledger<'_> {
 
     /// The largest receiver that has no tenant, exceeds `threshold` bytes, and allows eviction.
     pub(crate) fn largest_above(&self, threshold: u64) -> Option<QueueName> {
-        let weight = |name: &QueueName| self.size_of(*name).weight();
+        let weight = |name: &QueueName| self.size_charged_to(*name).weight();
         let may_lose = |name: &QueueName| self.tenant_of(*name).is_none() && self.is_evictable(*name);
         let queue =
             self.longest().take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold).find(may_lose);

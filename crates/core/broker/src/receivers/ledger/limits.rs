@@ -199,7 +199,7 @@ impl Ledger<'_> {
     /// sessions of the same user are about to get.
     pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
         let queue = self.receivers.queue(name)?;
-        let (limits, size) = (self.limits(name), self.size_of(name));
+        let (limits, size) = (self.limits(name), self.size_charged_to(name));
         let max = (limits.messages, limits.bytes);
         let own = match self.session(name) {
             Some(session) if self.settings.wait_for_room && session.kind() == ReceiverKind::Stream => {
@@ -232,7 +232,7 @@ impl Ledger<'_> {
 
     /// Whether any limit keeps out another message of the receiver's average size.
     pub(crate) fn is_full(&self, name: QueueName) -> bool {
-        let size = self.size_of(name);
+        let size = self.size_charged_to(name);
         let average = u32::try_from(size.bytes / size.messages.max(1)).unwrap_or(u32::MAX);
         self.excess(name, QueueLoad::new(1, average), 0).is_some()
     }
@@ -240,7 +240,7 @@ impl Ledger<'_> {
     /// Like [`excess`](Self::excess), for a stream that holds its publishers. One with a `maximum` must be able to reach it, because only
     /// there does it delete its oldest messages. So it leaves no room for others.
     fn excess_of_stream(&self, name: QueueName, load: QueueLoad, maximum: u64) -> Option<Excess> {
-        let stored = self.size_of(name).weight();
+        let stored = self.size_charged_to(name).weight();
         if stored.saturating_add(weight(load.count, load.bytes())) > maximum {
             return None;
         }

@@ -47,7 +47,7 @@ impl Ledger<'_> {
         let held = self.receivers.sessions.get(slot).map(|side| side.outbound.inflight_totals());
         let held =
             held.map_or_else(Amount::default, |held| Amount { messages: held.messages, bytes: held.bytes });
-        self.size_of(QueueName::Session(slot)).plus(held)
+        self.size_charged_to(QueueName::Session(slot)).plus(held)
     }
 
     /// The limit at which a side queue with the policy `keep` refuses `load`. An empty one takes any message.
@@ -126,7 +126,7 @@ impl Ledger<'_> {
     ) -> Option<Excess> {
         let link = self.receivers.link_of(side);
         let limits = self.limits_by(rules, QueueName::Session(link));
-        let (own, most) = (self.size_of(QueueName::Session(side)), (limits.messages, limits.bytes));
+        let (own, most) = (self.size_charged_to(QueueName::Session(side)), (limits.messages, limits.bytes));
         if own.messages == 0 {
             return None;
         }
@@ -140,14 +140,14 @@ impl Ledger<'_> {
             let all = sides
                 .map(|(_, slot, _)| slot)
                 .chain([link])
-                .map(|slot| self.size_of(QueueName::Session(slot)));
+                .map(|slot| self.size_charged_to(QueueName::Session(slot)));
             load.over(Limit::TenantStorage, all.fold(Amount::default(), Amount::plus), most)
         })
     }
 
     /// The limit of its own that keeps a moved message out of a link's queue or its dead letters. An empty queue takes any message.
     pub(crate) fn limit_of_move(&self, to: SessionSlot, size: u32) -> Option<Limit> {
-        let (waiting, limits) = (self.size_of(QueueName::Session(to)), self.queue_limits(to));
+        let (waiting, limits) = (self.size_charged_to(QueueName::Session(to)), self.queue_limits(to));
         let excess =
             QueueLoad::new(1, size).over(Limit::SessionQueue, waiting, (limits.messages, limits.bytes))?;
         (waiting.messages > 0).then_some(excess.limit)
@@ -160,13 +160,13 @@ impl Ledger<'_> {
             || self
                 .over_budget(
                     QueueLoad::new(1, size),
-                    self.size_of(QueueName::Session(letters)).weight() / LEFT_FOR_OTHERS,
+                    self.size_charged_to(QueueName::Session(letters)).weight() / LEFT_FOR_OTHERS,
                 )
                 .is_none()
     }
 
     pub(crate) fn is_within_reserve(&self, letters: SessionSlot) -> bool {
-        self.size_of(QueueName::Session(letters)).weight()
+        self.size_charged_to(QueueName::Session(letters)).weight()
             <= self.budget_usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
     }
 
@@ -176,7 +176,7 @@ impl Ledger<'_> {
         let letters =
             self.dead_letters_of(link).map(|letters| self.size_with_sent(letters)).unwrap_or_default();
         let all = self
-            .size_of(QueueName::Session(link))
+            .size_charged_to(QueueName::Session(link))
             .plus(Amount { messages: letters.messages.min(count), ..letters });
         let limits = self.queue_limits(link);
         all.messages <= limits.messages && all.bytes <= limits.bytes
@@ -192,7 +192,11 @@ impl Ledger<'_> {
         let own = self.tally(letters, &TALLY_NOTES.key(tenant.0));
         let kept = self.receivers.sessions.get(letters).map_or(0, |session| session.waiting());
         let gone = self.tally(letters, &TOTAL_NOTE).last.saturating_sub(kept);
-        if own.last <= gone { 0 } else { own.weight.min(self.size_of(QueueName::Session(letters)).weight()) }
+        if own.last <= gone {
+            0
+        } else {
+            own.weight.min(self.size_charged_to(QueueName::Session(letters)).weight())
+        }
     }
 
     /// The tenants that have a tally in this queue of dead letters.

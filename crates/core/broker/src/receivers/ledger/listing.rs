@@ -48,12 +48,13 @@ impl Ledger<'_> {
     pub fn largest(&self, max: usize) -> Vec<Holding> {
         // The size index is only approximately sorted, so take extra candidates and sort them exactly.
         let candidates = self.longest().take(max.saturating_mul(4)).chain(self.beyond_queues(max));
-        let sizes = candidates.map(|name| (name, self.size_of(name))).filter(|(_, size)| size.messages > 0);
+        let sizes =
+            candidates.map(|name| (name, self.size_charged_to(name))).filter(|(_, size)| size.messages > 0);
         // There may be thousands of streams and work queues, so only the largest are described.
         let mut receivers = Vec::from_iter(sizes.map(|(name, size)| (Reverse(size.bytes), name)));
         receivers.sort_unstable();
         receivers.dedup();
-        let delayed = self.store.delayed.owners_by_size().take(max).map(|user| {
+        let delayed = self.store.delayed.owners_largest_first().take(max).map(|user| {
             let Amount { messages, bytes } = self.store.delayed.size_of_owner(user);
             Holding {
                 owner: Owner::Delayed(Arc::clone(user)),
@@ -79,7 +80,7 @@ impl Ledger<'_> {
             }
             QueueName::Group(id) => (self.receivers.groups.get(id)?.receiver(), None),
         };
-        let Amount { messages, bytes } = self.size_of(name);
+        let Amount { messages, bytes } = self.size_charged_to(name);
         let on_disk = self
             .receivers
             .queue(name)?

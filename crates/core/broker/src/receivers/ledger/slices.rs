@@ -152,7 +152,7 @@ impl Ledger<'_> {
     /// assume that dropping a message from one queue frees it.
     pub(crate) fn shares_little(&self) -> bool {
         let counted = self.total_on_disk().weight();
-        counted - counted / PARTS <= self.store.budget.estimated_bytes()
+        counted - counted / PARTS <= self.store.budget.estimated_backlog_bytes()
     }
 }
 

@@ -56,7 +56,7 @@ impl Ledger<'_> {
             [self.receivers.groups.tenants().of(tenant), self.store.delayed.tenant_totals().of(tenant)];
         let all = self
             .collectors_of(tenant)
-            .map(|name| self.size_of(name))
+            .map(|name| self.size_charged_to(name))
             .chain(others)
             .fold(queues, Amount::plus);
         Amount { bytes: all.bytes.saturating_sub(self.surplus_of(tenant)), ..all }
@@ -80,8 +80,10 @@ impl Ledger<'_> {
         };
         // Queues may share their messages, so only the largest that keeps them counts.
         let receivers = self.collectors_of(tenant).chain(self.longest_of(tenant).take(1));
-        let kept =
-            receivers.filter(|name| !self.is_evictable(*name)).map(|name| self.size_of(name).weight()).max();
+        let kept = receivers
+            .filter(|name| !self.is_evictable(*name))
+            .map(|name| self.size_charged_to(name).weight())
+            .max();
         kept.unwrap_or(0) + self.store.delayed.tenant_totals().of(tenant).weight() + weight(1, size.into())
             > quota
     }
@@ -101,7 +103,7 @@ impl Ledger<'_> {
 
     /// The tenant's largest receiver that exceeds `threshold` bytes and allows eviction.
     pub(crate) fn largest_of(&self, tenant: TenantId, threshold: u64) -> Option<QueueName> {
-        let weight = |name: &QueueName| self.size_of(*name).weight();
+        let weight = |name: &QueueName| self.size_charged_to(*name).weight();
         let mut queues =
             self.longest_of(tenant).take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold);
         let collectors =
@@ -115,8 +117,9 @@ impl Ledger<'_> {
     pub(crate) fn budget_victims(&self, claim: Claim) -> Vec<(QueueName, Claim)> {
         let above = claim.tenant.map_or(claim.above, |(_, outside_above)| outside_above);
         let plain = Claim { above, oldest_above: above, tenant: None, ..claim };
-        let mut victims =
-            Vec::from_iter(self.largest_above(above).map(|name| (self.size_of(name).weight(), name, plain)));
+        let mut victims = Vec::from_iter(
+            self.largest_above(above).map(|name| (self.size_charged_to(name).weight(), name, plain)),
+        );
         let own = claim.tenant.map(|(tenant, _)| tenant);
         let others = self.tenants_above(above).into_iter().filter(|(_, tenant)| Some(*tenant) != own);
         let others = others.filter_map(|(weight, tenant)| {

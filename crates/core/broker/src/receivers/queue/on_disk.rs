@@ -77,7 +77,7 @@ impl Queue {
                 let position = backlog.first_position();
                 backlog.is_pulled = false;
                 for sample in
-                    item.delivery().into_iter().flat_map(|delivery| backlog.take_first(delivery).samples)
+                    item.delivery().into_iter().flat_map(|delivery| backlog.remove_first(delivery).samples)
                 {
                     samples.release(sample);
                 }
@@ -93,22 +93,25 @@ impl Queue {
     }
 
     pub(crate) fn take_backlog(&mut self) -> Option<Box<Backlog>> {
-        self.content.backlog.take().inspect(|backlog| self.record_backlog_expiry(backlog.expires_at(), None))
+        self.content
+            .backlog
+            .take()
+            .inspect(|backlog| self.record_backlog_expiry(backlog.earliest_run_expiry(), None))
     }
 
     /// Takes over the backlog (the on-disk part) of another queue. This queue must have no backlog, and its items must
     /// all have lower positions.
     pub(crate) fn adopt_backlog(&mut self, backlog: Box<Backlog>) {
-        self.record_backlog_expiry(None, backlog.expires_at());
+        self.record_backlog_expiry(None, backlog.earliest_run_expiry());
         self.content.backlog = Some(backlog);
     }
 
     /// Changes the backlog (the on-disk part), and removes it if it is empty afterwards. `None` if the queue has no backlog.
     pub(crate) fn change_backlog<R>(&mut self, change: impl FnOnce(&mut Backlog) -> R) -> Option<R> {
         let backlog = self.content.backlog.as_deref_mut()?;
-        let before = backlog.expires_at();
+        let before = backlog.earliest_run_expiry();
         let result = change(backlog);
-        let after = backlog.expires_at();
+        let after = backlog.earliest_run_expiry();
         self.content.backlog.take_if(|backlog| backlog.message_count() == 0);
         self.record_backlog_expiry(before, after);
         Some(result)

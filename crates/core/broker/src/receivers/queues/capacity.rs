@@ -41,7 +41,7 @@ impl Queues<'_> {
                 return Some(excess.limit);
             }
             if excess.limit == Limit::TenantStorage && self.cluster.has(Capability::TenantIsolation) {
-                let (ledger, bytes) = (self.ledger(), self.ledger().size_of(name).bytes);
+                let (ledger, bytes) = (self.ledger(), self.ledger().size_charged_to(name).bytes);
                 if ledger.is_beyond_quota(ledger.tenant_of(name), load.size) {
                     return Some(excess.limit);
                 }
@@ -76,11 +76,11 @@ impl Queues<'_> {
         size: u32,
         effects: &mut Effects,
     ) {
-        let rest = self.ledger().size_of(name).bytes.saturating_sub(excess.by.bytes.min(size.into()));
+        let rest = self.ledger().size_charged_to(name).bytes.saturating_sub(excess.by.bytes.min(size.into()));
         for _ in 0..MAX_EVICTIONS {
             let by = Amount { messages: 1, bytes: 0 };
             if !self.evict_from(name, Excess { by, ..excess }, effects)
-                || self.ledger().size_of(name).bytes <= rest
+                || self.ledger().size_charged_to(name).bytes <= rest
             {
                 return;
             }

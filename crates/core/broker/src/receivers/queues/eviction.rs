@@ -152,9 +152,9 @@ impl Queues<'_> {
         self.shorten(victim, effects, |queues, effects| match in_memory {
             Some(position) => queues.drop_queued(victim, position, effects),
             None if is_oldest => queues.drop_from_backlog(victim, |queue| {
-                queue.change_backlog(|backlog| backlog.drop_oldest(excess.by))
+                queue.change_backlog(|backlog| backlog.drop_from_oldest_run(excess.by))
             }),
-            None => queues.drop_from_backlog(victim, |queue| queue.change_backlog(Backlog::drop_newest)),
+            None => queues.drop_from_backlog(victim, |queue| queue.change_backlog(Backlog::drop_newest_run)),
         })
     }
 
@@ -182,7 +182,7 @@ impl Queues<'_> {
         let read = |queues: &Self| {
             let session =
                 queues.receivers.sessions.get(slot).filter(|session| session.connection.is_some())?;
-            Some((session.outbound.holds_qos0(), session.outbound.queue().first_position()))
+            Some((session.outbound.has_queued_qos0(), session.outbound.queue().first_position()))
         };
         let before = read(self);
         let result = remove(self, effects);

@@ -54,7 +54,7 @@ impl Queues<'_> {
         if ledger.frees_alone(name) {
             return self.evict_from(name, excess, effects);
         }
-        let (weight, all) = (ledger.size_of(name).weight(), ledger.budget_usage());
+        let (weight, all) = (ledger.size_charged_to(name).weight(), ledger.budget_usage());
         let with_equals = Claim { oldest_above: weight - weight / 4, ..claim };
         // `excess` includes the headroom that the queue must leave for others. The budget is full only when that is nearly used up too.
         let is_full = excess.by.bytes + all.budget.unwrap_or(0) / ADVANCE_PART > weight / LEFT_FOR_OTHERS;
@@ -89,7 +89,7 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) -> bool {
         let (now, tenant) = (self.cluster.time, claim.tenant.map(|(tenant, _)| tenant));
-        let pause = self.store.budget.active_search_pause(tenant, now);
+        let pause = self.store.budget.active_eviction_backoff(tenant, now);
         if pause.is_some_and(|pause| {
             claim.oldest_above >= pause.from_weight && (pause.applies_to_lossless || !claim.keeps)
         }) {
@@ -109,7 +109,7 @@ impl Queues<'_> {
                         .min(pause.map_or(u64::MAX, |pause| pause.from_weight)),
                     applies_to_lossless: claim.keeps || pause.is_some_and(|pause| pause.applies_to_lossless),
                 };
-                self.store.budget.begin_search_pause(tenant, next, now);
+                self.store.budget.begin_eviction_backoff(tenant, next, now);
             }
             return false;
         }

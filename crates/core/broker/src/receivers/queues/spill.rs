@@ -55,7 +55,7 @@ impl Ledger<'_> {
         // The memory limit is doubled for queues with a connected consumer. Otherwise offline clients could use it up, and every burst
         // would go to disk.
         let share = u64::from(self.settings.queued_in_memory) * if is_read { 2 } else { 1 };
-        let all = self.queues_in_memory();
+        let all = self.queue_totals_in_memory();
         let fits_in_memory = queue.len() < self.cluster.longest_head()
             && all.messages < share
             && all.bytes < share * MESSAGE_BYTES;
@@ -80,7 +80,7 @@ impl Queues<'_> {
             let (id, position) =
                 queue.spill(from, &delivery, now, shortest_run, || budget.allocate_backlog_id())?;
             if is_shared {
-                queue.change_backlog(|backlog| backlog.mark_shared(position, delivery.size));
+                queue.change_backlog(|backlog| backlog.mark_newest_as_shared(position, delivery.size));
             }
             Some((id, position))
         };

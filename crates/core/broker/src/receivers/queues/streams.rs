@@ -41,7 +41,7 @@ impl Queues<'_> {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return };
         let (backlog, position) = (stream.items.id, stream.push(&item, self.cluster.time));
         if is_shared {
-            stream.items.mark_shared(position, item.size);
+            stream.items.mark_newest_as_shared(position, item.size);
         }
         self.store.budget.add_queued_bytes(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, position, delivery: item });
@@ -143,7 +143,7 @@ impl Queues<'_> {
     /// Evicts up to about `bytes` bytes of a stream's oldest messages. Returns false if there is no such stream.
     pub(crate) fn trim_stream(&mut self, slot: SessionSlot, bytes: u64) -> bool {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return false };
-        let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
+        let dropped = stream.items.drop_from_oldest_run(Amount { messages: 0, bytes });
         stream.evicted += dropped.size.messages;
         self.free(&dropped);
         true

@@ -113,7 +113,7 @@ impl Inbound {
 
     /// Forgets the content of all messages, so that no later PUBLISH is treated as their duplicate. The identifiers stay held, so that
     /// their PUBRELs still succeed.
-    pub(crate) fn forget_contents(&mut self) {
+    pub(crate) fn forget_all_but_held_packet_ids(&mut self) {
         let unknown = KnownMessage { content: Some(FORGOTTEN), ..KnownMessage::default() };
         for packet_id in core::mem::take(self).held_packet_ids() {
             self.hold(packet_id, unknown);
@@ -134,7 +134,7 @@ impl Inbound {
     }
 
     /// The message that waits for PUBREL, if this PUBLISH is its duplicate.
-    pub(crate) fn find_original(&self, arriving: Arriving) -> Option<KnownMessage> {
+    pub(crate) fn find_original_awaiting_pubrel(&self, arriving: Arriving) -> Option<KnownMessage> {
         let Arriving { packet_id, content, dup, is_standard_first, .. } = arriving;
         let held = *self.unreleased.get(&packet_id)?;
         let is_given_up = self.deduplication().is_some_and(|client| {
@@ -146,7 +146,7 @@ impl Inbound {
     }
 
     /// Records a packet that is not a resend with DUP. If its identifier is held, the client breaks [MQTT-2.2.1-3] or [MQTT-3.3.1-1].
-    pub(crate) fn note_reuse_of_held_id(&mut self, packet_id: PacketId) {
+    pub(crate) fn note_misuse_if_id_held(&mut self, packet_id: PacketId) {
         if self.holds(packet_id)
             && let Some(deduplication) = &mut self.deduplication
         {
@@ -155,7 +155,7 @@ impl Inbound {
     }
 
     /// Decides whether a QoS 2 PUBLISH is a new message or a duplicate, and updates the deduplication state.
-    pub(crate) fn recognise_duplicate(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
+    pub(crate) fn classify_and_record_publish(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
         let Arriving {
             packet_id,
             content,
@@ -172,9 +172,9 @@ impl Inbound {
         if is_standard_first && let Some(deduplication) = &mut self.deduplication {
             deduplication.count.note_density();
         }
-        let original = self.find_original(arriving);
+        let original = self.find_original_awaiting_pubrel(arriving);
         if is_standard_first && !(dup && original.is_some()) {
-            self.note_reuse_of_held_id(packet_id);
+            self.note_misuse_if_id_held(packet_id);
         }
         if let Some(held) = original {
             let answered =
@@ -204,7 +204,7 @@ impl Inbound {
     }
 
     /// Frees an identifier at PUBREL. Returns false if it was not held. `connected` is the log index of the connection's CONNECT.
-    pub(crate) fn release(
+    pub(crate) fn handle_pubrel(
         &mut self,
         packet_id: PacketId,
         connected: LogIndex,

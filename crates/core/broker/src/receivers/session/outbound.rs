@@ -210,7 +210,7 @@ impl Outbound {
 
     /// Resends the unacknowledged messages on a new connection, as far as its window allows. The previous connection
     /// must be detached first.
-    pub(crate) fn resend_unacknowledged(
+    pub(crate) fn reset_window_and_resend_unacked(
         &mut self,
         terms: WindowTerms,
         to: ConnectionId,
@@ -256,8 +256,8 @@ impl Outbound {
         }
     }
 
-    /// Resets the per-connection state after a disconnect. `resend_unacknowledged` decides again which resends have to wait for the
-    /// next connection's window.
+    /// Resets the per-connection state after a disconnect. `reset_window_and_resend_unacked` decides again which resends have to wait for
+    /// the next connection's window.
     pub(crate) fn reset_after_disconnect(&mut self) {
         while let Some((_, packet_id)) = self.sent.owed.first_key_value() {
             let packet_id = *packet_id;
@@ -280,7 +280,7 @@ impl Outbound {
     }
 
     /// Records that the connection has written the last batch of QoS 0 messages, so that the next batch can be sent.
-    pub(crate) fn note_batch_written(&mut self) {
+    pub(crate) fn note_qos0_batch_written(&mut self) {
         self.replays.set_writing(false);
     }
 
@@ -291,8 +291,8 @@ impl Outbound {
     }
 
     /// Whether QoS 0 messages are queued. New QoS 0 messages must then be queued too, to keep their order.
-    pub(crate) fn holds_qos0(&self) -> bool {
-        self.queue.qos0() > 0 || self.queue.backlog().is_some_and(Backlog::holds_qos0)
+    pub(crate) fn has_queued_qos0(&self) -> bool {
+        self.queue.qos0() > 0 || self.queue.backlog().is_some_and(Backlog::may_hold_qos0)
     }
 
     pub(crate) fn queue(&self) -> &Queue {
@@ -304,7 +304,7 @@ impl Outbound {
     }
 
     /// Restores the next item of the queue from its row.
-    pub(crate) fn restore_queued(&mut self, position: u64, item: QueueItem) {
+    pub(crate) fn restore_queue_item(&mut self, position: u64, item: QueueItem) {
         self.queue.restore(position, item);
     }
 
@@ -397,7 +397,7 @@ impl Outbound {
 
     /// The arrival time to store with a new message, as [`Delivery::link_time`]. A link (a bridge to another system) gets `now`. An MQTT
     /// client needs no time, and gets 0.
-    pub(crate) fn link_time(&self, now: Timestamp) -> Timestamp {
+    pub(crate) fn arrival_time_if_link(&self, now: Timestamp) -> Timestamp {
         if self.is_link { now } else { Timestamp(0) }
     }
 

@@ -70,7 +70,7 @@ impl IndexedProperties {
             ending: session.ending,
             unpumped: session.unpumped,
             needs_refill: session.needs_refill(),
-            is_stuck: session.connection.is_some() && outbound.is_stuck(),
+            is_stuck: session.connection.is_some() && outbound.is_window_full_of_resumed_qos2(),
             is_reading: session.reading_to_refill().is_some(),
             size_class: if session.ending {
                 0

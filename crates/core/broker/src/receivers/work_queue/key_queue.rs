@@ -156,8 +156,8 @@ impl KeyQueue {
     pub(super) fn evict(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
         let in_memory = self.jobs.len();
         let dropped = match (&mut self.backlog, is_oldest) {
-            (Some(backlog), false) => backlog.drop_newest().size,
-            (Some(backlog), true) if in_memory < 2 => backlog.drop_oldest(wanted).size,
+            (Some(backlog), false) => backlog.drop_newest_run().size,
+            (Some(backlog), true) if in_memory < 2 => backlog.drop_from_oldest_run(wanted).size,
             (_, true) => return (self.remove(1), Amount::default()),
             (None, false) => return (self.remove(in_memory - 1), Amount::default()),
         };

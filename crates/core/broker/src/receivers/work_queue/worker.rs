@@ -75,8 +75,8 @@ impl WorkQueue {
                 let (jobs, at_qos2) = (here.iter().chain(&other).sum(), here[1] + other[1]);
                 session.outbound.can_take_job(jobs, at_qos2, self.rules.one_in_doubt).then_some(jobs)
             }
-            (None, _) if self.rules.one_in_doubt => session.outbound.inflight_if_ready(),
-            (None, _) => session.outbound.inflight_if_ready_for_job(),
+            (None, _) if self.rules.one_in_doubt => session.outbound.inflight_count_if_can_send(),
+            (None, _) => session.outbound.inflight_count_if_can_send_job(),
         };
         load.filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !is_at_qos2_limit())
     }

@@ -107,7 +107,8 @@ impl Shop {
     }
 
     fn change(&mut self, change: LinkChange) {
-        let (name, read_at) = (text(&CollectorKind::Queue.link_name("b")), self.subject.broker.index());
+        let (name, read_at) =
+            (text(&CollectorKind::Queue.internal_link_name("b")), self.subject.broker.index());
         self.run(ClusterCommand::ChangeLink(ChangeLink { name, read_at, change }));
     }
 

@@ -21,7 +21,7 @@ pub(crate) fn effect(
         Effect::Close { connection, reason } => format!("{} ✕ {}", name(*connection), close(*reason)),
         Effect::DelayedDenied { client_id, topic } => format!("denied when due {client_id} {topic}"),
         Effect::Undelivered { receiver, reason, count } => {
-            format!("{} misses {count}: {}", receiver.stored_name(), reason.name())
+            format!("{} misses {count}: {}", receiver.stored_client_id_or_filter(), reason.name())
         }
         Effect::EndedByOperator { client_id, .. } => format!("{client_id}'s session was ended"),
         Effect::BootEnded(origin) => format!("boot {} of {} is over", origin.boot.0, node(origin.node.0)),

@@ -27,7 +27,7 @@ pub(super) async fn find_warnings(replica: Replica, intent: Intent) -> Result<Ve
     let find = move || {
         let mut all = warnings_for_links(&replica, &intent);
         for (stored_name, change) in &intent.links {
-            all.extend(replica.read(|broker| warning_for_removed_messages(broker, stored_name, change)));
+            all.extend(replica.read(|broker| warning_for_nonempty_removal(broker, stored_name, change)));
             all.extend(replica.read(|broker| warning_for_dropped_filters(broker, stored_name, change)));
         }
         all.extend(warnings_for_work_queues(&replica, &intent));
@@ -122,7 +122,7 @@ fn warnings_for_links(replica: &Replica, intent: &Intent) -> Vec<String> {
 }
 
 /// Says which kinds of messages a link or a work queue has that is removed.
-fn warning_for_removed_messages(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
+fn warning_for_nonempty_removal(broker: &Broker, stored_name: &str, change: &LinkChange) -> Option<String> {
     if *change != LinkChange::Remove {
         return None;
     }

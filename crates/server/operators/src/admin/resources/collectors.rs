@@ -46,7 +46,7 @@ impl ResourceKind for CollectorKind {
     }
 
     fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
-        Some(AnnotationKind::MadeLink.of(&self.link_name(name)))
+        Some(AnnotationKind::MadeLink.of(&self.internal_link_name(name)))
     }
 
     fn remaining_capacity(&self, broker: &Broker, _: &Settings) -> usize {
@@ -67,7 +67,7 @@ impl ResourceKind for CollectorKind {
                 .replica
                 .read(|broker| collectors::check_dead_letters(broker, rules, &together.intent.tenants))?;
         }
-        together.intent.links.push((self.link_name(name), change));
+        together.intent.links.push((self.internal_link_name(name), change));
         let name = name.to_owned();
         together.audited.extend(match (self, before, after) {
             (Self::Stream, _, Value::Null) => audit_of(&RemoveStream { name, force: false }),

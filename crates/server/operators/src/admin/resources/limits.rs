@@ -11,7 +11,9 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, deserialize_fields, one_page, to_typed_json, without_empty_fields};
+use super::{
+    Outlook, ResourceKind, deserialize_fields, one_page, to_json_int_bool_or_string, without_empty_fields,
+};
 use crate::admin::Service;
 use crate::admin::backlog::{changed, holder, shown};
 
@@ -101,7 +103,7 @@ impl ResourceKind for Holder {
 pub(in crate::admin) fn spelled(holder: &RuleHolder, rule: QueueRule) -> Value {
     let values = shown(holder, rule).values;
     let mut all = json!(values);
-    all["messages"] = values.messages.as_deref().map(to_typed_json).into();
+    all["messages"] = values.messages.as_deref().map(to_json_int_bool_or_string).into();
     without_empty_fields(all)
 }
 

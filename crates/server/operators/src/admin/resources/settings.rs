@@ -10,7 +10,7 @@ use serde_json::Value;
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, one_page, to_typed_json};
+use super::{Outlook, ResourceKind, one_page, to_json_int_bool_or_string};
 use crate::admin::Service;
 use crate::admin::service::refused;
 
@@ -97,6 +97,6 @@ fn assignment(name: &str, value: &Value) -> String {
 fn value_of(all: &Settings, name: &str) -> Value {
     let key = settings::keys(all).into_iter().find(|key| key.name == name);
     key.map_or(Value::Null, |key| {
-        to_typed_json(key.value.as_ref().map_or("never", |(toml, _)| toml.trim_matches('"')))
+        to_json_int_bool_or_string(key.value.as_ref().map_or("never", |(toml, _)| toml.trim_matches('"')))
     })
 }

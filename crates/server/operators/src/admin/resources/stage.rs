@@ -32,7 +32,7 @@ impl Perform<StageUsers> for Service {
         if users.len() > MAX_EDITS {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} users")));
         }
-        self.catch_up(&run.owner).await?;
+        self.check_ready_and_commit_noop(&run.owner).await?;
         self.outwait(|other| *other != *name_of(&run)).await?;
         let staged = |NextRights { name, groups, is_barred, loses_secret }| {
             let bar = match (is_barred, loses_secret) {

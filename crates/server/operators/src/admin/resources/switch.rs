@@ -151,7 +151,7 @@ impl Perform<SwitchResources> for Service {
         SwitchResources { run, resources, staged, force, adopts }: SwitchResources,
     ) -> Result<Attempt, Status> {
         check_cluster_version(self.replica(), Capability::Switches.first_version(), "changes in one step")?;
-        self.catch_up(&run.owner).await?;
+        self.check_ready_and_commit_noop(&run.owner).await?;
         let mut together = Together::new(self.replica());
         let batches = Vec::from_iter(
             resources.chunk_by(|one, other| one.0 == other.0).flat_map(|same| same.chunks(MAX_EDITS)),

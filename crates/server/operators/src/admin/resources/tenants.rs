@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::Together;
-use super::{Outlook, ResourceKind, deserialize_fields, to_typed_json, without_empty_fields};
+use super::{Outlook, ResourceKind, deserialize_fields, to_json_int_bool_or_string, without_empty_fields};
 use crate::admin::{Service, tenants};
 
 /// The number of tenants per page. They fit in one response even with notes of maximum length.
@@ -154,7 +154,7 @@ pub(in crate::admin) fn value_of(tenant: &quartet_broker::Tenant) -> Value {
 fn spelled(quotas: BTreeMap<Quota, u64>, note: &str, is_disabled: bool) -> Value {
     let mut all = json!({ "note": note, "disabled": is_disabled });
     for (quota, most) in quotas {
-        all[quota.name()] = to_typed_json(&tenants::fields::spelled(quota, most));
+        all[quota.name()] = to_json_int_bool_or_string(&tenants::fields::spelled(quota, most));
     }
     without_empty_fields(all)
 }

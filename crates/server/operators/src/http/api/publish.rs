@@ -239,7 +239,7 @@ impl Api {
     }
 
     /// Publishes the messages. If a key is in use, the message may be a retry across the upgrade, so it is tried with its other payload.
-    async fn publish_with_line_end_retry(
+    async fn publish_or_retry_other_line_endings(
         &self,
         publisher: &HttpPublisher,
         messages: Vec<&Keyed>,
@@ -273,7 +273,8 @@ impl Api {
         messages: Vec<Result<Keyed, String>>,
         sender: &HttpSender<'_>,
     ) -> Vec<Verdict> {
-        let results = self.publish_with_line_end_retry(publisher, messages.iter().flatten().collect()).await;
+        let results =
+            self.publish_or_retry_other_line_endings(publisher, messages.iter().flatten().collect()).await;
         let mut results = results.into_iter();
         let mut verdicts = Vec::new();
         let is_disabled =

@@ -60,7 +60,7 @@ pub async fn restore(config: &Config, backup: impl Read + Send + 'static) -> Res
     check_restorable(config)?;
     let writing = config.clone();
     let restored = blocking(move || {
-        let written = write_checkpoint(&writing, backup).and_then(|restored| {
+        let written = write_new_cluster_from_backup(&writing, backup).and_then(|restored| {
             // Check again: a node started in the meantime would have found the directory empty, and may have joined a cluster.
             data_directory::check_no_node(&writing)?;
             Ok(restored)
@@ -92,7 +92,7 @@ fn check_restorable(config: &Config) -> Result<(), Error> {
 }
 
 /// Writes the checkpoint of the new cluster. Blocks.
-fn write_checkpoint(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
+fn write_new_cluster_from_backup(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
     let dir = data_directory::checkpoints_below(&new_cluster::begin(config)?);
     let cluster_id = rand::random();
     let (checkpoints, _) = Checkpoints::open(
@@ -102,7 +102,7 @@ fn write_checkpoint(config: &Config, backup: impl Read) -> Result<RestoredCluste
         config.verify_checkpoints,
         MemoryShares::of(config),
     )?;
-    let (contents, mut applier) = read_backup(&checkpoints, backup)?;
+    let (contents, mut applier) = import_backup_as_checkpoint(&checkpoints, backup)?;
     let own = new_cluster::free_id(&applier);
     let left_out = members_left_out(config, &applier);
     let closed = new_cluster::members(&applier);
@@ -166,7 +166,10 @@ fn members_left_out(config: &Config, backup: &Applier) -> Vec<LeftOutMember> {
 }
 
 /// Reads a backup into the directory of checkpoints. Errors name the position in the backup.
-fn read_backup(checkpoints: &Checkpoints, mut backup: impl Read) -> Result<(BackupContents, Applier), Error> {
+fn import_backup_as_checkpoint(
+    checkpoints: &Checkpoints,
+    mut backup: impl Read,
+) -> Result<(BackupContents, Applier), Error> {
     let mut examiner = BackupExaminer::default();
     let mut incoming = checkpoints.receive_foreign()?;
     let mut buffer = vec![0; READ_BYTES];

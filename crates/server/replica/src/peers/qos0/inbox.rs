@@ -69,14 +69,14 @@ impl<T> Default for Inbox<T> {
 
 impl<T> Inbox<T> {
     /// Registers a peer's new stream, which may have up to `limit` bytes of delayed messages.
-    pub(super) fn open_call(&mut self, limit: usize) -> Call {
+    pub(super) fn register_stream(&mut self, limit: usize) -> Call {
         self.calls += 1;
         self.delayed.insert(Call(self.calls), DelayedMessages::new(limit));
         Call(self.calls)
     }
 
     /// Ends a call. Returns the number of its delayed messages, which are dropped: they must not come after those of the next call.
-    pub(super) fn close_call(&mut self, call: Call) -> usize {
+    pub(super) fn drop_stream_and_its_messages(&mut self, call: Call) -> usize {
         self.delayed.remove(&call).map_or(0, |delayed| delayed.len())
     }
 
@@ -120,7 +120,7 @@ impl<T> Inbox<T> {
     }
 
     /// Records that log entry `entry` contains something of this flow.
-    pub(super) fn note_logged(&mut self, flow: Flow<'_>, entry: LogIndex) {
+    pub(super) fn note_flow_in_log_entry(&mut self, flow: Flow<'_>, entry: LogIndex) {
         if self.logged[0].len() >= REMEMBERED_FLOWS {
             self.logged.swap(0, 1);
             self.logged[0].clear();
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn message_is_overtaken_only_by_a_later_one_from_the_same_connection_and_topic() {
         let mut inbox = Inbox::<()>::default();
-        inbox.note_logged(FLOW, LogIndex(5));
+        inbox.note_flow_in_log_entry(FLOW, LogIndex(5));
         assert!(inbox.is_overtaken(FLOW, LogIndex(4)));
         assert!(!inbox.is_overtaken(FLOW, LogIndex(5)), "it was sent after that entry");
         for other in [
@@ -163,11 +163,13 @@ mod tests {
     #[test]
     fn inbox_forgets_the_oldest_connection_and_topic_pairs_when_full() {
         let mut inbox = Inbox::<()>::default();
-        inbox.note_logged(FLOW, LogIndex(5));
+        inbox.note_flow_in_log_entry(FLOW, LogIndex(5));
         for (serials, remembered) in
             [(100..100 + REMEMBERED_FLOWS, true), (100_000..100_000 + REMEMBERED_FLOWS, false)]
         {
-            serials.for_each(|serial| inbox.note_logged(Flow { serial: serial as u64, ..FLOW }, LogIndex(6)));
+            serials.for_each(|serial| {
+                inbox.note_flow_in_log_entry(Flow { serial: serial as u64, ..FLOW }, LogIndex(6))
+            });
             assert_eq!(inbox.is_overtaken(FLOW, LogIndex(4)), remembered);
         }
     }
@@ -175,13 +177,17 @@ mod tests {
     #[test]
     fn closing_a_peer_stream_drops_only_its_own_delayed_messages() {
         let (mut inbox, now) = (Inbox::default(), Instant::now());
-        let (one, other) = (inbox.open_call(10), inbox.open_call(10));
+        let (one, other) = (inbox.register_stream(10), inbox.register_stream(10));
         for (call, after, message) in [(one, 3, "a1"), (other, 3, "b1"), (one, 4, "a2"), (other, 4, "b2")] {
             assert!(inbox.try_delay(call, LogIndex(after), 1, now, message));
         }
         assert_eq!(inbox.take_ready(LogIndex(3)), ["a1", "b1"]);
         assert_eq!(
-            (inbox.close_call(one), inbox.next_awaited_entry(one), inbox.next_awaited_entry(other)),
+            (
+                inbox.drop_stream_and_its_messages(one),
+                inbox.next_awaited_entry(one),
+                inbox.next_awaited_entry(other)
+            ),
             (1, None, Some(LogIndex(4)))
         );
         assert_eq!(inbox.take_ready(LogIndex(4)), ["b2"]);

@@ -72,7 +72,7 @@ async fn receive(
     mut batches: Streaming<proto::QoS0Batch>,
     receipt: watch::Sender<proto::QoS0Receipt>,
 ) -> Result<(), Status> {
-    let call = lock(receiver).open_call(receiver.config.limits.qos0_queue);
+    let call = lock(receiver).register_stream(receiver.config.limits.qos0_queue);
     let incoming = IncomingMessages { receiver, node, incarnation, call };
     let mut clock = tokio::time::interval(CHECK_INTERVAL);
     let mut turn = Turn::default();
@@ -111,7 +111,7 @@ pub(crate) fn before_entry(
         .iter()
         .flat_map(|(from, topic)| [(from, Logged::Message), (from, Logged::Topic(topic.as_bytes()))]);
     for (from, what) in messages.chain(dead.iter().map(|from| (from, Logged::Death))) {
-        inbox.note_logged(Flow { node: from.node, serial: from.serial, what }, entry);
+        inbox.note_flow_in_log_entry(Flow { node: from.node, serial: from.serial, what }, entry);
     }
 }
 
@@ -165,7 +165,10 @@ impl IncomingMessages<'_> {
 
 impl Drop for IncomingMessages<'_> {
     fn drop(&mut self) {
-        self.receiver.counters.qos0_dropped.add(lock(self.receiver).close_call(self.call) as u64);
+        self.receiver
+            .counters
+            .qos0_dropped
+            .add(lock(self.receiver).drop_stream_and_its_messages(self.call) as u64);
     }
 }
 

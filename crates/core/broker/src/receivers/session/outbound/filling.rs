@@ -79,7 +79,7 @@ impl Outbound {
         } else if !is_qos0 {
             return Progress::Done;
         }
-        self.send_front_of_queue(to, context, batch)
+        self.send_or_drop_front_of_queue(to, context, batch)
     }
 
     /// Resends a message that did not fit into the window after a reconnect.
@@ -104,7 +104,7 @@ impl Outbound {
     }
 
     /// Sends the first queued message. It is dropped instead if it has expired, or if it will be read from its stream again.
-    fn send_front_of_queue(
+    fn send_or_drop_front_of_queue(
         &mut self,
         to: ConnectionId,
         context: &mut PumpContext<'_>,

@@ -69,7 +69,7 @@ impl Outbound {
     /// Like [`replay`](Self::replay), but ahead of a queue that has only QoS 1 and 2: live QoS 0 does not wait for those either. A link
     /// gets nothing at QoS 0.
     pub(crate) fn replay_at_qos0(&mut self, filter: TopicFilter, below: u64) {
-        let passes_queue = !self.is_link && !self.has_nothing_waiting() && !self.holds_qos0();
+        let passes_queue = !self.is_link && !self.has_nothing_waiting() && !self.has_queued_qos0();
         self.replay_at(if passes_queue { 0 } else { self.next_position() }, filter, below);
     }
 
@@ -132,7 +132,7 @@ impl Outbound {
         let identifiers = subscription.identifier.iter().map(|id| id.get());
         let qos = self.delivery_qos(retained.qos, subscription.options.qos);
         let delivery = Delivery {
-            link_time: self.link_time(context.now),
+            link_time: self.arrival_time_if_link(context.now),
             ..retained.delivery(qos, identifiers.collect())
         };
         match delivery.qos {

@@ -76,7 +76,7 @@ impl WindowTerms {
             receive_maximum,
             notes_resumed,
             follows_reader,
-            byte_units: tenant.and_then(byte_limit_in_units),
+            byte_units: tenant.and_then(inflight_limit_in_64kib_units),
         }
     }
 
@@ -94,7 +94,7 @@ impl WindowTerms {
 
 /// The limit on one session's unacknowledged bytes: an equal share of its tenant's storage quota, in units of `SMALLEST_WINDOW_BYTES`. `None` if the
 /// tenant has no such quota.
-fn byte_limit_in_units(tenant: &Tenant) -> Option<NonZeroU16> {
+fn inflight_limit_in_64kib_units(tenant: &Tenant) -> Option<NonZeroU16> {
     let share = tenant.quota(Quota::StoredBytes)? / tenant.quota(Quota::Sessions).unwrap_or(1).max(1);
     NonZeroU16::new(u16::try_from(share / SMALLEST_WINDOW_BYTES).unwrap_or(u16::MAX).max(1))
 }
@@ -154,7 +154,7 @@ impl Outbound {
         }
         if let Some(max) = self.window_limits.answer_window {
             let open = self
-                .active_inflight_count()
+                .inflight_count_without_resumed()
                 .saturating_sub(length(self.sent.owed.len()) + self.sent.held.jobs);
             free = free.min(u64::from(max.get()).saturating_sub(open));
         }
@@ -192,15 +192,15 @@ impl Outbound {
     }
 
     /// The number of messages that the client is working on. `None` if it cannot be sent another message now.
-    pub(crate) fn inflight_if_ready(&self) -> Option<u64> {
-        if self.can_send_at_once() { Some(self.active_inflight_count()) } else { None }
+    pub(crate) fn inflight_count_if_can_send(&self) -> Option<u64> {
+        if self.can_send_at_once() { Some(self.inflight_count_without_resumed()) } else { None }
     }
 
-    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in `inflight_if_ready`, the
-    /// adaptive QoS 2 limit and the byte limits do not apply.
-    pub(crate) fn inflight_if_ready_for_job(&self) -> Option<u64> {
+    /// The number of messages that a worker is processing, or `None` if it cannot be sent a job now. Unlike in
+    /// `inflight_count_if_can_send`, the adaptive QoS 2 limit and the byte limits do not apply.
+    pub(crate) fn inflight_count_if_can_send_job(&self) -> Option<u64> {
         if self.has_nothing_waiting() && self.slots_left_in_fixed_window() > 0 {
-            Some(self.active_inflight_count())
+            Some(self.inflight_count_without_resumed())
         } else {
             None
         }
@@ -219,7 +219,7 @@ impl Outbound {
     }
 
     /// The number of messages in flight, without the handshakes whose PUBREC arrived on an earlier connection.
-    pub(crate) fn active_inflight_count(&self) -> u64 {
+    pub(crate) fn inflight_count_without_resumed(&self) -> u64 {
         length(self.sent.inflight.len()) - self.sent.held.resumed
     }
 
@@ -233,20 +233,20 @@ impl Outbound {
     pub(crate) fn is_wound_down(&self) -> bool {
         match self.window_limits.closed_to {
             None => false,
-            Some(ClosedTo::All) => self.active_inflight_count() <= length(self.sent.owed.len()),
+            Some(ClosedTo::All) => self.inflight_count_without_resumed() <= length(self.sent.owed.len()),
             Some(ClosedTo::Jobs) => self.sent.held.jobs == 0,
         }
     }
 
     /// Whether QoS 2 handshakes from earlier connections fill the whole window. The client then gets no message until it sends a PUBCOMP.
-    pub(crate) fn is_stuck(&self) -> bool {
+    pub(crate) fn is_window_full_of_resumed_qos2(&self) -> bool {
         let resumed = self.sent.held.resumed;
         resumed > 0 && resumed >= u64::from(self.window) + u64::from(self.window_limits.for_resumed)
     }
 
     /// Sets the limit on open QoS 2 handshakes, which the client's node has derived from the client's speed. Returns true if the limit has
     /// risen.
-    pub(crate) fn set_qos2_limit(&mut self, max: NonZeroU16) -> bool {
+    pub(crate) fn update_qos2_limit_if_adaptive(&mut self, max: NonZeroU16) -> bool {
         let Some(before) = self.window_limits.at_qos2 else { return false };
         self.window_limits.at_qos2 = Some(max);
         before < max

@@ -31,7 +31,7 @@ impl History {
         }
         let window = self.pick(&[1, 2, 5]);
         self.model.add_queue(queue, window);
-        self.change(&CollectorKind::Queue.link_name(queue), commands::queue(queue, window, 0))
+        self.change(&CollectorKind::Queue.internal_link_name(queue), commands::queue(queue, window, 0))
     }
 
     pub(super) fn change_definition(&mut self) -> Outcome {
@@ -69,7 +69,7 @@ impl History {
             return Ok(());
         }
         self.model.debts.retain(|debt| debt.owner != Owner::Queue(queue) || debt.holder.is_some());
-        self.change(&CollectorKind::Queue.link_name(queue), LinkChange::Jobs(1, JobChange::PurgeAll))
+        self.change(&CollectorKind::Queue.internal_link_name(queue), LinkChange::Jobs(1, JobChange::PurgeAll))
     }
 
     /// Retries or purges a random subset of the failed jobs.
@@ -86,7 +86,7 @@ impl History {
                 self.model.resolve_failed(self.subject.number(job.handle), action == JobAction::Retry)
             });
             self.change(
-                &CollectorKind::Queue.link_name(queue),
+                &CollectorKind::Queue.internal_link_name(queue),
                 LinkChange::Jobs(1, JobChange::Failed(action, jobs)),
             )?;
         }
@@ -151,7 +151,7 @@ impl History {
         let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
         self.model.resolve_current(at, action == JobAction::Retry);
         let change = JobChange::Current(action, self.subject.copies(spec.number));
-        self.change(&CollectorKind::Queue.link_name(&spec.topic[..1]), LinkChange::Jobs(1, change))
+        self.change(&CollectorKind::Queue.internal_link_name(&spec.topic[..1]), LinkChange::Jobs(1, change))
     }
 
     /// Removes the work queue `b`. Its jobs are deleted, and `$share/b` becomes an ordinary shared subscription again. Does nothing while

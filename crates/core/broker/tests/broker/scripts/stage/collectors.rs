@@ -31,7 +31,8 @@ impl Stage {
                 dead_letters: line.text("dead").and_then(|topic| topic.try_into().ok()),
             }),
         };
-        let name = rules.kind().link_name(line.word(1)?).as_str().try_into().map_err(|_| "no name")?;
+        let name =
+            rules.kind().internal_link_name(line.word(1)?).as_str().try_into().map_err(|_| "no name")?;
         Ok(ClusterCommand::ChangeLink(ChangeLink {
             name,
             read_at: self.broker.index(),
