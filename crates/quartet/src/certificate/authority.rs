@@ -8,7 +8,8 @@ use anyhow::{Context, anyhow, bail};
 use quartet_edge::tls::holder::{HolderNames, HolderRole, alternative_names, host};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, SerialNumber, date_time_ymd,
+    IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SerialNumber,
+    date_time_ymd,
 };
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -50,7 +51,7 @@ pub(crate) struct Holder {
 impl Authority {
     /// Makes a CA in `dir`, which must not have one.
     pub(crate) fn make(dir: &Path, days: u32) -> anyhow::Result<CertificateFiles> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         // CAs have different names, so that they can be told apart in errors and in `cert show`.
         let mut params = named(&format!("quartet authority {:08x}", rand::random::<u32>()));
         set_validity(&mut params, days)?;
@@ -117,7 +118,7 @@ impl Authority {
         if holder.name == NAME {
             bail!("{NAME} is the CA's own name here; choose another");
         }
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let pair = CertificateFiles::new(dir, &holder.name);
         pair.write_new(&self.sign(holder, &key, days)?.pem(), &key.serialize_pem())?;
         Ok(pair)
@@ -186,7 +187,7 @@ impl Authority {
     /// may have been stolen.
     pub(crate) fn take_over(&self, file: &Path, days: u32) -> anyhow::Result<()> {
         let (holder, false) = self.examine(file)? else { return Ok(()) };
-        let (pair, key) = (CertificateFiles::of_certificate(file), KeyPair::generate()?);
+        let (pair, key) = (CertificateFiles::of_certificate(file), new_key()?);
         // Write the certificate last. After an interruption it is then still the old one, so a second run replaces both files.
         files::rewrite(&pair.key, &key.serialize_pem())?;
         pair.renew(&self.sign(&holder, &key, days)?.pem())
@@ -300,4 +301,9 @@ fn der(path: &Path, text: &str) -> anyhow::Result<Vec<u8>> {
     let pem = Pem::iter_from_buffer(text.as_bytes()).flatten();
     let certificate = pem.into_iter().find(|pem| pem.label == "CERTIFICATE");
     Ok(certificate.with_context(|| format!("{}: there is no certificate in it", path.display()))?.contents)
+}
+
+/// Makes a key on the curve P-256. Small devices may know no other, and the default of rcgen has changed in a patch release.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

@@ -33,6 +33,18 @@ fn names(path: &Path) -> HolderNames {
 }
 
 #[test]
+fn keys_of_the_ca_and_of_its_certificates_are_on_p_256() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let of_ca = Authority::make(dir.path(), 100).expect("made");
+    let authority = Authority::open(dir.path()).expect("opened");
+    let of_node = authority.issue(dir.path(), &holder(HolderRole::Node, "node-1", &[]), 30).expect("issued");
+    for files in [of_ca, of_node] {
+        let key = rcgen::KeyPair::from_pem(&fs::read_to_string(&files.key).expect("there")).expect("a key");
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+}
+
+#[test]
 fn issued_certificate_names_its_role_and_hosts_and_does_not_outlive_the_ca() {
     let (dir, authority) = authority();
     let node = holder(HolderRole::Node, "node-1", &["10.0.0.1", "mqtt.example.org"]);

@@ -169,7 +169,7 @@ fn rejection_message_names_the_invalid_claim() {
 #[test]
 fn token_is_verified_by_a_pem_public_key_or_the_matching_key_of_a_jwks() {
     let directory = tempfile::tempdir().expect("a directory");
-    let pair = rcgen::KeyPair::generate().expect("a key");
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     let public = pair.public_key_pem();
     let path = file(directory.path(), "public.pem", &public);
     let jwt = JwtCheck::load(&config(&path, &[Algorithm::ES256]), &Proxies::default()).expect("a good key");
@@ -234,7 +234,7 @@ fn topic_claims_grant_only_the_listed_topics() {
 #[test]
 fn short_private_or_mismatched_key_fails_to_load_with_a_reason() {
     let directory = tempfile::tempdir().expect("a directory");
-    let pair = rcgen::KeyPair::generate().expect("a key");
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     let said = |text: &str, algorithm| {
         let path = file(directory.path(), "key", text);
         JwtCheck::load(&config(&path, &[algorithm]), &Proxies::default()).err().expect("a fault").to_string()
