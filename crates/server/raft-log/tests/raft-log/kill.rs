@@ -49,8 +49,9 @@ async fn what_was_flushed_to_recycled_files_survives_a_kill() {
     let plan = Plan {
         test: "kill::what_was_flushed_to_recycled_files_survives_a_kill",
         rounds: 2,
-        flushes: 900,
-        bytes: 10_000,
+        flushes: 1150,
+        // From 8 KiB on, a fast writer would put the entries into payload files, and too few bytes would reach the write-ahead log.
+        bytes: 8_000,
         purge_every: 50,
         memtable: 4 << 20,
     };
