@@ -13,6 +13,20 @@ const ANSWERS: [&str; 3] = ["bool", "Option<bool>", "Result<bool"];
 /// Released nodes call `IsLed` by this name.
 const GRPC_CALL: &str = "is_led(";
 
+/// The text up to a function's body. A parameter may be a pattern with braces.
+fn signature_of(function: &str) -> &str {
+    let mut depth = 0;
+    for (at, character) in function.char_indices() {
+        match character {
+            '(' | '[' => depth += 1,
+            ')' | ']' => depth -= 1,
+            '{' | ';' if depth == 0 => return &function[..at],
+            _ => {}
+        }
+    }
+    function
+}
+
 /// Returns the name of each function in `text` that breaks the rule.
 fn false_questions(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
@@ -21,7 +35,7 @@ fn false_questions(text: &str) -> Vec<&str> {
         let name = rest.split(['(', '<']).next().unwrap_or_default();
         let is_question = name.split_once('_').is_some_and(|(word, _)| QUESTION_WORDS.contains(&word));
         let is_test = before.trim_end().trim_end_matches("async").trim_end().ends_with("test]");
-        let signature = rest.split(['{', ';']).next().unwrap_or_default();
+        let signature = signature_of(rest);
         if !is_question || is_test || (rest.starts_with(GRPC_CALL) && signature.contains("IsLedRequest")) {
             continue;
         }
@@ -51,7 +65,7 @@ fn a_question_returns_bool_and_changes_nothing() -> Result<()> {
 
 #[test]
 fn false_questions_are_found() {
-    let text = "fn is_full(&self) -> bool {} fn is_due(&mut self) -> bool {} fn has_sent(&self) {} fn may_go(&self) -> Permission {} \
+    let text = "fn is_full(A { a }: A) -> bool {} fn is_due(&mut self) -> bool {} fn has_sent(&self) {} fn may_go(&self) -> Permission {} \
                 fn has_file(dir: &Path) -> io::Result<bool> {} fn issue(&mut self) {} #[test] fn is_a_test() {}";
     assert_eq!(false_questions(text), ["is_due", "has_sent", "may_go"]);
 }
