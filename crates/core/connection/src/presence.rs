@@ -68,7 +68,7 @@ impl Connection {
     /// is allowed.
     ///
     /// A retry must be harmless even if the client is gone. So the client must have sent nothing after CONNECT, and the CONNECT must not
-    /// discard a persistent session (`try_refresh_connect_read_index` checks that).
+    /// discard a persistent session (`may_propose_connect` checks that).
     pub fn try_begin_connect_retry(&mut self, has_sent_more: bool) -> bool {
         let is_harmless =
             !self.presence.has_left && !has_sent_more || mutant!(self.config.mutants, AlwaysTriedAgain);
@@ -81,22 +81,15 @@ impl Connection {
         tries_again
     }
 
-    /// Refreshes `read_at` of a postponed CONNECT; `applied` is the log index at which its socket was last checked. Returns `false` if it
-    /// must not be proposed, because it is a retry whose Clean Start would discard a persistent session.
-    pub fn try_refresh_connect_read_index(
-        &self,
-        connect: &mut Connect,
-        applied: LogIndex,
-        has_lasting_session: impl FnOnce() -> bool,
-    ) -> bool {
-        if self.presence.tries > 0
-            && connect.clean_start
-            && !mutant!(self.config.mutants, AlwaysTriedAgain)
-            && has_lasting_session()
-        {
-            return false;
-        }
+    /// Whether a postponed CONNECT may still be proposed. A retry may not if its Clean Start would discard a persistent session.
+    #[must_use]
+    pub fn may_propose_connect(&self, connect: &Connect, has_lasting_session: impl FnOnce() -> bool) -> bool {
+        let is_retry = self.presence.tries > 0 && !mutant!(self.config.mutants, AlwaysTriedAgain);
+        !(is_retry && connect.clean_start && has_lasting_session())
+    }
+
+    /// Refreshes `read_at` of a postponed CONNECT. `applied` is the log index at which its socket was last checked.
+    pub fn refresh_connect_read_at(&self, connect: &mut Connect, applied: LogIndex) {
         connect.read_at = connect.read_at.max(self.index_for_staleness_check(applied));
-        true
     }
 }

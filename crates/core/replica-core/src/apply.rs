@@ -282,7 +282,7 @@ impl<H: Host> Applying<'_, H> {
                 Effect::Send { to, mut packet } if *local == Some(to.origin()) => {
                     broker.calendar().date_message(&mut packet);
                     outcome.has_local_qos0 |= matches!(packet, ServerPacket::Routed);
-                    let content = look_up_content(&packet, messages, &mut outcome.tally);
+                    let content = share_message_content(&packet, messages, &mut outcome.tally);
                     outcome.deliveries.push(ConnectionEffect::Send { to: to.serial, packet, content });
                 }
                 Effect::Close { connection, reason } if *local == Some(connection.origin()) => {
@@ -332,8 +332,12 @@ fn prefetch_sessions(broker: &Broker, commands: &mut EncodedCommands) {
     broker.receivers().prefetch(slots.get(..count).unwrap_or_default());
 }
 
-/// Looks up the message that `packet` carries, and counts it if it is on disk or missing.
-fn look_up_content(packet: &ServerPacket, messages: &mut MessageStore, tally: &mut Tally) -> DeliveryContent {
+/// Gets the message that `packet` carries from the store, in a form that connections can share. Counts it if it is on disk or missing.
+fn share_message_content(
+    packet: &ServerPacket,
+    messages: &mut MessageStore,
+    tally: &mut Tally,
+) -> DeliveryContent {
     let Some(handle) = packet.handle() else { return DeliveryContent::None };
     match messages.share(handle) {
         MessageLocation::Memory(message) => DeliveryContent::InMemory(message),

@@ -581,7 +581,7 @@ impl Member {
         if was_live != self.boot.is_live {
             self.check_due = Moment::START;
             if !mutant!(self.config.mutants, OldCommandsKept) {
-                outputs.push(Output::Free(self.window.clear()));
+                outputs.push(Output::Free(self.window.clear_and_restart_numbering()));
             }
             outputs.push(Output::Live(self.boot.live()));
             if was_live && !mutant!(self.config.mutants, ConnectionsOutliveBoot) {

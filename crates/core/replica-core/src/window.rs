@@ -118,7 +118,7 @@ impl Window {
     }
 
     /// Drops all commands, and restarts the numbering at 1. Returns the capacity that the commands occupied.
-    pub(crate) fn clear(&mut self) -> WindowCost {
+    pub(crate) fn clear_and_restart_numbering(&mut self) -> WindowCost {
         core::mem::take(self).drop_up_to(u64::MAX)
     }
 

@@ -144,7 +144,7 @@ impl<'a, I, A: Send + 'a> Draft<'a, I, A> {
         self
     }
 
-    /// Adds work that follows a successful commit.
+    /// Adds work that follows a successful commit. The answer has another type then, so a preview is dropped.
     pub fn then<B, F: Future<Output = Result<B, Status>> + Send + 'a>(
         self,
         next: impl FnOnce(A) -> F + Send + 'a,
@@ -157,7 +157,7 @@ impl<'a, I, A: Send + 'a> Draft<'a, I, A> {
         }
     }
 
-    /// Converts the answer of a successful commit.
+    /// Converts the answer of a successful commit. A preview is dropped.
     pub fn map<B>(self, answer: impl FnOnce(A) -> B + Send + 'a) -> Draft<'a, I, B> {
         Draft {
             plan: self.plan,

@@ -157,8 +157,8 @@ impl NodeProcess {
             Input::PeerClosed
         } else if !serves {
             Input::ConnectRefused(ConnectRefusal::NotServing)
-        } else if connection.driven.connection.try_refresh_connect_read_index(connect, applied, || is_lasting)
-        {
+        } else if connection.driven.connection.may_propose_connect(connect, || is_lasting) {
+            connection.driven.connection.refresh_connect_read_at(connect, applied);
             Input::ConnectProposed
         } else {
             Input::Closed(CloseReason::Superseded)

@@ -10,6 +10,7 @@ use crate::receivers::all::Receivers;
 use crate::receivers::jobs::answers::WorkerLoss;
 use crate::receivers::link::spans::DropNote;
 use crate::receivers::queue::Queue;
+use crate::receivers::session::outbound::filling::Progress;
 use crate::receivers::session::pulls::Pulls;
 use crate::receivers::session::pump_context::{PumpContext, Subscriber, WorkBudget};
 use crate::stores::acl::ClientIdentity;
@@ -199,7 +200,7 @@ impl Broker {
                 };
                 let subscriber = Subscriber { filters: &session.filters, client, access, seed };
                 let mut pulls = Pulls::new(slot, &subscriber, groups);
-                session.outbound.fill_window(to, &subscriber, &mut pulls, &mut context)
+                session.outbound.fill_window(to, &subscriber, &mut pulls, &mut context) == Progress::OutOfWork
             });
             positions[1] = session.outbound.next_sequence() + 1;
             session.reread_dropped_stream_messages(&self.receivers.collectors);

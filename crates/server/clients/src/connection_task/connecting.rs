@@ -65,7 +65,7 @@ impl Task {
         self.mailbox
             .lacks_login
             .store(!Capability::Registry.is_in(self.context.replica.cluster_version()), Ordering::Relaxed);
-        if let Err(refusal) = self.assign_tenant_and_check_login(&mut connect) {
+        if let Err(refusal) = self.assign_tenant_and_check_bans(&mut connect) {
             return refusal;
         }
         self.mailbox.await_connack();
@@ -121,11 +121,13 @@ impl Task {
             return self.input(Input::ConnectRefused(ConnectRefusal::NotServing));
         }
         let (client_id, replica) = (connecting.connect.client_id.clone(), &self.context.replica);
-        if !self.connection.try_refresh_connect_read_index(&mut connecting.connect, applied, || {
-            replica.has_lasting_session(&client_id)
-        }) {
+        if !self
+            .connection
+            .may_propose_connect(&connecting.connect, || replica.has_lasting_session(&client_id))
+        {
             return self.give_up_session();
         }
+        self.connection.refresh_connect_read_at(&mut connecting.connect, applied);
         let is_crowded = connecting.in_line.as_ref().is_some_and(|in_line| in_line.length() > LONG_LINE);
         self.connection.set_facts(self.context.facts());
         let skips_session =

@@ -30,7 +30,7 @@
 //! retained messages have positions between the items of the queue (`replays.rs`), and `outbound/replaying.rs` sends them.
 
 pub(crate) mod acknowledgements;
-mod filling;
+pub(crate) mod filling;
 pub(crate) mod freeing;
 mod inherited;
 mod past;

@@ -16,7 +16,7 @@ use crate::values::faults::FaultKind;
 
 /// The result of one step of filling the window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Progress {
+pub(crate) enum Progress {
     /// One message was sent or dropped, and another may follow.
     GoOn,
     /// The window is full, or nothing can be sent now.
@@ -26,26 +26,25 @@ enum Progress {
 }
 
 impl Outbound {
-    /// Sends messages until the window is full. Returns true if the log entry's work budget ran out first.
+    /// Sends messages until the window is full, nothing waits, or the log entry's work budget is used up. It never returns `GoOn`.
     pub(crate) fn fill_window(
         &mut self,
         to: ConnectionId,
         subscriber: &Subscriber<'_>,
         pulls: &mut Pulls<'_>,
         context: &mut PumpContext<'_>,
-    ) -> bool {
+    ) -> Progress {
         let mut batch = Qos0Batch::default();
         let mut progress = Progress::GoOn;
         while progress == Progress::GoOn {
             progress = self.send_next(to, subscriber, pulls, context, &mut batch);
         }
-        let is_out_of_work = progress == Progress::OutOfWork;
         if batch.is_empty() {
-            return is_out_of_work;
+            return progress;
         }
         context.effects.push(send(to, ServerPacket::Replaying));
         self.replays.set_writing(true);
-        is_out_of_work && !self.is_blocked_by_qos0_batch()
+        if self.is_blocked_by_qos0_batch() { Progress::Done } else { progress }
     }
 
     fn send_next(
