@@ -155,10 +155,18 @@ fn endless_or_memory_hungry_jq_program_fails_at_its_limit() {
         "[range(20000)] as $a | $a | indices($a)",
         r#""x" * 5000000 | [match(""; "g")]"#,
         "reduce range(100000) as $n (.; .a) |= 1",
+        r#"("ab" * 500000) as $s | [range(2000) | "a" | split($s)] | length"#,
     ] {
         let error = body(expression, "{}").expect_err(expression);
         assert!(error.contains("reached its limit"), "{expression}: {error}");
     }
+}
+
+/// Links store their expressions as text, so a new version of jaq must read them as the old one did.
+#[test]
+fn operators_keep_their_precedence() {
+    assert_eq!(body(r#""\(.x = .y // 5 | .x)""#, "{}").as_deref(), Ok("5"));
+    assert_eq!(body(".a > 0 == true", r#"{"a":1}"#).as_deref(), Ok("true"));
 }
 
 #[test]
