@@ -84,7 +84,7 @@ impl WebClient {
         reads_refusal: bool,
     ) -> Result<Response<Bytes>, String> {
         let mut connection = self.connect(url).await?;
-        let request = Request::builder()
+        let mut request = Request::builder()
             .uri(url.path_and_query().map_or("/", |path| path.as_str()))
             .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
             // Kubernetes serves its signing keys only as `application/jwk-set+json`.
@@ -92,8 +92,9 @@ impl WebClient {
             // Some firewalls reject requests without a User-Agent header.
             .header(USER_AGENT, concat!("quartet/", env!("CARGO_PKG_VERSION")))
             .header(CONNECTION, "close");
-        let request =
-            authorization.into_iter().fold(request, |request, value| request.header(AUTHORIZATION, value));
+        if let Some(value) = authorization {
+            request = request.header(AUTHORIZATION, value.into_bytes());
+        }
         let request = match content {
             Some((kind, body)) => request.method(Method::POST).header(CONTENT_TYPE, kind).body(body),
             None => request.body(Bytes::new()),

@@ -101,7 +101,9 @@ impl<'a> HttpTarget<'a> {
         let mut built = builder.body(request.body).map_err(|error| explained(&error))?;
         for (name, value) in request.headers {
             let name = HeaderName::try_from(name).map_err(|error| explained(&error))?;
-            built.headers_mut().insert(name, value.try_into().map_err(|error| explained(&error))?);
+            built
+                .headers_mut()
+                .insert(name, HeaderValue::from_bytes(value.as_bytes()).map_err(|error| explained(&error))?);
         }
         built.headers_mut().extend(self.headers.clone());
         let exchanged = self.exchange(built).await?;
@@ -397,8 +399,9 @@ fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>),
     }
     let mut headers = HeaderMap::new();
     for (name, text) in texts {
-        let mut value =
-            HeaderValue::try_from(text).map_err(|_| SecretError::HeaderValue { name: name.clone() })?;
+        // A secret need not be ASCII, which `HeaderValue::from_str` would demand.
+        let mut value = HeaderValue::from_bytes(text.as_bytes())
+            .map_err(|_| SecretError::HeaderValue { name: name.clone() })?;
         value.set_sensitive(true);
         headers.insert(name, value);
     }

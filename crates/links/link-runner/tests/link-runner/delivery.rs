@@ -62,6 +62,13 @@ async fn deliver(
 }
 
 #[tokio::test]
+async fn secret_of_a_header_need_not_be_ascii() -> Result<()> {
+    let (report, _) = deliver(json!({ "header_secrets": ["X-Key=umlaut"] }), &["a"], |_| 200).await?;
+    assert_eq!(report.carried, 1);
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_failed_batch_is_repeated_with_the_same_idempotency_key() -> Result<()> {
     let mut keys = Vec::new();
     let status = |key: &str| {

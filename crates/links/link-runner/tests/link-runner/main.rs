@@ -18,6 +18,7 @@ impl Secrets for TestSecrets {
     fn read(&self, name: &str) -> Result<String, SecretError> {
         match name {
             "password" => Ok("sesame".to_owned()),
+            "umlaut" => Ok("Schlüssel".to_owned()),
             _ => Err(SecretError::Empty { name: name.to_owned() }),
         }
     }
