@@ -1,9 +1,13 @@
 //! Takeover: a Client Identifier has one connection, the newest.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Connect, Event, Packet, QUIET, Version, Will, frame, size, unique};
+use quartet_tests::{
+    AckKind, Client, Connect, DEADLINE, Event, LIMIT, Packet, QUIET, Version, Will, frame, size, speed,
+    unique,
+};
 use tokio::time::Instant;
 
 use crate::case::{Case, cases};
@@ -165,6 +169,19 @@ async fn a_will_does_not_outlive_its_session(stage: Stage) -> Result<()> {
     expect_told_and_closed(first).await
 }
 
+/// Returns the client if it is accepted. One that loses the race before CONNACK is closed, and too many at once are slowed down.
+///
+/// The CONNECTs of one client id take turns, so the last may wait long. A client that gave up could leave its CONNECT in the log, which
+/// would still take the session from the survivor.
+async fn connect_until_answered(address: SocketAddr, connect: Connect) -> Option<Client> {
+    let mut client = Client::open(address, connect.version, &connect.client_id).await.ok()?;
+    client.send(&connect.bytes()).await.ok()?;
+    match client.next(LIMIT).await {
+        Ok(Event::Packet(Packet::ConnAck { code: 0, .. })) => Some(client),
+        _ => None,
+    }
+}
+
 /// When many connections with one client id race on all nodes, exactly one survives and receives the session's messages `[MQTT-3.1.4-3]`
 /// `[MQTT3-3.1.4-2]`.
 async fn of_many_connections_one_survives(stage: Stage) -> Result<()> {
@@ -174,13 +191,13 @@ async fn of_many_connections_one_survives(stage: Stage) -> Result<()> {
     maker.subscribe(1, &[(&topic, 2)]).await?;
     stage.step([&mut maker]).await?;
     drop(maker);
+    let begun = Instant::now();
     let mut crowd = tokio::task::JoinSet::new();
     for _ in 0..size(30, 100) {
-        let (address, connect) = (stage.address(), connect.clone());
-        // Connections that lose the race before CONNACK are closed, and too many at once are slowed down.
-        crowd.spawn(async move { Client::connect_once(address, &connect).await.ok() });
+        crowd.spawn(connect_until_answered(stage.address(), connect.clone()));
     }
     let mut alive: Vec<Client> = crowd.join_all().await.into_iter().flatten().collect();
+    speed::below("a crowd with one client id is answered", begun.elapsed(), DEADLINE)?;
     ensure!(!alive.is_empty(), "nobody was accepted");
     let until = Instant::now() + Duration::from_secs(30);
     while alive.len() > 1 && Instant::now() < until {
