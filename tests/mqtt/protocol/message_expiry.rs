@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, PropertyValue, Publish, Version, Will, frame, unique};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::case::{Case, cases};
 use crate::stage::Stage;
@@ -38,6 +38,22 @@ fn remains(publish: &Publish) -> Option<u32> {
     })
 }
 
+/// Waits until so many seconds have passed on the broker's clock, which a retained message shows by its interval. A sleep would not do: a
+/// new leader counts on from the last entry that it has received, so on a busy machine an election sets that clock back.
+async fn let_seconds_pass(stage: &Stage, seconds: u32) -> Result<()> {
+    let topic = unique("clock");
+    let mut client = stage.connect_safely(&stage.clean("clock")).await?;
+    publish(&mut client, &topic, "x", true, 1000).await?;
+    loop {
+        sleep(Duration::from_millis(500)).await;
+        client.subscribe(1, &[(&topic, 1)]).await?;
+        let left = remains(&client.take().await?).context("the retained message has no interval")?;
+        if left <= 1000 - seconds {
+            return publish(&mut client, &topic, "", true, 1000).await;
+        }
+    }
+}
+
 /// A message that does not wait has its original interval `[MQTT-3.3.2-6]`.
 async fn a_message_that_does_not_wait_keeps_its_interval(stage: Stage) -> Result<()> {
     let topic = unique("whole");
@@ -62,14 +78,11 @@ async fn the_remaining_interval_is_forwarded(stage: Stage) -> Result<()> {
     client.closed().await?;
     let mut publisher = stage.connect(&stage.clean("p")).await?;
     publish(&mut publisher, &topic, "x", false, 1000).await?;
-    let since = Instant::now();
     stage.step([&mut publisher]).await?;
-    while since.elapsed() < Duration::from_millis(2500) {
-        sleep(Duration::from_millis(100)).await;
-    }
+    let_seconds_pass(&stage, 2).await?;
     let mut client = stage.connect(&connect).await?;
     let left = remains(&client.take().await?);
-    ensure!(left.is_some_and(|left| (900..=998).contains(&left)), "{left:?} of 1000 s after more than 2.5 s");
+    ensure!(left.is_some_and(|left| (900..=998).contains(&left)), "{left:?} of 1000 s after 2 s");
     Ok(())
 }
 
@@ -86,7 +99,7 @@ async fn expired_messages_are_dropped_and_others_arrive(stage: Stage) -> Result<
         publish(&mut publisher, &topic, payload, false, seconds).await?;
     }
     stage.step([&mut publisher]).await?;
-    sleep(Duration::from_secs(4)).await;
+    let_seconds_pass(&stage, 2).await?;
     let mut client = stage.connect(&connect).await?;
     for expected in ["first", "last"] {
         let publish = client.take().await?;
@@ -143,7 +156,7 @@ async fn messages_expire_for_3_1_1_clients_too(stage: Stage) -> Result<()> {
     publish(&mut publisher, &topic, "expires", false, 1).await?;
     publish(&mut publisher, &topic, "stays", false, 1000).await?;
     stage.step([&mut publisher]).await?;
-    sleep(Duration::from_secs(4)).await;
+    let_seconds_pass(&stage, 2).await?;
     let mut client = stage.connect(&connect).await?;
     let publish = client.take().await?;
     ensure!(publish.payload == b"stays", "{publish}");
@@ -163,7 +176,7 @@ async fn a_message_that_expires_in_a_full_window_frees_its_place(stage: Stage) -
     publish(&mut publisher, &topic, "expires", false, 1).await?;
     publish(&mut publisher, &topic, "next", false, 1000).await?;
     stage.step([&mut client]).await?;
-    sleep(Duration::from_secs(4)).await;
+    let_seconds_pass(&stage, 2).await?;
     client.send(&frame::puback(first.id.context("no identifier")?)).await?;
     let mut next = client.receive_publish().await?;
     if next.dup && next.id == first.id {
@@ -183,7 +196,7 @@ async fn a_retained_message_expires(stage: Stage) -> Result<()> {
     }
     publish(&mut publisher, &format!("{root}/replaced"), "y", true, 1000).await?;
     stage.step([&mut publisher]).await?;
-    sleep(Duration::from_secs(4)).await;
+    let_seconds_pass(&stage, 2).await?;
     let mut reader = stage.connect(&stage.clean("reader")).await?;
     reader.subscribe(1, &[(&format!("{root}/#"), 1)]).await?;
     let mut topics = Vec::new();
@@ -228,7 +241,7 @@ async fn a_handshake_that_was_begun_is_finished(stage: Stage) -> Result<()> {
     ensure!(publisher.receive_ack(AckKind::PubRec, 5).await? < 0x80, "refused");
     let first = client.receive_publish().await?.id.context("no identifier")?;
     stage.step([&mut publisher, &mut client]).await?;
-    sleep(Duration::from_secs(3)).await;
+    let_seconds_pass(&stage, 2).await?;
     publisher.send(&frame::pubrel(5)).await?;
     ensure!(publisher.receive_ack(AckKind::PubComp, 5).await? == 0, "the identifier was forgotten");
     client.send(&frame::pubrec(first)).await?;
@@ -253,12 +266,12 @@ async fn an_expired_message_in_flight_is_sent_again(stage: Stage) -> Result<()> 
         ensure!(publisher.receive_ack(kind, 5).await? < 0x80, "refused");
         let begun = client.receive_publish().await?;
         client.reset()?;
-        sleep(Duration::from_secs(3)).await;
+        let_seconds_pass(&stage, 2).await?;
         stage.step([]).await?;
         client = stage.connect(&connect).await?;
         let again = client.receive_publish().await?;
         ensure!(again.dup && again.id == begun.id && again.qos == qos, "{again} after {begun}");
-        ensure!(remains(&again) == Some(0), "{:?} s are left of 1 after 3", remains(&again));
+        ensure!(remains(&again) == Some(0), "{:?} s are left of 1 after 2", remains(&again));
         client.finish(&again).await?;
     }
     Ok(())
