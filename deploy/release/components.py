@@ -55,7 +55,7 @@ BUNDLED = {
                 r"#define XXH_VERSION_MAJOR +(\d+)\n.*MINOR +(\d+)\n.*RELEASE +(\d+)", []),
     ],
     "libz-sys": [
-        Library("madler/zlib", "Zlib", "src/zlib/zlib.h", r'#define ZLIB_VERSION "(\d+)\.(\d+)\.(\d+)', ["src/zlib/LICENSE"]),
+        Library("madler/zlib", "Zlib", "src/zlib/zlib.h", r'#define ZLIB_VERSION "(\d+)\.(\d+)(?:\.(\d+))?', ["src/zlib/LICENSE"]),
     ],
     "openssl-sys": [
         Library("openssl/openssl", "Apache-2.0", "openssl/VERSION.dat", r"MAJOR=(\d+)\nMINOR=(\d+)\nPATCH=(\d+)",
@@ -159,7 +159,7 @@ def bundled(package, packages):
         source = next((other for other in packages if other["name"] == library.crate), package)
         directory = Path(source["manifest_path"]).parent
         header = directory / library.header
-        version = ".".join(str(int(part)) for part in find(library.version, header).groups())
+        version = ".".join(str(int(part)) for part in find(library.version, header).groups() if part)
         notices = [read(directory / file) for file in library.notices] or [find(r"(?s) \* Copyright .*?SUCH DAMAGE\.", header)[0]]
         yield Component(library.repository.split("/")[1], version, library.licence, f"pkg:github/{library.repository}@{library.tag}{version}",
                         notices=notices)
