@@ -32,7 +32,7 @@ pub enum Output {
     /// Give this reserved capacity back, so that connections can submit more commands. The commands that held it were applied or dropped.
     Free(WindowCost),
     /// Start accepting client commands, because the log has registered this node as up, or stop (`None`), because it was declared down.
-    /// Call [`Outbox::set_live_boot`](crate::Outbox::set_live) before the next input.
+    /// Call [`Outbox::set_live_boot`](crate::Outbox::set_live_boot) before the next input.
     Live(Option<Origin>),
     /// Increment the node's incarnation (boot) number on disk, so that it can register again after it was declared down. Answer with
     /// [`BootStored`](crate::Input::BootStored).

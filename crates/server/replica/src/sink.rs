@@ -15,7 +15,7 @@ pub struct QoS0Message {
     /// The connections that the publisher's node has chosen here, one for each shared subscription. If each node chose by itself, each
     /// would deliver the message to one of its own clients.
     pub chosen: Vec<ChosenConsumer>,
-    /// The last entry that the publisher's node had applied, for [`Replica::test_for_departures_after`](crate::Replica::was_elsewhere).
+    /// The last entry that the publisher's node had applied, for [`crate::Replica::test_for_departures_after`].
     pub routed_at: Option<LogIndex>,
 }
 

@@ -26,7 +26,7 @@
 //! QoS 0 messages are queued only if the client is offline, or if earlier QoS 0 messages are still queued. They need no window slot. At the
 //! front of the queue they are sent in batches (`outbound/qos0_batch.rs`) and removed.
 //!
-//! A free slot goes to the message that has waited longest, in the session's queue or in one of its shared groups ([`Pulls`]). Replays of
+//! A free slot goes to the message that has waited longest, in the session's queue or in one of its shared groups (`pulls.rs`). Replays of
 //! retained messages have positions between the items of the queue (`replays.rs`), and `outbound/replaying.rs` sends them.
 
 pub(crate) mod acknowledgements;
