@@ -1,4 +1,7 @@
 //! The table of delayed messages (published to `$delayed/…` and not yet due), with its indexes. Their payloads are on disk.
+//!
+//! `DelayedMessages` holds each message by its number. Its indexes find the next one that is due, the one with a given key, and those of a
+//! user. It also keeps the totals that limits need, and the changes for the next checkpoint.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

@@ -1,5 +1,8 @@
 //! The leader uses the voters' health data to decide which unhealthy nodes may stop serving clients, and whether to transfer the
 //! leadership. Times are in *beats* of one second by default (see `Config::beat`).
+//!
+//! `Voters` keeps the last `Vitals` of each voter. `can_spare` answers the first question. For the second, `decide_hand_over_by_health`
+//! looks for a successor if this leader does badly, and `decide_hand_over_by_rank` if another voter is preferred.
 
 use alloc::vec::Vec;
 use core::time::Duration;

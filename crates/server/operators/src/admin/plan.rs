@@ -1,5 +1,8 @@
 //! Makes the plan of a change: counts its losses, and decides which of them need force. Commands, routes, `quartet apply` and a node's ACL
 //! file all come here.
+//!
+//! The broker's `Intent::forecast` finds the losses in the state, which it reads through `plan/source.rs`. `plan/summary.rs` adds them up
+//! and puts them into words. `plan/warnings.rs` says what else the change does.
 
 mod differences;
 mod source;

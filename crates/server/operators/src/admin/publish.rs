@@ -1,4 +1,7 @@
 //! Publishes messages for a program that has no MQTT client, once for each idempotency key.
+//!
+//! Each message is checked like an MQTT client's, and becomes a `PublishOnce` command. A request with one message can share its proposal
+//! with other requests (`publish/groups.rs`). The others are proposed in rounds (`publish/rounds.rs`).
 
 pub(super) mod groups;
 pub(super) mod rounds;

@@ -1,5 +1,8 @@
 //! Serves one connection of the HTTP port, within limits of bytes and time. Only connections that publish messages are kept alive for
 //! further requests.
+//!
+//! A connection ends at its `Deadline`, which each request and each part of a response moves. While it is silent it may also be evicted, to
+//! make room for another (`room.rs`). Requests to publish go to `api/publish.rs`, and all others to the router.
 
 use std::convert::Infallible;
 use std::future::pending;

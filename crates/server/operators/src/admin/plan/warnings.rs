@@ -1,5 +1,7 @@
 //! The warnings of a plan. They depend only on the state before the change and on its intent, so a command, a route, the console and
 //! `quartet apply` get the same ones.
+//!
+//! `find_warnings` collects them. Each other function looks at one subject: links, streams, work queues, users or settings.
 
 use std::collections::BTreeMap;
 
