@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# `docker build -f deploy/docker/Dockerfile -t quartet:0.8.0 .` in the clone's root makes an image with this one program.
+# `docker build -f deploy/docker/Dockerfile -t quartet:0.9.0 .` in the clone's root makes an image with this one program.
 
 FROM rust:1.100-bookworm AS build
 RUN apt-get update \

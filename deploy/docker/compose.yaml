@@ -4,7 +4,7 @@
 name: quartet
 
 x-node: &node
-  image: quartet:0.8.0
+  image: quartet:0.9.0
   # node-1 builds the image for all three. No registry has it.
   pull_policy: never
   restart: unless-stopped

@@ -41,8 +41,8 @@ use tokio::time::Instant;
 use traveller::Traveller;
 
 /// The highest cluster versions that the last release and this one support.
-const LAST: u64 = 7;
-const NEWEST: u64 = 8;
+const LAST: u64 = 8;
+const NEWEST: u64 = 9;
 
 /// Returns the version number of the last release, and the path of its binary.
 pub(crate) fn last_release() -> Result<(String, PathBuf)> {

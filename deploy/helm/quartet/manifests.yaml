@@ -131,7 +131,7 @@ spec:
           value: $(QUARTET__NODE__NAME).quartet-headless:2883
         - name: QUARTET_CONFIG
           value: /etc/quartet/config/quartet.toml
-        image: quartet:0.8.0
+        image: quartet:0.9.0
         livenessProbe:
           failureThreshold: 6
           httpGet:
@@ -264,7 +264,7 @@ spec:
             env:
             - name: KEEP
               value: '7'
-            image: quartet:0.8.0
+            image: quartet:0.9.0
             name: backup
             resources:
               requests:

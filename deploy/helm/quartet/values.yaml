@@ -5,7 +5,7 @@
 replicas: 3
 
 # The image: all of it as one text, or some of its parts. What is left out is quartet with the chart's own version.
-#   image: {registry: registry.example.org, repository: quartet, tag: 0.8.0, digest: "", pullPolicy: IfNotPresent}
+#   image: {registry: registry.example.org, repository: quartet, tag: 0.9.0, digest: "", pullPolicy: IfNotPresent}
 # Parts that name no registry get global.imageRegistry.
 image: null
 imagePullSecrets: []

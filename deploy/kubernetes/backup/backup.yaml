@@ -31,7 +31,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: backup
-              image: quartet:0.8.0
+              image: quartet:0.9.0
               workingDir: /etc/quartet/cluster
               command:
                 - sh

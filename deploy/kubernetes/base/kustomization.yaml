@@ -8,4 +8,4 @@ resources:
   - network-policy.yaml
 images:
   - name: quartet
-    newTag: 0.8.0
+    newTag: 0.9.0

@@ -121,6 +121,6 @@ def everything():
         "chart": helmed(),
         "chart, ownAuthority": helmed("ownAuthority=true"),
         "chart with all": helmed(
-            "certManager=true", "monitoring=true", "image=registry.example/quartet:0.8.0", "host=mqtt.acme.example", "priorityClass=false"
+            "certManager=true", "monitoring=true", "image=registry.example/quartet:0.9.0", "host=mqtt.acme.example", "priorityClass=false"
         ),
     }

@@ -44,7 +44,7 @@ const USUAL_DIRECTORY: &str = "quartet-cluster";
 ///   quartet init --strict --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3 --balancer 10.0.0.10 --host mqtt.example.org
 ///   quartet init --strict --node a=10.0.1.1@room-a --node b=10.0.2.1@room-b --witness w=10.0.3.1@office --host mqtt.example.org
 ///   quartet init --strict --compose --host mqtt.example.org
-///   quartet init --strict --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.8.0
+///   quartet init --strict --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.9.0
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
@@ -203,5 +203,5 @@ fn image(text: &str) -> Result<String, String> {
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte));
     is_valid
         .then(|| text.to_owned())
-        .ok_or_else(|| "write an image, as registry.example.org/quartet:0.8.0".to_owned())
+        .ok_or_else(|| "write an image, as registry.example.org/quartet:0.9.0".to_owned())
 }

@@ -11,10 +11,10 @@ pub(crate) const FIRST_CLUSTER_VERSION: u16 = 1;
 
 /// The newest cluster version that this release supports. A node stops if it finds a newer version in an `Upgrade` command or in a stored
 /// state, because it would otherwise diverge from its peers.
-pub const NEWEST_CLUSTER_VERSION: u16 = 8;
+pub const NEWEST_CLUSTER_VERSION: u16 = 9;
 
 /// The release that introduced each cluster version, starting with version 1.
-const RELEASES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
+const RELEASES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"];
 
 /// Returns the release that introduced `cluster_version`. `None` if the version is unknown to this release.
 #[must_use]
@@ -30,7 +30,7 @@ mod tests {
     #[test]
     fn each_cluster_version_maps_to_the_release_that_introduced_it() {
         assert_eq!(
-            [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].map(release_with),
+            [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map(release_with),
             [
                 None,
                 Some("0.1.0"),
@@ -41,6 +41,7 @@ mod tests {
                 Some("0.6.0"),
                 Some("0.7.0"),
                 Some("0.8.0"),
+                Some("0.9.0"),
                 None
             ]
         );
