@@ -23,9 +23,6 @@
 
 use core::num::NonZeroU16;
 
-use quartet_broker::PagedMap;
-use quartet_packet::PacketId;
-
 use crate::MonotonicTime;
 
 /// The smallest limit. Less would slow a reader down far more than its results need.
@@ -89,8 +86,6 @@ pub(crate) struct AnswerWindow {
     /// The number of answers that were written, and of those that the client has evidently read.
     written: u64,
     read: u64,
-    /// `written` at the first PUBLISH or PUBREL behind each run of answers. The send window bounds this table.
-    marks: PagedMap<PacketId, u64>,
     last_mark: u64,
     streak: Streak,
     refills_needed: u32,
@@ -109,7 +104,6 @@ impl AnswerWindow {
         Self {
             written: 0,
             read: 0,
-            marks: PagedMap::default(),
             last_mark: 0,
             streak: Streak::default(),
             refills_needed: REFILLS,
@@ -139,32 +133,27 @@ impl AnswerWindow {
     }
 
     /// Records a PUBLISH or PUBREL that the client has to acknowledge. `was_idle` means that it owed no acknowledgement before.
-    pub(crate) fn note_publish_or_pubrel_written(
-        &mut self,
-        now: MonotonicTime,
-        packet_id: PacketId,
-        was_idle: bool,
-    ) {
+    /// The first one behind each run of answers gets a *mark*, which its handshake keeps: the number of answers before it.
+    pub(crate) fn note_request_written(&mut self, now: MonotonicTime, was_idle: bool) -> Option<u64> {
         if was_idle {
             self.silent_since = now;
         }
-        if self.written > self.last_mark {
-            self.marks.insert(packet_id, self.written);
-            self.last_mark = self.written;
-        }
+        let is_first = self.written > self.last_mark;
+        self.last_mark = self.written;
+        is_first.then_some(self.written)
     }
 
-    /// Records a PUBACK, PUBREC or PUBCOMP of the client. `is_end` says whether it finishes the delivery. `unanswered` counts the client's
-    /// messages whose answer is not written yet.
+    /// Records a PUBACK, PUBREC or PUBCOMP of the client, for a delivery with this `mark` or 0. `is_end` says whether it finishes the
+    /// delivery. `unanswered` counts the client's messages whose answer is not written yet.
     pub(crate) fn note_acknowledgement(
         &mut self,
         now: MonotonicTime,
-        packet_id: PacketId,
+        mark: u64,
         is_end: bool,
         unanswered: u32,
     ) {
         let read_before = self.read;
-        self.read = self.marks.remove(&packet_id).map_or(self.read, |mark| mark.max(self.read));
+        self.read = self.read.max(mark);
         let open = unanswered.saturating_add(u32::try_from(self.written - self.read).unwrap_or(u32::MAX));
         let streak = &mut self.streak;
         if open == streak.open || open > streak.open && streak.lead > 0 {

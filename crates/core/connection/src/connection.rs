@@ -20,6 +20,7 @@ use crate::client::Client;
 use crate::deferred::DeferredMessages;
 use crate::freed_ids::FreedIds;
 use crate::grants::CredentialLimits;
+use crate::handshakes::Handshakes;
 use crate::in_flight::{self, InFlight};
 use crate::inbound_alias::InboundAliases;
 use crate::keep_alive::KeepAlive;
@@ -84,6 +85,7 @@ pub struct Connection {
     pub(crate) inbound_aliases: InboundAliases,
     /// The topic aliases for messages to the client. Created at CONNACK, if the client allows aliases.
     pub(crate) outbound_aliases: Option<Box<OutboundAliases>>,
+    pub(crate) handshakes: Handshakes,
     pub(crate) in_flight: InFlight,
     /// Whether the broker expects this connection to measure and report how many outbound QoS 2 handshakes the client may have open.
     pub(crate) follows_reader: bool,
@@ -149,6 +151,7 @@ impl Connection {
             keep_alive: KeepAlive::new(0, now),
             inbound_aliases: InboundAliases::new(config.topic_alias_maximum),
             outbound_aliases: None,
+            handshakes: Handshakes::default(),
             in_flight: InFlight::new(config.receive_maximum.get()),
             follows_reader: false,
             reader_window: None,
@@ -338,7 +341,7 @@ impl Connection {
     /// Whether this PUBLISH reused the packet identifier of a QoS 2 handshake that was still open.
     #[must_use]
     pub fn was_open(&self, publish: &Publish) -> bool {
-        publish.packet_id.is_some_and(|packet_id| self.in_flight.was_open(packet_id))
+        publish.packet_id.is_some_and(|packet_id| self.handshakes.was_open(packet_id))
     }
 
     /// Builds the log command for a QoS 0 message that turns out not to be routable directly. It needs no new permit to propose, because
@@ -487,7 +490,8 @@ impl Connection {
                 self.habits = habits;
                 self.phase = Phase::Connected { session };
                 self.connack_deadline = None;
-                self.in_flight.resume(&unreleased, releases);
+                self.handshakes.inherit(now, &unreleased);
+                self.in_flight.resume(releases);
                 self.may_hold_packets = true;
                 self.accept(now, session, session_present, session_expiry, outputs);
                 self.had_connack = self.is_connected();

@@ -2,41 +2,41 @@
 //! older copy of its state), to free packet identifiers that the client may still hold.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use core::time::Duration;
 
-use quartet_packet::PacketId;
-
 use crate::MonotonicTime;
+use crate::handshakes::Change;
 
 /// The initial wait for a PUBCOMP before it is reported as overdue: many round trips of a slow network. The wait doubles after each report,
 /// because each report costs a log entry.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The unanswered PUBRELs that were sent only to free packet identifiers at the client. The send window bounds their number, and nearly all
-/// connections have none.
+/// Counts the unanswered PUBRELs that were sent only to free packet identifiers at the client. Nearly all connections have none.
 #[derive(Debug, Default)]
 pub(crate) struct FreedIds(Option<Box<Awaited>>);
 
 #[derive(Debug)]
 struct Awaited {
-    ids: BTreeSet<PacketId>,
+    count: u32,
     since: MonotonicTime,
     patience: Duration,
 }
 
 impl FreedIds {
-    pub(crate) fn wrote(&mut self, now: MonotonicTime, packet_id: PacketId) {
-        let new = || Box::new(Awaited { ids: BTreeSet::new(), since: now, patience: PATIENCE });
-        self.0.get_or_insert_with(new).ids.insert(packet_id);
-    }
-
-    pub(crate) fn completed(&mut self, now: MonotonicTime, packet_id: PacketId) {
-        if let Some(awaited) = &mut self.0
-            && awaited.ids.remove(&packet_id)
+    pub(crate) fn follow(&mut self, now: MonotonicTime, change: Change) {
+        let was_awaited = change.before.is_some_and(|before| before.frees_id);
+        let is_awaited = change.after.is_some_and(|after| after.frees_id);
+        if is_awaited && !was_awaited {
+            self.0
+                .get_or_insert_with(|| Box::new(Awaited { count: 0, since: now, patience: PATIENCE }))
+                .count += 1;
+        } else if was_awaited
+            && !is_awaited
+            && let Some(awaited) = &mut self.0
         {
+            awaited.count -= 1;
             awaited.since = now;
-            self.0.take_if(|awaited| awaited.ids.is_empty());
+            self.0.take_if(|awaited| awaited.count == 0);
         }
     }
 

@@ -1,15 +1,6 @@
-//! Counts a client's inbound in-flight messages, which our Receive Maximum limits [MQTT-3.3.4-7], and the responses that the broker still
-//! owes that client.
+//! Counts the responses that the broker still owes a client.
 //!
-//! ```text
-//!   QoS 1   PUBLISH ─────────────► PUBACK delivered
-//!   QoS 2   PUBLISH ─► PUBREC ─► PUBREL read            (an error in PUBREC ends it at once)
-//! ```
-//! The client counts a QoS 2 message until PUBCOMP, which is later than here, so a correct client never exceeds the limit. The broker's
-//! `ConnAck` lists the identifiers that the session held before this connection. Such an identifier counts only when it is published again,
-//! with or without DUP, and no identifier counts twice.
-//!
-//! For all MQTT versions, the number of pending responses is limited too. At the limit, reading pauses until some are delivered. This
+//! For all MQTT versions, the number of pending responses is limited. At the limit, reading pauses until some are delivered. This
 //! bounds a connection's uncommitted commands, and the size of its mailbox.
 //!
 //! Every response of the broker answers a request, so a surplus response is an internal error ([`Faults`]). The exception is the PUBRELs
@@ -20,7 +11,7 @@
 
 use alloc::vec::Vec;
 
-use quartet_broker::{FaultKind, Faults, PagedMap};
+use quartet_broker::{FaultKind, Faults};
 use quartet_packet::PacketId;
 
 /// How many responses may be pending beyond the Receive Maximum before reading pauses. This covers SUBACK, UNSUBACK, PUBREL, PUBCOMP,
@@ -31,22 +22,11 @@ pub(crate) const ANSWERS_BESIDE: u32 = 1024;
 /// all of them, so the pause costs a busy publisher little.
 const BEHIND: u32 = 256;
 
-/// Counts one connection's inbound in-flight messages and pending responses.
+/// Counts one connection's pending responses.
 #[derive(Debug)]
 pub(crate) struct InFlight {
     /// The Receive Maximum in CONNACK.
     receive_maximum: u16,
-    /// The number of QoS 1 messages from the client that await their PUBACK.
-    qos1: u32,
-    /// The packet identifiers of inbound QoS 2 messages that await PUBREL. The value says whether the identifier was already in use when
-    /// its latest PUBLISH arrived.
-    qos2: PagedMap<PacketId, bool>,
-    /// The number of PUBRELs from the client that await their PUBCOMP.
-    completing: u32,
-    /// The QoS 2 packet identifiers that earlier connections left unreleased, until this connection uses them in a PUBLISH or PUBREL. They
-    /// do not count towards the Receive Maximum, which starts anew with each connection (MQTT 5.0, 4.9), because a restarted client will
-    /// never release them.
-    inherited: PagedMap<PacketId, ()>,
     /// The number of QoS 0 messages that were proposed to the log and are not routed yet.
     qos0: u32,
     /// The number of QoS 0 messages sent through the log just to stay in order with earlier commands. Reset when no QoS 0 message is
@@ -66,26 +46,11 @@ pub(crate) struct InFlight {
 
 impl InFlight {
     pub(crate) fn new(receive_maximum: u16) -> Self {
-        let (qos2, inherited, beyond) = (PagedMap::default(), PagedMap::default(), Vec::new());
-        Self {
-            receive_maximum,
-            qos1: 0,
-            qos2,
-            completing: 0,
-            inherited,
-            qos0: 0,
-            behind: 0,
-            commands: 0,
-            owed: 0,
-            resumed: 0,
-            beyond,
-        }
+        Self { receive_maximum, qos0: 0, behind: 0, commands: 0, owed: 0, resumed: 0, beyond: Vec::new() }
     }
 
-    /// Initializes a resumed session at CONNACK. `held` are its unreleased inbound QoS 2 identifiers, and `releases` is the number of
-    /// PUBRELs that the broker will resend.
-    pub(crate) fn resume(&mut self, held: &[PacketId], releases: u32) {
-        self.inherited = held.iter().map(|packet_id| (*packet_id, ())).collect();
+    /// Records at CONNACK how many PUBRELs the broker will resend.
+    pub(crate) fn resume(&mut self, releases: u32) {
         self.resumed = releases;
     }
 
@@ -117,65 +82,16 @@ impl InFlight {
         follows
     }
 
-    fn command(&mut self) {
+    /// Records that a SUBSCRIBE, an UNSUBSCRIBE, or a PUBLISH at QoS 1 or 2 is proposed.
+    pub(crate) fn owe_command(&mut self) {
         self.commands = self.commands.saturating_add(1);
         self.owe();
     }
 
-    fn command_answered(&mut self, faults: &mut Faults) {
+    /// Records that the answer to such a command is sent.
+    pub(crate) fn command_answered(&mut self, faults: &mut Faults) {
         faults.decrease(&mut self.commands, FaultKind::Answer);
         self.answered(faults);
-    }
-
-    /// Records a QoS 1 PUBLISH from the client.
-    pub(crate) fn publish_qos1(&mut self) {
-        self.qos1 = self.qos1.saturating_add(1);
-        self.command();
-    }
-
-    /// Whether a QoS 2 handshake has this identifier.
-    pub(crate) fn is_open(&self, packet_id: PacketId) -> bool {
-        self.qos2.contains_key(&packet_id) || self.inherited.contains_key(&packet_id)
-    }
-
-    /// Whether a QoS 2 handshake had this identifier already before the last PUBLISH that used it.
-    pub(crate) fn was_open(&self, packet_id: PacketId) -> bool {
-        self.qos2.get(&packet_id) == Some(&true)
-    }
-
-    /// Records a QoS 2 PUBLISH from the client.
-    pub(crate) fn publish_qos2(&mut self, packet_id: PacketId) {
-        self.command();
-        self.qos2.insert(packet_id, self.is_open(packet_id));
-        self.inherited.remove(&packet_id);
-    }
-
-    /// Records a PUBREL from the client, which frees its identifier and awaits a PUBCOMP.
-    pub(crate) fn release(&mut self, packet_id: PacketId) {
-        self.qos2.remove(&packet_id);
-        self.inherited.remove(&packet_id);
-        self.completing = self.completing.saturating_add(1);
-        self.owe();
-    }
-
-    /// Records that a PUBCOMP is sent to the client.
-    pub(crate) fn completed(&mut self, faults: &mut Faults) {
-        self.completing = self.completing.saturating_sub(1);
-        self.answered(faults);
-    }
-
-    /// Records that a PUBACK is sent to the client.
-    pub(crate) fn acknowledged(&mut self, faults: &mut Faults) {
-        faults.decrease(&mut self.qos1, FaultKind::Answer);
-        self.command_answered(faults);
-    }
-
-    /// Records that a PUBREC is sent to the client. An error code in it ends the handshake [MQTT-4.3.3-9].
-    pub(crate) fn received(&mut self, packet_id: PacketId, is_error: bool, faults: &mut Faults) {
-        if is_error {
-            self.qos2.remove(&packet_id);
-        }
-        self.command_answered(faults);
     }
 
     /// Records that a PUBREL is sent to the client. Returns `true` if it is resent for a resumed session, and `false` if it answers a
@@ -197,7 +113,7 @@ impl InFlight {
     /// Records a pending SUBSCRIBE or UNSUBSCRIBE. `beyond` is the number of its excess filters, which were not proposed but need a reason
     /// code too.
     pub(crate) fn owe_beyond(&mut self, packet_id: PacketId, beyond: usize) {
-        self.command();
+        self.owe_command();
         if beyond > 0 {
             self.beyond.push((packet_id, beyond));
         }
@@ -215,23 +131,9 @@ impl InFlight {
         faults.decrease(&mut self.owed, FaultKind::Answer);
     }
 
-    /// Whether the client has all its answers, and has released all that it has published on this connection.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.owed == self.qos0 && self.qos2.is_empty()
-    }
-
-    /// Whether more messages are in flight than CONNACK allows.
-    pub(crate) fn exceeds_receive_maximum(&self) -> bool {
-        self.unreleased() > u32::from(self.receive_maximum)
-    }
-
-    /// The client's messages that have not got the last packet of their handshake yet.
-    pub(crate) fn unanswered(&self) -> u32 {
-        self.unreleased().saturating_add(self.completing)
-    }
-
-    fn unreleased(&self) -> u32 {
-        self.qos1.saturating_add(u32::try_from(self.qos2.len()).unwrap_or(u32::MAX))
+    /// Whether the client has all its answers.
+    pub(crate) fn is_all_answered(&self) -> bool {
+        self.owed == self.qos0
     }
 
     /// Whether reading must pause until answers are delivered.

@@ -25,7 +25,7 @@ use quartet_packet::{
 
 use crate::refusals::RefusalOf;
 use crate::reserved_topics::{is_bridge_state, is_reserved, why_reserved};
-use crate::{Connection, DropReason, Error, Output};
+use crate::{Connection, DropReason, Error, MonotonicTime, Output};
 
 /// QoS 0 payloads below this many bytes are copied out of the read buffer before routing. A slice would keep the whole buffer in memory
 /// until the slowest subscriber has the message.
@@ -109,6 +109,7 @@ impl Connection {
     /// Handles a PUBLISH of a connected client.
     pub(crate) fn handle_publish(
         &mut self,
+        now: MonotonicTime,
         session: SessionSlot,
         publish: packet::Publish,
         outputs: &mut Vec<Output>,
@@ -124,7 +125,7 @@ impl Connection {
             (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {
                 let checked = self.resolve_and_check_publish(publish, outputs)?;
                 self.record_refusal_for_diagnostics(&checked, Some(packet_id));
-                self.begin_handshake(session, checked, packet_id, dup, outputs)
+                self.begin_handshake(now, session, checked, packet_id, dup, outputs)
             }
             (QoS::AtLeastOnce | QoS::ExactlyOnce, None) => Err(self.fault()),
         }
@@ -287,6 +288,7 @@ impl Connection {
     /// Proposes a QoS 1 or 2 message to the log. Its PUBACK or PUBREC is sent only when that command is applied.
     fn begin_handshake(
         &mut self,
+        now: MonotonicTime,
         session: SessionSlot,
         checked: Checked,
         packet_id: PacketId,
@@ -294,15 +296,12 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
         let Checked { mut message, objection, fatal, key, marks } = checked;
-        let is_open = message.qos == QoS::ExactlyOnce && self.in_flight.is_open(packet_id);
+        let is_open = message.qos == QoS::ExactlyOnce && self.handshakes.is_open(packet_id);
         self.traffic.duplicates += u64::from(is_open);
-        if message.qos == QoS::ExactlyOnce {
-            self.in_flight.publish_qos2(packet_id);
-        } else {
-            self.in_flight.publish_qos1();
-        }
+        self.handshakes.read_publish(now, packet_id, message.qos, dup, &message.topic);
+        self.in_flight.owe_command();
         let is_throttled = !self.is_v5() || self.config.throttles_bursts;
-        if !is_throttled && self.in_flight.exceeds_receive_maximum() {
+        if !is_throttled && self.handshakes.count_unreleased() > self.config.receive_maximum.get().into() {
             return Err(Error::ReceiveMaximum(self.config.receive_maximum.get()));
         }
         // In MQTT 3.x an acknowledgement means success, so the only way to reject a message is to close [MQTT3-3.3.5-2]. A resent message

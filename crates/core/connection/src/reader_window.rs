@@ -18,10 +18,10 @@ mod batch;
 use alloc::collections::VecDeque;
 use core::num::NonZeroU16;
 
-use quartet_broker::{PagedMap, SMALLEST_READER_WINDOW};
-use quartet_packet::PacketId;
+use quartet_broker::SMALLEST_READER_WINDOW;
 
 use crate::MonotonicTime;
+use crate::handshakes::{Change, Progress, Step};
 use batch::{Batch, SLOW_DOUBLING};
 
 /// The minimum length of the period over which a subscriber's throughput is measured, in milliseconds.
@@ -41,37 +41,18 @@ const PARTS: u64 = 16;
 /// a log command or extra bytes in one.
 const TOLERANCE: u32 = 8;
 
-/// What a handshake waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Awaits {
-    PubAck,
-    PubRec,
-    /// The PUBREC arrived at this time, and our PUBREL waits for its commit in the log.
-    PubRel(MonotonicTime),
-    PubComp,
-    /// The client has evidently read the PUBREL, so the handshake no longer counts in the window, although PUBCOMP is still missing.
-    Nothing,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Handshake {
-    awaits: Awaits,
-    /// When the PUBLISH was written. `None` if it was not sent on this connection.
-    began: Option<MonotonicTime>,
-    /// The sequence number of this handshake's latest PUBLISH or PUBREL, among the tracked packets sent to the client.
-    packet: u64,
-}
-
-/// Measures how fast one client completes QoS 2 handshakes. The broker's in-flight limit bounds the size of its tables.
+/// Measures how fast one client completes QoS 2 handshakes. It must see each change of them, from the first one on.
 #[derive(Debug)]
 pub(crate) struct ReaderWindow {
-    /// The open outbound handshakes. A QoS 1 message is tracked only if its PUBACK would prove that the client has read an earlier PUBREL.
-    handshakes: PagedMap<PacketId, Handshake>,
-    /// The number of handshakes for each value of [`Awaits`].
-    counts: [u32; 5],
-    /// The PUBRELs that the client is not yet known to have read, as (sequence number, packet identifier), in sending order.
-    releases: VecDeque<(u64, PacketId)>,
-    packets: u64,
+    /// The number of handshakes that await their PUBREC.
+    unreceived: u32,
+    /// The number of those whose PUBREL waits for its commit in the log.
+    committing: u32,
+    /// Those whose PUBREL the client is not yet known to have read, in sending order: its sequence number, and when they began.
+    releases: VecDeque<(u64, Option<MonotonicTime>)>,
+    /// The number of those whose PUBREL the client has evidently read. They have left the window, although PUBCOMP is still missing.
+    released: u32,
+    last_sequence: u64,
     /// The handshakes that recently left the window, in time buckets of (start time, count), the oldest first.
     left: VecDeque<(MonotonicTime, u32)>,
     /// The duration of the quickest handshake so far, in milliseconds.
@@ -95,10 +76,11 @@ impl ReaderWindow {
     /// `batch` is what the session remembers of its reader.
     pub(crate) fn new(now: MonotonicTime, batch: u16) -> Self {
         Self {
-            handshakes: PagedMap::default(),
-            counts: [0; 5],
+            unreceived: 0,
+            committing: 0,
             releases: VecDeque::new(),
-            packets: 0,
+            released: 0,
+            last_sequence: 0,
             left: VecDeque::new(),
             quickest: None,
             commit: 0,
@@ -111,79 +93,82 @@ impl ReaderWindow {
         }
     }
 
-    /// Records that a PUBLISH at QoS 1 or 2 was written to the client.
-    pub(crate) fn note_publish_written(&mut self, now: MonotonicTime, packet_id: PacketId, is_qos2: bool) {
-        self.now = now;
-        if self.count_in_window() == 0 {
-            self.silent_since = now;
-        }
-        if is_qos2 || !self.releases.is_empty() {
-            self.packets += 1;
-            let awaits = if is_qos2 { Awaits::PubRec } else { Awaits::PubAck };
-            self.set_handshake(packet_id, Some(Handshake { awaits, began: Some(now), packet: self.packets }));
-            self.batch.published(self.count_awaiting(Awaits::PubRec));
-        }
-    }
-
-    /// Records that a PUBREL was written, for a handshake that counts towards the broker's QoS 2 limit.
-    pub(crate) fn note_pubrel_written(&mut self, now: MonotonicTime, packet_id: PacketId) {
-        let before = self.handshakes.get(&packet_id).copied();
-        if let Some(Handshake { awaits: Awaits::PubRel(since), .. }) = before {
+    /// Records that a PUBLISH at QoS 1 or 2, or a PUBREL, was written to the client.
+    pub(crate) fn note_request_written(&mut self, now: MonotonicTime, change: Change) {
+        let Some(after) = change.after.filter(|after| after.sequence > self.last_sequence) else { return };
+        self.last_sequence = after.sequence;
+        if matches!(after.step, Step::AwaitsPubAck | Step::AwaitsPubRec) {
+            self.now = now;
+            if self.count_in_window() == 0 {
+                self.silent_since = now;
+            }
+        } else if let Some(Progress { step: Step::OwesPubRel, since, .. }) = change.before {
             self.commit = now.0.saturating_sub(since.0).min(LONGEST_COMMIT);
         }
-        if before.is_none_or(|before| !matches!(before.awaits, Awaits::PubComp | Awaits::Nothing)) {
-            self.packets += 1;
-            let began = before.and_then(|before| before.began);
-            self.set_handshake(
-                packet_id,
-                Some(Handshake { awaits: Awaits::PubComp, began, packet: self.packets }),
-            );
-            self.releases.push_back((self.packets, packet_id));
+        self.recount(change);
+        if after.step == Step::AwaitsPubRec || after.step == Step::AwaitsPubAck && !self.releases.is_empty() {
+            self.batch.published(self.unreceived);
         }
     }
 
-    /// Records a PUBACK, PUBREC or PUBCOMP from the client. `is_end` is `false` only for a successful PUBREC, which keeps the handshake
-    /// open.
-    pub(crate) fn note_acknowledgement(&mut self, now: MonotonicTime, packet_id: PacketId, is_end: bool) {
+    /// Records a PUBACK, PUBREC or PUBCOMP from the client.
+    pub(crate) fn note_acknowledgement(&mut self, now: MonotonicTime, change: Change) {
         self.now = now;
-        let Some(handshake) = self.handshakes.get(&packet_id).copied() else { return };
-        if handshake.awaits != Awaits::PubAck {
+        let Some(before) = change.before.filter(|before| before.step != Step::AwaitsOldPubComp) else {
+            return;
+        };
+        if before.step != Step::AwaitsPubAck {
             self.silent_since = now;
             self.doubled = 0;
         }
-        if handshake.awaits == Awaits::PubRec {
-            self.batch.received(handshake.packet, self.packets);
+        if before.step == Step::AwaitsPubRec {
+            self.batch.received(before.sequence, self.last_sequence);
         }
-        if is_end {
-            self.set_handshake(packet_id, None);
-            if handshake.awaits == Awaits::PubComp {
-                self.update_quickest_handshake(handshake);
-            }
-            if !matches!(handshake.awaits, Awaits::PubAck | Awaits::Nothing) {
-                self.note_handshake_left_window();
-            }
-        } else if handshake.awaits == Awaits::PubRec {
-            self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::PubRel(now), ..handshake }));
+        let in_window = self.count_in_window();
+        if change.after != change.before {
+            self.recount(change);
         }
-        self.mark_pubrels_as_read(handshake.packet);
+        if self.count_in_window() < in_window {
+            if before.step == Step::AwaitsPubComp {
+                self.update_quickest_handshake(before.began);
+            }
+            self.note_handshake_left_window();
+        }
+        // The client has read this far, so all earlier PUBRELs leave the window.
+        while let Some((_, began)) = self.releases.pop_front_if(|(sequence, _)| *sequence <= before.sequence)
+        {
+            self.released += 1;
+            self.update_quickest_handshake(began);
+            self.note_handshake_left_window();
+        }
     }
 
-    /// Takes out of the window all handshakes whose PUBREL has a sequence number up to `answered`, because the client has read that far.
-    fn mark_pubrels_as_read(&mut self, answered: u64) {
-        while let Some((packet, packet_id)) = self.releases.pop_front_if(|(packet, _)| *packet <= answered) {
-            if let Some(handshake) =
-                self.handshakes.get(&packet_id).copied().filter(|open| open.packet == packet)
-            {
-                self.update_quickest_handshake(handshake);
-                self.set_handshake(packet_id, Some(Handshake { awaits: Awaits::Nothing, ..handshake }));
-                self.note_handshake_left_window();
+    /// Moves a handshake from the count of one step to that of the next.
+    fn recount(&mut self, Change { before, after }: Change) {
+        match before {
+            Some(Progress { step: Step::AwaitsPubRec, .. }) => self.unreceived -= 1,
+            Some(Progress { step: Step::OwesPubRel, .. }) => self.committing -= 1,
+            Some(Progress { step: Step::AwaitsPubComp, sequence, .. }) => {
+                match self.releases.binary_search_by_key(&sequence, |(sequence, _)| *sequence) {
+                    Ok(index) => _ = self.releases.remove(index),
+                    Err(_) => self.released -= 1,
+                }
             }
+            Some(_) | None => {}
+        }
+        match after {
+            Some(Progress { step: Step::AwaitsPubRec, .. }) => self.unreceived += 1,
+            Some(Progress { step: Step::OwesPubRel, .. }) => self.committing += 1,
+            Some(Progress { step: Step::AwaitsPubComp, sequence, began, .. }) => {
+                self.releases.push_back((sequence, began))
+            }
+            Some(_) | None => {}
         }
     }
 
     /// Keeps the duration of the quickest handshake.
-    fn update_quickest_handshake(&mut self, handshake: Handshake) {
-        if let Some(began) = handshake.began {
+    fn update_quickest_handshake(&mut self, began: Option<MonotonicTime>) {
+        if let Some(began) = began {
             let took = self.now.0.saturating_sub(began.0);
             self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
         }
@@ -219,7 +204,7 @@ impl ReaderWindow {
             self.left.pop_front();
         }
         let limit = self.max_open_handshakes();
-        let open = self.count_in_window() + self.count_awaiting(Awaits::Nothing);
+        let open = self.count_in_window() + self.released;
         let tolerance = (self.window_size().min(self.proposed) - smallest_window()) / TOLERANCE;
         let is_awaited = limit > self.proposed && open >= self.proposed;
         if !is_awaited && limit.abs_diff(self.proposed) <= tolerance {
@@ -237,8 +222,8 @@ impl ReaderWindow {
     /// Returns the maximum number of open QoS 2 handshakes, including those that have left the window but still lack their PUBCOMP.
     fn max_open_handshakes(&self) -> u32 {
         let in_window = self.count_in_window();
-        let with_one_more = if in_window == self.count_awaiting(Awaits::PubComp) { in_window + 1 } else { 0 };
-        (self.window_size().max(with_one_more) + self.count_awaiting(Awaits::Nothing)).min(u16::MAX.into())
+        let with_one_more = if self.unreceived + self.committing == 0 { in_window + 1 } else { 0 };
+        (self.window_size().max(with_one_more) + self.released).min(u16::MAX.into())
     }
 
     fn window_size(&self) -> u32 {
@@ -248,8 +233,7 @@ impl ReaderWindow {
 
     fn next_doubling_time(&self) -> Option<MonotonicTime> {
         let in_window = self.count_in_window();
-        let would_grow = in_window == self.count_awaiting(Awaits::PubRec)
-            && in_window >= self.doubled.max(smallest_window());
+        let would_grow = in_window == self.unreceived && in_window >= self.doubled.max(smallest_window());
         if !would_grow {
             return None;
         }
@@ -278,38 +262,7 @@ impl ReaderWindow {
     }
 
     fn count_in_window(&self) -> u32 {
-        self.count_awaiting(Awaits::PubRec)
-            + self.count_awaiting(Awaits::PubRel(self.now))
-            + self.count_awaiting(Awaits::PubComp)
-    }
-
-    fn count_awaiting(&self, awaits: Awaits) -> u32 {
-        self.counts[awaits.index()]
-    }
-
-    fn set_handshake(&mut self, packet_id: PacketId, handshake: Option<Handshake>) {
-        let before = match handshake {
-            Some(handshake) => self.handshakes.insert(packet_id, handshake),
-            None => self.handshakes.remove(&packet_id),
-        };
-        if let Some(before) = before {
-            self.counts[before.awaits.index()] -= 1;
-        }
-        if let Some(after) = handshake {
-            self.counts[after.awaits.index()] += 1;
-        }
-    }
-}
-
-impl Awaits {
-    fn index(self) -> usize {
-        match self {
-            Self::PubAck => 0,
-            Self::PubRec => 1,
-            Self::PubRel(_) => 2,
-            Self::PubComp => 3,
-            Self::Nothing => 4,
-        }
+        self.unreceived + self.committing + u32::try_from(self.releases.len()).unwrap_or(u16::MAX.into())
     }
 }
 

@@ -4,20 +4,16 @@
 //! still proposed, marked as rejected, because only the replicated state knows whether its packet identifier is in use. If MQTT has no
 //! response for the rejection, the connection ends instead.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use quartet_broker::{
-    AckKind, Capability, ConnectionCommand, FilterRequest, QUEUE_PREFIX, SessionSlot, Subscribe, Unsubscribe,
-    mutant,
+    AckKind, ConnectionCommand, FilterRequest, QUEUE_PREFIX, SessionSlot, Subscribe, Unsubscribe, mutant,
 };
 use quartet_packet::{
-    self as packet, Disconnect, Packet, PacketId, PingResp, PubRel, ReasonCode, SubscriptionRequest,
-    UserProperties,
+    self as packet, Disconnect, Packet, PingResp, PubRel, ReasonCode, SubscriptionRequest, UserProperties,
 };
 
-use crate::answer_window::AnswerWindow;
 use crate::reserved_topics::{is_event, is_system};
 use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output, RefusalOf};
 
@@ -37,7 +33,7 @@ impl Connection {
                 if publish.packet_id.is_some() {
                     self.note_publish_for_answer_window(now);
                 }
-                self.handle_publish(session, publish, outputs)
+                self.handle_publish(now, session, publish, outputs)
             }
             Packet::PubAck(ack) => {
                 self.note_acknowledgement(now, ack.packet_id, true);
@@ -60,10 +56,8 @@ impl Connection {
                 )
             }
             Packet::PubRel(ack) => {
-                self.in_flight.release(ack.packet_id);
-                if let Some(wind_down) = &mut self.wind_down {
-                    wind_down.read_pubrel(now, ack.packet_id);
-                }
+                self.note_pubrel_read(now, ack.packet_id);
+                self.in_flight.owe();
                 self.acknowledgements.push(AckKind::PubRel, ack.packet_id, ack.reason);
                 Ok(())
             }
@@ -90,34 +84,6 @@ impl Connection {
         };
         if let Err(error) = result {
             self.end(DisconnectReason::Broken(error), outputs);
-        }
-    }
-
-    /// Shows a PUBACK, PUBREC or PUBCOMP to all that measure how fast the client answers.
-    fn note_acknowledgement(&mut self, now: MonotonicTime, packet_id: PacketId, ends_handshake: bool) {
-        self.backed_up.read_acknowledgement();
-        if ends_handshake {
-            self.freed_ids.completed(now, packet_id);
-        }
-        if let Some(window) = &mut self.reader_window {
-            window.note_acknowledgement(now, packet_id, ends_handshake);
-        }
-        if let Some(window) = &mut self.answer_window {
-            window.note_acknowledgement(now, packet_id, ends_handshake, self.in_flight.unanswered());
-        }
-    }
-
-    /// Shows a PUBLISH at QoS 1 or 2 to the answer window, which begins with the first one that may be the result of a delivery.
-    fn note_publish_for_answer_window(&mut self, now: MonotonicTime) {
-        if self.answer_window.is_none()
-            && self.backed_up.awaits_acknowledgement()
-            && self.follows_reader
-            && self.facts.has(Capability::AnswerWindow)
-        {
-            self.answer_window = Some(Box::new(AnswerWindow::new(now)));
-        }
-        if let Some(window) = &mut self.answer_window {
-            window.note_publish_read();
         }
     }
 

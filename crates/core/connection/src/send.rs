@@ -3,7 +3,6 @@
 //! The broker has already committed everything that these packets promise. This module encodes them for the client's MQTT version, adds
 //! topic aliases and reason strings if the client accepts them, and checks its Maximum Packet Size.
 
-use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -13,10 +12,10 @@ use quartet_packet::{
     UnsubAck, UserProperties, Utf8String, Version,
 };
 
+use crate::handshakes::{Change, Release};
 use crate::labels::labelled;
 use crate::outbound_alias::TopicForm;
 use crate::phase::Phase;
-use crate::reader_window::ReaderWindow;
 use crate::reserved_topics::{is_event, is_system};
 use crate::{Connection, DisconnectReason, DropReason, Error, MonotonicTime, Output, reason_string};
 
@@ -29,33 +28,24 @@ impl Connection {
         message: Option<&Cleared>,
         outputs: &mut Vec<Output>,
     ) {
-        if ends_inbound_handshake(&packet)
-            && let Some(window) = &mut self.answer_window
-        {
-            window.note_final_ack_written();
-        }
+        self.note_answer_written(now, &packet);
         let result = match packet {
             // `deliver` handles both of these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
             ServerPacket::ConnAck { .. } | ServerPacket::Deferred { .. } => Err(self.fault()),
             ServerPacket::Publish { .. } => self.send_publish(now, &packet, message, outputs),
             ServerPacket::PubAck(packet_id, reason) => {
-                self.in_flight.acknowledged(&mut self.faults);
+                self.in_flight.command_answered(&mut self.faults);
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let puback =
                     PubAck { reason_string, user_properties, ..PubAck::with_reason(packet_id, reason) };
                 self.write_puback_or_pubrec(&Packet::PubAck(puback), reason)
             }
-            ServerPacket::PubRec(packet_id, _) if mutant!(self.config.mutants, PubRecBeforeCommit) => {
-                self.in_flight.received(packet_id, false, &mut self.faults);
+            ServerPacket::PubRec(..) if mutant!(self.config.mutants, PubRecBeforeCommit) => {
+                self.in_flight.command_answered(&mut self.faults);
                 Ok(())
             }
             ServerPacket::PubRec(packet_id, reason) => {
-                self.in_flight.received(packet_id, reason.is_error(), &mut self.faults);
-                if !reason.is_error()
-                    && let Some(wind_down) = &mut self.wind_down
-                {
-                    wind_down.wrote_pubrec(now, packet_id);
-                }
+                self.in_flight.command_answered(&mut self.faults);
                 let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let pubrec =
                     PubRec { reason_string, user_properties, ..PubRec::with_reason(packet_id, reason) };
@@ -63,22 +53,23 @@ impl Connection {
             }
             ServerPacket::PubRel(packet_id, reason) => {
                 let is_resumed = self.in_flight.released(&mut self.faults);
-                if !is_resumed
-                    && !reason.is_error()
-                    && let Some(window) = self.get_or_create_reader_window(now)
-                {
-                    window.note_pubrel_written(now, packet_id);
-                }
-                self.note_publish_or_pubrel_written(now, packet_id);
+                let release = if is_resumed { Release::Resent } else { Release::Answer };
+                // A PUBREL with an error answers a stray PUBREC, and belongs to no delivery.
+                let change = if reason.is_error() {
+                    Change::default()
+                } else {
+                    self.handshakes.write_pubrel(now, packet_id, release)
+                };
+                self.note_request_written(now, packet_id, change);
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
             ServerPacket::FreeId(packet_id) => {
-                self.freed_ids.wrote(now, packet_id);
-                self.note_publish_or_pubrel_written(now, packet_id);
+                let change = self.handshakes.write_pubrel(now, packet_id, Release::FreesId);
+                self.note_request_written(now, packet_id, change);
                 self.write(&Packet::PubRel(PubRel::new(packet_id)))
             }
             ServerPacket::PubComp(packet_id, reason) => {
-                self.in_flight.completed(&mut self.faults);
+                self.in_flight.answered(&mut self.faults);
                 self.write(&Packet::PubComp(PubComp::with_reason(packet_id, reason)))
             }
             ServerPacket::SubAck(packet_id, mut reasons) => {
@@ -128,14 +119,6 @@ impl Connection {
         }
     }
 
-    /// Records a PUBLISH or PUBREL that the client has to acknowledge.
-    fn note_publish_or_pubrel_written(&mut self, now: MonotonicTime, packet_id: PacketId) {
-        if let Some(window) = &mut self.answer_window {
-            window.note_publish_or_pubrel_written(now, packet_id, !self.backed_up.awaits_acknowledgement());
-        }
-        self.backed_up.wrote_request();
-    }
-
     /// Writes a PUBACK or PUBREC. Before 5.0 it always means success, so a refused message ends the connection instead [MQTT3-3.3.5-2].
     fn write_puback_or_pubrec(&mut self, packet: &Packet, reason: ReasonCode) -> Result<(), Error> {
         if reason.is_error() && !self.is_v5() {
@@ -147,19 +130,6 @@ impl Connection {
     /// The reason string of an acknowledgement, if the client accepts one.
     fn reason_string(&self, text: impl FnOnce() -> Option<Utf8String>) -> Option<Utf8String> {
         if self.wants_problem_information() { text() } else { None }
-    }
-
-    /// Returns the adaptive QoS 2 window, creating it on first use. `None` if the broker does not use one for this connection.
-    fn get_or_create_reader_window(&mut self, now: MonotonicTime) -> Option<&mut ReaderWindow> {
-        if !self.follows_reader {
-            return None;
-        }
-        // A slow opening makes a batch reader wait. That is wrong if no later connection gains by it, or no session could remember the batch.
-        let opens_slowly = self.habits.is_some() && !self.messages_end_with_it();
-        let batch = self.habits.unwrap_or_default().batch;
-        let window = self.reader_window.get_or_insert_with(|| Box::new(ReaderWindow::new(now, batch)));
-        window.opens_slowly = opens_slowly;
-        Some(window)
     }
 
     fn send_publish(
@@ -270,15 +240,8 @@ impl Connection {
         }
         self.traffic.sent_publish(message.payload.len());
         if let Some(packet_id) = packet_id {
-            self.note_publish_or_pubrel_written(now, *packet_id);
-            let window = if is_qos2 {
-                self.get_or_create_reader_window(now)
-            } else {
-                self.reader_window.as_deref_mut()
-            };
-            if let Some(window) = window {
-                window.note_publish_written(now, *packet_id, is_qos2);
-            }
+            let change = self.handshakes.write_publish(now, *packet_id, *qos, *dup, &message.topic);
+            self.note_request_written(now, *packet_id, change);
         }
         self.outbox.publish(&header, &message.payload, version, outputs).map_err(|_| self.fault())
     }
@@ -368,12 +331,6 @@ impl Connection {
             }
         })
     }
-}
-
-/// Whether this is the last packet of the handshake for one of the client's messages.
-fn ends_inbound_handshake(packet: &ServerPacket) -> bool {
-    matches!(packet, ServerPacket::PubAck(..) | ServerPacket::PubComp(..))
-        || matches!(packet, ServerPacket::PubRec(_, reason) if reason.is_error())
 }
 
 /// Size of the whole packet in bytes, as the client's Maximum Packet Size limits it [MQTT-3.1.2-24].

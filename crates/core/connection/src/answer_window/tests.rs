@@ -31,10 +31,11 @@ const PAHO: Client =
 
 #[derive(Clone, Copy, Debug)]
 enum Packet {
-    Job(PacketId),
+    /// A delivery, with its mark.
+    Job(u64),
     Answer,
     Result,
-    Ack(PacketId),
+    Ack(u64),
 }
 
 #[derive(Debug, Default)]
@@ -49,7 +50,7 @@ struct Outcome {
 fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
     let (mut window, mut outcome) = (AnswerWindow::new(MonotonicTime(0)), Outcome::default());
     let (mut wire, mut unread) = (BTreeMap::<u64, Vec<Packet>>::new(), VecDeque::new());
-    let (mut limit, mut in_flight, mut ids) = (MAXIMUM_INFLIGHT, 0, (1..=u16::MAX).cycle());
+    let (mut limit, mut in_flight) = (MAXIMUM_INFLIGHT, 0);
     let (mut open, mut held, mut busy_until) = (0, Vec::new(), 0);
     for time in 0..milliseconds {
         let (now, mut sent) = (MonotonicTime(time), Vec::new());
@@ -62,8 +63,8 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
                     window.note_final_ack_written();
                     sent.push(Packet::Answer);
                 }
-                Packet::Ack(id) => {
-                    window.note_acknowledgement(now, id, true, 0);
+                Packet::Ack(mark) => {
+                    window.note_acknowledgement(now, mark, true, 0);
                     in_flight -= 1;
                 }
             }
@@ -72,17 +73,16 @@ fn run(client: Client, milliseconds: u64, is_enforced: bool) -> Outcome {
             limit = MAXIMUM_INFLIGHT.min(report.get().into());
         }
         while in_flight < limit {
-            let id = ids.next().and_then(PacketId::new).expect("not 0");
-            window.note_publish_or_pubrel_written(now, id, in_flight == 0);
+            let mark = window.note_request_written(now, in_flight == 0).unwrap_or(0);
             in_flight += 1;
-            sent.push(Packet::Job(id));
+            sent.push(Packet::Job(mark));
         }
         let last_job = outcome.jobs + 10;
         while busy_until <= time && outcome.jobs < last_job {
             let packet = unread.pop_front();
             match packet {
-                Some(Packet::Job(id)) => {
-                    held.push(id);
+                Some(Packet::Job(mark)) => {
+                    held.push(mark);
                     (outcome.jobs, busy_until) = (outcome.jobs + 1, time + client.work);
                 }
                 Some(_) => open -= 1,

@@ -3,7 +3,10 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use quartet_packet::{PacketId, QoS, Topic};
+
 use super::*;
+use crate::handshakes::{Handshakes, Release};
 
 /// The broker's fixed limit on in-flight messages, which caps the adaptive window.
 const MAXIMUM_INFLIGHT: usize = 1024;
@@ -59,10 +62,16 @@ struct Outcome {
     reported_batch: u16,
 }
 
+fn publish(table: &mut Handshakes, window: &mut ReaderWindow, now: MonotonicTime, id: PacketId) {
+    let topic = Topic::try_from("t").expect("a topic");
+    window.note_request_written(now, table.write_publish(now, id, QoS::ExactlyOnce, false, &topic));
+}
+
 /// Simulates sending up to `messages` QoS 2 messages to `reader`, for `milliseconds` of virtual time.
 fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
     let (mut window, mut outcome) =
         (ReaderWindow::new(MonotonicTime(0), reader.remembered), Outcome::default());
+    let mut table = Handshakes::default();
     let mut events = BTreeMap::<u64, Vec<Event>>::new();
     let (mut sent, mut open, mut limit, mut busy_until) = (0, 0, 20, 0);
     let (mut unread, mut held, mut received) = (VecDeque::new(), [Vec::new(), Vec::new()], 0);
@@ -77,12 +86,12 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
             match event {
                 Event::Arrives(id, is_last) => unread.push_back((id, is_last)),
                 Event::Answer(id, is_last) => {
-                    window.note_acknowledgement(now, id, is_last);
+                    window.note_acknowledgement(now, table.read_acknowledgement(now, id, is_last).0);
                     later(commit, Event::Committed(id, is_last));
                 }
                 Event::Committed(_, true) => open -= 1,
                 Event::Committed(id, false) => {
-                    window.note_pubrel_written(now, id);
+                    window.note_request_written(now, table.write_pubrel(now, id, Release::Answer));
                     later(reader.distance, Event::Arrives(id, true));
                 }
                 Event::Limit(most) => limit = most,
@@ -94,7 +103,7 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
         {
             let id = PacketId::new(u16::try_from(sent % 65_535 + 1).expect("it fits")).expect("not 0");
             (sent, open) = (sent + 1, open + 1);
-            window.note_publish_written(now, id, true);
+            publish(&mut table, &mut window, now, id);
             later(reader.distance, Event::Arrives(id, false));
         }
         if time % reader.flush == 0 {
@@ -203,7 +212,8 @@ fn window_shrinks_to_its_minimum_when_the_subscriber_is_idle() {
 #[test]
 fn window_doubles_on_silence_only_if_the_node_could_have_read_an_answer() {
     let mut window = ReaderWindow::new(MonotonicTime(0), 0);
-    (1..=20).filter_map(PacketId::new).for_each(|id| window.note_publish_written(MonotonicTime(0), id, true));
+    let mut table = Handshakes::default();
+    (1..=20).filter_map(PacketId::new).for_each(|id| publish(&mut table, &mut window, MonotonicTime(0), id));
     window.handle_timer(MonotonicTime(100), false);
     assert_eq!((window.take_new_limit(), window.deadline()), (None, Some(MonotonicTime(200))));
     window.handle_timer(MonotonicTime(200), true);
