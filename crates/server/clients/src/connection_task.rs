@@ -64,7 +64,7 @@ use arrival::Arrival;
 use authenticating::Authenticating;
 use connecting::PendingConnect;
 use delivering::Taken;
-use handshakes::Handshakes;
+use handshakes::HandshakeTiming;
 use reading::Incoming;
 use remembering::OpenSubscribes;
 use rights::Rights;
@@ -161,7 +161,7 @@ struct Task {
     will_topic: Option<Topic>,
     /// The QoS 0 messages that went directly to peers, and that no command has waited for yet.
     sent_directly: SentQoS0,
-    handshakes: Handshakes,
+    timing: HandshakeTiming,
     topic_sampler: TopicSampler,
     open_subscribes: OpenSubscribes,
 }
@@ -223,7 +223,7 @@ impl Task {
             session: None,
             will_topic: None,
             sent_directly: SentQoS0::default(),
-            handshakes: Handshakes::default(),
+            timing: HandshakeTiming::default(),
             topic_sampler: TopicSampler::default(),
             open_subscribes: OpenSubscribes::default(),
         };

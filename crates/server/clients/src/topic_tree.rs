@@ -56,9 +56,9 @@ impl Traffic {
     }
 }
 
-/// Identifies one update of the tree.
+/// Identifies one update of the tree. The first has the number 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UpdateId(u64);
+pub(crate) struct UpdateId(pub(crate) u64);
 
 #[derive(Debug)]
 struct LastMessage {

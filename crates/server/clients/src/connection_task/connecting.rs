@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::Task;
 use super::connect_wait::{ConnectPermit, ConnectWait};
-use super::handshakes::Handshakes;
+use super::handshakes::HandshakeTiming;
 use crate::connect_lines::PlaceInLine;
 use crate::finish::RecentConnection;
 use crate::trace::packet_text;
@@ -73,7 +73,7 @@ impl Task {
         self.check_will(&connect);
         self.will_topic = connect.will.as_ref().map(|will| will.message.topic.detach());
         let window = connect.receive_maximum.min(self.context.replica.maximum_inflight());
-        self.handshakes = Handshakes::new(window, connect.login.tenant.is_some());
+        self.timing = HandshakeTiming::new(window, connect.login.tenant.is_some());
         let in_line = Arc::new(self.context.connect_lines.join(connect.client_id.as_bytes(), self.id.serial));
         let login_line = self.arrival.login_line.take();
         let waiting = Some(

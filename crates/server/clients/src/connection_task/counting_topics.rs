@@ -2,11 +2,10 @@
 
 use quartet_admin::traffic::NotPublished;
 use quartet_broker::{ConnectionCommand, KeyRefusal, Message, Publish, PublishVerdict};
-use quartet_connection::Output;
+use quartet_connection::{Handshake, Output};
 use quartet_packet::{ReasonCode, Topic};
 
 use super::Task;
-use super::handshakes::Unanswered;
 use crate::topic_tree::UpdateId;
 use crate::topic_tree::sampler::NextMessage;
 
@@ -33,13 +32,17 @@ impl Task {
         ))
     }
 
-    /// Counts a message that goes into the Raft log.
-    pub(super) fn count_proposed(&mut self, publish: &Publish) -> Option<UpdateId> {
-        if counts_when_proposed(publish) { self.count_topic(&publish.message) } else { None }
+    /// Counts a message that goes into the Raft log, and marks its handshake with the update for `count_answer`.
+    pub(super) fn count_proposed(&mut self, publish: &Publish) {
+        if counts_when_proposed(publish)
+            && let Some(update) = self.count_topic(&publish.message)
+        {
+            self.connection.mark_message(publish, update.0);
+        }
     }
 
     /// The tree gets a message before the cluster decides on it. Corrects the tree if the PUBACK or PUBREC says that it was not published.
-    pub(super) fn count_answer(&self, message: &Unanswered, code: ReasonCode) {
+    pub(super) fn count_answer(&self, message: &Handshake, code: ReasonCode) {
         let why = if code.is_error() {
             NotPublished::Refused
         } else if self.connection.key_note() == Some(KeyRefusal::Repeated) {
@@ -47,8 +50,8 @@ impl Task {
         } else {
             return;
         };
-        if let Some((topic, update)) = message.topic().zip(message.update) {
-            self.context.topics.lock().mark(topic, update, why);
+        if let Some(topic) = message.topic() {
+            self.context.topics.lock().mark(topic, UpdateId(message.mark), why);
         }
     }
 }

@@ -157,15 +157,15 @@ impl Task {
         let cleared = match message.map(|message| self.let_out(&packet, message)).transpose() {
             Ok(cleared) => cleared,
             Err(by) => {
-                self.handshakes.count_in_windows(&packet, bytes, now);
+                self.timing.count_in_windows(&packet, bytes, now);
                 self.connection.set_facts(self.context.facts());
                 return self.input(Input::Withheld(packet, by));
             }
         };
         let message = cleared.as_ref().map(Cleared::message);
-        let answered = self.handshakes.note_packet(&packet, message, now, &self.context.metrics.handshakes);
+        self.timing.note_packet(&packet, bytes, now, &self.context.metrics.handshakes);
         self.count_denied(&packet);
-        self.report_answer(&packet, answered);
+        self.report_answer(&packet);
         self.trace(|| packet_text::of_packet(&packet, message));
         self.connection.deliver(now, packet, cleared, &mut self.outputs);
         if !self.outputs.is_empty() || self.counted != CountedAs::Client {

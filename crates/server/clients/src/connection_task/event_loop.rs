@@ -16,6 +16,7 @@ use super::authenticating::{self, AuthAnswer};
 use super::connect_wait::ConnectPermit;
 use super::connecting;
 use super::fetching::{self, Fetched};
+use super::handshakes;
 use super::unanswered_connect::UnansweredConnect;
 use super::uploading;
 
@@ -162,7 +163,8 @@ impl Task {
             age_milliseconds: age.as_millis() as u64,
             keep_alive_seconds: self.connection.keep_alive_seconds(),
         };
-        ConnectionReport { times, handshakes: self.handshakes.report(self.context.instant(Instant::now())) }
+        let now = self.context.instant(Instant::now());
+        ConnectionReport { times, handshakes: handshakes::report(self.connection.handshakes(), now) }
     }
 }
 

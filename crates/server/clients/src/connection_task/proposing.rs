@@ -42,10 +42,9 @@ impl Task {
 
     /// Checks a command whose packet has been traced, and hands it to the Raft log.
     pub(super) fn submit(&mut self, mut command: ConnectionCommand, permit: Option<&mut ProposalPermit>) {
-        let mut update = None;
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
-            update = self.count_proposed(publish);
+            self.count_proposed(publish);
         }
         if let ConnectionCommand::PublishSuperseded(publish) = &command {
             if !self.authorize_qos0(&publish.message) {
@@ -71,7 +70,7 @@ impl Task {
             (_, permit) => permit,
         };
         let now = self.topic_sampler.time();
-        let urgency = self.handshakes.note_command(&command, update, now, &self.context.metrics.handshakes);
+        let urgency = self.timing.note_command(&command, now, &self.context.metrics.handshakes);
         let permit = permit.unwrap_or(&mut self.end_permit);
         self.context.replica.propose_as(urgency, permit, &command, self.will_topic.as_ref());
     }

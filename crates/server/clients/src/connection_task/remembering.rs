@@ -1,11 +1,10 @@
 //! Records this client's disconnects and rejected requests in the node's `ClientEventMemory`, for `quartet why`.
 
 use quartet_broker::{ConnectionCommand, FilterRequest, PublishVerdict, ServerPacket};
-use quartet_connection::{DisconnectReason, RefusalOf};
+use quartet_connection::{DisconnectReason, Handshake, RefusalOf};
 use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
 
 use super::Task;
-use super::handshakes::Unanswered;
 use crate::client_events::{Happened, RememberedEvent};
 use crate::disconnects::{RefusalDetail, RefusedRequest, collector_filters};
 
@@ -66,12 +65,15 @@ impl Task {
         }
     }
 
-    /// Logs and records the rejections in an outgoing SUBACK, PUBACK or PUBREC. The last two answer `message`.
-    pub(super) fn report_answer(&mut self, packet: &ServerPacket, message: Option<Unanswered>) {
+    /// Logs and records the rejections in an outgoing SUBACK, PUBACK or PUBREC. Call it before the connection gets the packet, which may end the
+    /// handshake.
+    pub(super) fn report_answer(&mut self, packet: &ServerPacket) {
         if let ServerPacket::SubAck(packet_id, codes) = packet {
             self.report_filters(*packet_id, codes);
         } else if let ServerPacket::PubAck(packet_id, code) | ServerPacket::PubRec(packet_id, code) = packet {
-            if let Some(message) = &message {
+            let qos = if let ServerPacket::PubAck(..) = packet { QoS::AtLeastOnce } else { QoS::ExactlyOnce };
+            let message = self.connection.handshakes().next_answered(*packet_id, qos);
+            if let Some(message) = message {
                 self.count_answer(message, *code);
             }
             let Some(refused) = RefusedRequest::of(packet) else { return };
@@ -79,7 +81,7 @@ impl Task {
                 self.connection.key_note().map_or(refused, |refusal| RefusedRequest::Key(*code, refusal));
             let own = self.connection.refusal(RefusalOf::Message(Some(*packet_id)), *code);
             let detail = RefusalDetail::of(own);
-            let topic = message.as_ref().and_then(|message| message.topic());
+            let topic = message.and_then(Handshake::topic);
             self.log_refused(refused, RefusalDetail { topic: detail.topic.or(topic), ..detail });
             // Omit the topic, so that a rejection that `remember_command` already recorded is not counted twice. Only the answer tells
             // whether a stale alias is rejected.
