@@ -70,7 +70,7 @@ impl Broker {
     /// Creates an empty state at the newest cluster version, as a new cluster has it when it begins to serve.
     #[must_use]
     pub fn of_new_cluster(seed: u64, settings: Settings) -> Self {
-        let mut broker = Self::new(seed, settings);
+        let mut broker = Self::new(seed, settings.without_retired());
         broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
         broker.cluster.begin_era(broker.cluster.time);
         broker

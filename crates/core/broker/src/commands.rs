@@ -30,6 +30,7 @@ pub(crate) mod disconnect;
 mod guess_ids;
 pub(crate) mod history;
 pub(crate) mod link;
+pub(crate) mod migration;
 mod node_removal;
 mod ownership;
 mod publish;

@@ -19,6 +19,7 @@ use quartet_admin::resources::{
     ApplyResources, GENERATED, IsFileApplied, Kind, ListResources, NoteAppliedFile, Resource,
 };
 use quartet_admin::resources::{FinishRun, PlanResources, Run, SwitchResources, UNFINISHED};
+use quartet_configuration::settings::retired;
 use quartet_units::{Span, parse_span, words};
 
 use super::any_member::AnyMember;
@@ -317,5 +318,8 @@ pub(super) async fn listed(
         all.extend(page.resources);
         next = page.next;
     }
+    // A node of 0.8.0 still lists the retired settings. To prune one would make its cluster drop messages until the upgrade.
+    let is_retired = |name: &str| kind == Kind::Setting && retired::advice(name, "").is_some();
+    all.retain(|(resource, _)| !is_retired(&resource.name));
     Ok(all)
 }

@@ -94,6 +94,9 @@ impl Config {
                 limits.packet_size()
             );
         }
+        for warning in &self.retired {
+            tracing::warn!("{warning}");
+        }
         NodeConfig {
             listeners: self.listeners.iter().map(super::listener::Config::listener).collect(),
             authentication: self.authentication.clone(),

@@ -83,6 +83,8 @@ pub struct Config {
     pub(crate) forward_proxy: forward_proxy::Config,
     pub log: log::Config,
     keys: Vec<Key>,
+    /// A warning for each retired name under `[settings]`.
+    retired: Vec<String>,
 }
 
 /// Environment variables and `--set` flags, which override values of the configuration file.
@@ -222,6 +224,7 @@ impl Config {
         let authentication = authentication::read(reader);
         let cluster = cluster::Config::read(reader);
         let mut config = Self {
+            retired: settings::retired::take_out(reader),
             listeners,
             authentication,
             http: http::Config::read(reader),

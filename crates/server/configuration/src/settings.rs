@@ -3,6 +3,8 @@
 //! The `[settings]` section is used only once, when the cluster is formed. After that the settings in force are those in the Raft log, the
 //! same on every node. `quartet settings` reads and changes them with this module too, so keys, units and rules match those of the file.
 
+pub mod retired;
+
 use quartet_broker::{Capability, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
 use quartet_units::{ByteSize, Span};
 
@@ -65,26 +67,44 @@ pub fn keys(settings: &Settings) -> Vec<Key> {
 pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, Error> {
     let is_switch = |assignment: &&String| name_and_value(assignment).0 == STRICT;
     let mut kept = written(settings);
+    // No text names the retired choices. A cluster before version 9 keeps them, unless it is asked for what replaces them.
+    let mut unnamed = Settings {
+        wait_for_room: settings.wait_for_room,
+        when_link_queue_full: settings.when_link_queue_full,
+        ..Settings::of_new_clusters()
+    };
     if let Some(switch) = assignments.iter().rfind(is_switch) {
-        let is_on = name_and_value(switch).1 != DEFAULT && read_flags([switch.clone()])?.is_strict();
+        let is_on =
+            name_and_value(switch).1 != DEFAULT && read_flags(&unnamed, [switch.clone()])?.is_strict();
         let strict = strict_values();
         if is_on != settings.is_strict() {
             kept.retain(|(key, _)| strict.iter().all(|(own, _)| own != key));
         }
         if is_on {
             kept.extend(strict);
+            unnamed = Settings::of_new_clusters();
         }
     }
     let mut wanted = Vec::new();
     for assignment in assignments.iter().filter(|assignment| !is_switch(assignment)) {
         let (name, value) = name_and_value(assignment);
-        if value == DEFAULT && SETTINGS.iter().any(|setting| setting.key == name) {
+        let setting = SETTINGS.iter().find(|setting| setting.key == name);
+        if let Some(setting) = setting
+            && retired::is_fixed_value(name, value)
+        {
+            (setting.set)(&mut unnamed, (setting.get)(&Settings::of_new_clusters()));
+        } else if let Some(advice) = retired::advice(name, value.trim_matches('"')) {
+            return Err(Error::Wrong(vec![Problem::new(Origin::Default, advice.to_owned())]));
+        } else if value == DEFAULT && setting.is_some() {
             kept.retain(|(key, _)| *key != name);
         } else {
             wanted.push(assignment.clone());
         }
     }
-    read_flags(kept.into_iter().map(|(name, value)| format!("{name}={value}")).chain(wanted))
+    if kept.extract_if(.., |(key, value)| *key == retired::RULE && value == retired::REFUSE).count() > 0 {
+        unnamed.when_queue_full = WhenQueueFull::Refuse;
+    }
+    read_flags(&unnamed, kept.into_iter().map(|(name, value)| format!("{name}={value}")).chain(wanted))
 }
 
 fn name_and_value(assignment: &str) -> (&str, &str) {
@@ -92,14 +112,14 @@ fn name_and_value(assignment: &str) -> (&str, &str) {
     (name.trim(), value.trim())
 }
 
-/// The settings of a new cluster with these assignments. Of two for one key, the later one counts.
-fn read_flags(assignments: impl IntoIterator<Item = String>) -> Result<Settings, Error> {
+/// `defaults` with these assignments. Of two for one key, the later one counts.
+fn read_flags(defaults: &Settings, assignments: impl IntoIterator<Item = String>) -> Result<Settings, Error> {
     let mut layers = Layers::default();
     for assignment in assignments {
         layers.flag(&format!("{SECTION}.{assignment}"));
     }
     let mut reader = ConfigReader::new(layers, "");
-    let settings = read_over(&mut reader, &Settings::of_new_clusters());
+    let settings = read_over(&mut reader, defaults);
     let (_, problems) = reader.finish();
     if problems.is_empty() {
         return Ok(settings);
@@ -141,7 +161,7 @@ pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Setti
     if section.key(STRICT, Formation, STRICT_TEXT).or(defaults.is_strict()) {
         settings = settings.strict();
     }
-    for setting in SETTINGS {
+    for setting in SETTINGS.iter().filter(|setting| !setting.is_retired()) {
         let value =
             read(section.key(setting.key, Formation, setting.text), setting, (setting.get)(&settings));
         // The value always fits the field, because it was parsed with the field's type.
@@ -173,7 +193,13 @@ fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
         SettingKind::Bytes => key.or(ByteSize(default)).0,
         SettingKind::BytesAboveZero => key.or_if(ByteSize(default), some_bytes).0,
         SettingKind::Expiry => session_expiry(key, default as u32).into(),
-        SettingKind::Choice(names) => key.one_of(names, default),
+        SettingKind::Choice(names) => {
+            // A retired value needs its name only while it is in force.
+            let is_offered = |(name, number): &(&str, u64)| {
+                *number == default || retired::advice(setting.key, name).is_none()
+            };
+            key.one_of(&Vec::from_iter(names.iter().copied().filter(is_offered)), default)
+        }
     }
 }
 
@@ -333,9 +359,39 @@ mod tests {
         assert!(fault("backlog_disk_percent=101").contains("from 0 to 100"));
         assert!(fault("maximum_inflight=65536").contains("from 0 to 65535"));
         assert!(
-            fault("when_queue_full=refuze")
-                .contains(r#"did you mean "refuse"?; write "drop", "drop-newest", "#)
+            fault("when_queue_full=kep")
+                .contains(r#"did you mean "keep"?; write "drop-newest", "drop", "drop-oldest" or "keep""#)
         );
+    }
+
+    #[test]
+    fn retired_name_is_refused_with_what_to_do_unless_it_asks_for_what_holds_anyway() {
+        let new = Settings::of_new_clusters();
+        for (assignment, advice) in [
+            ("wait_for_room=false", "--maximum"),
+            ("when_link_queue_full=same", "quartet backlog limit --link NAME"),
+            ("when_queue_full=refuse", "write keep"),
+        ] {
+            assert!(change(&new, &[assignment]).is_err_and(|why| why.contains(advice)), "{assignment}");
+        }
+        assert_eq!(change(&new, &["wait_for_room=true", "when_link_queue_full=keep"]), Ok(new.clone()));
+        assert!(keys(&new).iter().all(|key| retired::advice(key.name, "").is_none()));
+    }
+
+    #[test]
+    fn cluster_before_version_9_keeps_its_retired_choices_until_it_is_asked() {
+        let old = Settings { when_queue_full: WhenQueueFull::Refuse, ..Settings::default() };
+        assert_eq!(change(&old, &["events=true"]), Ok(Settings { events: true, ..old.clone() }));
+        assert_eq!(change(&old, &["strict=false"]), Ok(old.clone()));
+        assert_eq!(change(&old, &["strict=true"]), Ok(old.clone().strict()));
+        assert_eq!(
+            change(&old, &["wait_for_room=true"]),
+            Ok(Settings { wait_for_room: true, ..old.clone() })
+        );
+        for assignment in ["when_queue_full=keep", "when_queue_full=default"] {
+            let keeping = Settings { when_queue_full: WhenQueueFull::Keep, ..old.clone() };
+            assert_eq!(change(&old, &[assignment]), Ok(keeping));
+        }
     }
 
     #[test]
@@ -344,9 +400,7 @@ mod tests {
         let refused = check_known(&wanted, 2).expect_err("too early");
         assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");
         assert_eq!(check_known(&wanted, 3), Ok(()));
-        for (rule, is_old) in
-            [("drop-newest", true), ("refuse", true), ("keep", false), ("drop-oldest", false)]
-        {
+        for (rule, is_old) in [("drop-newest", true), ("keep", false), ("drop-oldest", false)] {
             let wanted = change(&Settings::default(), &[&format!("when_queue_full={rule}")]).expect("valid");
             assert_eq!(
                 [3, 4].map(|cluster_version| check_known(&wanted, cluster_version).is_ok()),

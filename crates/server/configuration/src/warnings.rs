@@ -15,6 +15,7 @@ impl Config {
         let mut warnings: Vec<String> =
             listeners.chain(cluster).flat_map(|files| of_certificates(&files)).collect();
         warnings.extend(self.listeners.iter().filter_map(|listener| listener.listener().exposed_passwords()));
+        warnings.extend(self.retired.iter().cloned());
         if self
             .authentication
             .jwt

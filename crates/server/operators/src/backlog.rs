@@ -248,17 +248,7 @@ pub(crate) fn limits(limits: quartet_broker::QueueLimits) -> QueueLimits {
         messages: Some(limits.messages).filter(|most| *most < u64::MAX),
         bytes: Some(limits.bytes).filter(|most| *most < u64::MAX),
         age_seconds: Some(limits.age).filter(|most| *most < u32::MAX),
-        when_full: rule_name(limits.when_full).to_owned(),
-    }
-}
-
-/// The name of a full-queue policy, as used by `quartet backlog limit`.
-pub fn rule_name(rule: WhenQueueFull) -> &'static str {
-    match rule {
-        WhenQueueFull::Drop => "drop-newest",
-        WhenQueueFull::DropOldest => "drop-oldest",
-        WhenQueueFull::Keep => "keep",
-        WhenQueueFull::Refuse => "refuse",
+        when_full: limits.when_full.name().to_owned(),
     }
 }
 

@@ -1,12 +1,17 @@
 //! The commands that change the disk budget (the disk space that all queued messages may use) and the limits of single queues.
 
+use alloc::vec;
+use alloc::vec::Vec;
+
 use crate::broker::Broker;
 use crate::receivers::queue::rules::{MAX_QUEUE_RULES, QueueRule};
 use crate::stores::budget::basis::BudgetBasis;
 use crate::stores::budget::{BacklogMeasure, NodeCapacity};
+use crate::stores::registry::annotation::AnnotationKey;
 use crate::values::capability::Capability;
 use crate::values::connection_id::Origin;
 use crate::values::receiver::RuleHolder;
+use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::LogIndex;
 
 /// A node reports its disk and memory capacity.
@@ -74,7 +79,23 @@ impl SetQueueRule {
             if self.rule == QueueRule::default() {
                 broker.registry.delete_annotation((&self.holder).into());
             }
-            broker.receivers.set_queue_rules(&broker.cluster, [(self.holder, self.rule)]);
+            broker.change_queue_rules(vec![(self.holder, self.rule)]);
         }
+    }
+}
+
+impl Broker {
+    /// Puts an operator's rules into force. The default rule removes its holder.
+    pub(super) fn change_queue_rules(&mut self, mut changes: Vec<(RuleHolder, QueueRule)>) {
+        if self.cluster.has(Capability::KeepsByDefault) {
+            for (holder, rule) in &mut changes {
+                rule.when_full = rule.when_full.map(WhenQueueFull::without_retired);
+                let before = self.receivers.queue_rules.get(holder).unwrap_or_default();
+                if rule.when_full != before.when_full {
+                    self.registry.delete_annotation(AnnotationKey::from(&*holder).migrated());
+                }
+            }
+        }
+        self.receivers.set_queue_rules(&self.cluster, changes);
     }
 }

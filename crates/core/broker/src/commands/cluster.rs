@@ -98,6 +98,9 @@ impl Configure {
         // `Capability::Policies` are always kept, because release 0.3.0 accepts them at any cluster version.
         self.settings =
             self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.first_version()));
+        if broker.cluster.has(Capability::KeepsByDefault) {
+            self.settings = self.settings.without_retired();
+        }
         let queues = self.settings.queue_qos0_messages;
         if queues != broker.cluster.settings.queue_qos0_messages {
             effects.push(Effect::Route(RouteChange::QueuesQos0(queues)));
@@ -135,6 +138,9 @@ impl Upgrade {
         if !broker.cluster.has(Capability::BudgetBasis) && Capability::BudgetBasis.is_in(self.cluster_version)
         {
             broker.store.budget.keep_basis();
+        }
+        if let Some(migration) = broker.migration_to(self.cluster_version) {
+            migration.apply(broker);
         }
         broker.cluster.cluster_version = broker.cluster.cluster_version.max(self.cluster_version);
         if broker.cluster.era.is_none() {

@@ -76,7 +76,6 @@ fn bounds_otherwise(before: &Settings, after: &Settings) -> bool {
         || before.maximum_user_queued_messages != after.maximum_user_queued_messages
         || before.maximum_user_queued_bytes != after.maximum_user_queued_bytes
         || before.when_queue_full != after.when_queue_full
-        || before.when_link_queue_full != after.when_link_queue_full
         || before.backlog_budget != after.backlog_budget
         || before.backlog_disk_percent != after.backlog_disk_percent
 }

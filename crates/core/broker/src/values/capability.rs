@@ -214,6 +214,9 @@ capabilities! {
     8 KeepDropsNothing,
     /// A will that becomes a job after the ordering key has changed counts as a new job, even if earlier jobs were purged or dropped.
     8 WillsBehindBarriers,
+    /// Nothing drops unless a rule says so: streams and the retained store always make publishers wait, links and work queues do unless
+    /// they have a rule of their own, and `refuse` is `keep`. The upgrade migrates the settings and rules (`commands/migration.rs`).
+    9 KeepsByDefault,
 }
 
 impl Capability {

@@ -11,8 +11,10 @@
 //! A new setting takes the next number and the cluster version of the next release. The *old value* describes how clusters behaved before
 //! the setting existed. The old value is never stored or hashed, so adding a setting changes neither stored bytes nor the digest. For the
 //! same reason, a setting's number and old value must never change. If new clusters need a different default, write it after `=>`.
+//! For the same reason, a setting that users can no longer choose stays in the table (`settings/retired.rs`).
 
 mod forms;
+mod retired;
 mod strict;
 pub(crate) mod table;
 
@@ -44,7 +46,7 @@ settings! {
     8 maximum_user_sessions: u32 = 500_000, CountAboveZero, since 1;
     /// Maximum connections of one user in the whole cluster. If unset, only the limits of each node apply.
     9 maximum_user_connections: u32 = 10_000 => u32::MAX, CountAboveZero, since 1;
-    /// Maximum messages queued for all sessions of one user. Beyond it, the user's longest queue drops messages.
+    /// Maximum messages queued for all sessions of one user. Beyond it, `when_queue_full` decides.
     10 maximum_user_queued_messages: u32 = 10_000_000 => u32::MAX, CountAboveZero, since 1;
     /// Maximum bytes queued for all sessions of one user.
     11 maximum_user_queued_bytes: u64 = 16 << 30 => u64::MAX, BytesAboveZero, since 1;
@@ -56,7 +58,7 @@ settings! {
     /// Maximum shared subscriptions of one session.
     // Bounded because each change to a session's in-flight window updates all of its shared subscriptions.
     14 maximum_shared_subscriptions: u32 = 256, CountAboveZero, since 1;
-    /// Maximum retained messages in the cluster. Every node keeps all of them. At the limit, messages on new topics are not retained.
+    /// Maximum retained messages in the cluster. Every node keeps all of them. At the limit, publishers on new topics wait.
     15 maximum_retained_messages: u32 = 1_000_000, Count, since 1;
     /// Maximum bytes of topics, properties and payloads of all retained messages.
     16 maximum_retained_bytes: u64 = 1 << 30, Bytes, since 1;
@@ -75,10 +77,9 @@ settings! {
     /// Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. Otherwise the
     /// client gets a single copy with all the identifiers, which Node-RED cannot handle.
     22 copy_for_each_identifier: bool = false => true, Flag, since 3;
-    /// What the queue of a session or a shared subscription does at a limit. `drop-newest` (or `drop`) and `drop-oldest` discard messages
-    /// and count them. `keep` refuses publishers for as long as the queue is full. `refuse` also refuses them, but only until the queue's
-    /// client has consumed nothing for a minute.
-    23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop, Choice(WhenQueueFull::NAMES), since 3;
+    /// What the queue of a session or a shared subscription does at a limit. `keep` makes publishers wait for as long as the queue is
+    /// full. `drop-newest` (or `drop`) and `drop-oldest` discard acknowledged messages and count them.
+    23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop => WhenQueueFull::Keep, Choice(WhenQueueFull::NAMES), since 3;
     /// What happens when an MQTT 3.x client publishes a message that the ACL denies: `acknowledge` acknowledges and drops the message,
     /// `close` closes the connection.
     24 when_publish_denied: WhenPublishDenied = WhenPublishDenied::Close => WhenPublishDenied::Acknowledge,
@@ -118,7 +119,7 @@ settings! {
     34 backlog_disk_percent: u16 = 0 => 50, Count, since 4;
     /// How long a message may wait in a queue. A change applies only to messages that are queued afterwards.
     35 maximum_queued_age: u32 = u32::MAX, Expiry, since 4;
-    /// What the queue of a link does at a limit; `same` follows `when_queue_full`.
+    /// Retired: what the queue of a link or a work queue does at a limit. From cluster version 9 on it is always `Keep`.
     36 when_link_queue_full: WhenLinkQueueFull = WhenLinkQueueFull::Same => WhenLinkQueueFull::Keep,
         Choice(WhenLinkQueueFull::NAMES), since 4;
     /// Maximum users of the cluster (`quartet user`). Every node keeps all of them in memory.
@@ -166,28 +167,29 @@ settings! {
     /// Whether the ACL also applies to operators. The console and the HTTP API then show a payload only if the ACL lets the operator read
     /// it. A change also needs `--force` if it opens the cluster to every client, or denies topics that a persistent session subscribes to.
     51 acl_binds_operators: bool = false, Flag, since 8;
-    /// Whether publishers are refused or delayed when a stream or the store of retained messages has no room, as with a full queue under
-    /// the rule `keep`. Otherwise a stream deletes its oldest messages when it reaches the disk budget or a tenant's quota, and a retained
-    /// message from an MQTT 3.x client is delivered but not retained.
-    52 wait_for_room: bool = false, Flag, since 8;
+    /// Retired: whether publishers wait when a stream or the store of retained messages has no room. From cluster version 9 on it is
+    /// always true. Otherwise a stream deletes its oldest messages at the disk budget or a tenant's quota, and a retained message from an
+    /// MQTT 3.x client is delivered but not retained.
+    52 wait_for_room: bool = false => true, Flag, since 8;
 }
 
 choice! {
     /// What happens to a message for a session whose queue is full.
     WhenQueueFull {
         /// The new message is dropped for this session, and the drop is counted. The publisher gets success.
-        0 Drop "drop" "drop-newest",
-        /// The message is rejected and queued for no subscriber. Rejecting stops once the queue's client has consumed nothing for a minute.
+        0 Drop "drop-newest" "drop",
+        /// Only before cluster version 9: the message is rejected and queued for no subscriber, until the queue's client has consumed
+        /// nothing for a minute. Then it is dropped.
         1 Refuse "refuse",
         /// The oldest queued messages are dropped, and the drops are counted. Available since cluster version 4.
         2 DropOldest "drop-oldest",
-        /// New messages are rejected for as long as the queue is full. Available since cluster version 4.
+        /// Publishers wait for as long as the queue is full. Available since cluster version 4.
         3 Keep "keep",
     }
 }
 
 choice! {
-    /// What happens to a message for a link whose queue is full.
+    /// What happens to a message for a link whose queue is full. Only cluster versions before 9 have this choice.
     WhenLinkQueueFull {
         /// Links follow the policy for sessions.
         0 Same "same",
@@ -235,6 +237,12 @@ impl WhenQueueFull {
     #[must_use]
     pub fn of_number(number: u64) -> Option<Self> {
         Self::from_number(number)
+    }
+
+    /// The name that users see.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        Self::NAMES.iter().find(|(_, number)| *number == u64::from(self)).map_or("", |(name, _)| name)
     }
 }
 

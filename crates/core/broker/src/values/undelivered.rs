@@ -40,7 +40,7 @@ macro_rules! reasons {
 
 reasons! {
     QueueFull "queue_full", "the queue had reached its own limit, the limit of its user or tenant, or the disk budget for all queues",
-        "let the subscriber catch up, raise the queue's limit, or set when_queue_full=keep";
+        "let the subscriber catch up, raise the queue's limit, or change its rule to keep";
     Expired "expired", "the messages expired while they were queued", "publish with a longer Message Expiry Interval, and check the setting maximum_queued_age";
     SessionExpired "session_expired", "the session expired while the messages were queued",
         "let the client ask for a longer Session Expiry Interval, and check the setting maximum_session_expiry";

@@ -62,7 +62,9 @@ fn text(text: &str) -> Utf8String {
 impl Node {
     /// Each of the `others` has a user name, a session, a shared subscription, two queued messages and a delayed one.
     fn with(others: usize) -> Self {
-        let broker = Broker::of_new_cluster(1, Settings::of_new_clusters());
+        // Only queues that drop can lose messages to a lower limit.
+        let settings = Settings { when_queue_full: WhenQueueFull::Drop, ..Settings::of_new_clusters() };
+        let broker = Broker::of_new_cluster(1, settings);
         let mut node = Self { broker, store: BTreeMap::new(), reads: Cell::default() };
         node.apply(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }).into());
         node.change(RegistryChange::Switch(Box::new(Switch {

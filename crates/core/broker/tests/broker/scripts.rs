@@ -46,7 +46,8 @@ fn play(path: &Path, written: &str) -> String {
         "{}: the first line names the statement that is shown",
         path.display()
     );
-    let mut stage = Stage::new(first_cluster_version(written), Settings::of_new_clusters());
+    let cluster_version = first_cluster_version(written);
+    let mut stage = Stage::new(cluster_version, Settings::defaults_at(cluster_version));
     let mut played = format!("{first}\n");
     let mut output: Vec<String> = Vec::new();
     let mut skipping = false;

@@ -12,13 +12,8 @@ use quartet_operators::admin::address;
 use super::finding::{Finding, Severity};
 
 /// What can happen without each setting of `strict`.
-const RISKS: [(&str, &str); 12] = [
+const RISKS: [(&str, &str); 10] = [
     ("when_queue_full", "a full queue drops acknowledged messages"),
-    ("when_link_queue_full", "the full queue of a link drops acknowledged messages"),
-    (
-        "wait_for_room",
-        "a stream deletes messages at the budget, and a full store does not retain MQTT 3.1.1 messages",
-    ),
     ("when_publish_denied", "an MQTT 3.1.1 message that the ACL denies is acknowledged and dropped"),
     ("recognise_repetitions", "a new message may be taken for a duplicate"),
     ("recognise_repetitions_without_dup", "a new message may be taken for a duplicate, even without DUP"),

@@ -21,7 +21,6 @@ use super::plan::{Prepared, differences};
 use super::resources::limits::spelled;
 use super::service::{Service, check_cluster_version, refused};
 use super::short_queues;
-use crate::backlog::rule_name;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
 
 const UNLIMITED: &str = "unlimited";
@@ -188,7 +187,7 @@ pub(super) fn changed(rule: QueueRule, values: &RuleValues) -> Result<QueueRule,
         "drop" => Some(WhenQueueFull::Drop),
         _ => [WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest]
             .into_iter()
-            .find(|rule| rule_name(*rule) == text),
+            .find(|rule| rule.name() == text),
     };
     Ok(QueueRule {
         messages: value(
@@ -261,7 +260,7 @@ pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
         messages: rule.messages.map(|most| amount(most, most.to_string())),
         bytes: rule.bytes.map(|most| amount(most, ByteSize(most).to_string())),
         age: rule.age.map(age),
-        when_full: rule.when_full.map(|rule| rule_name(rule).to_owned()),
+        when_full: rule.when_full.map(|rule| rule.name().to_owned()),
     };
     backlog::QueueRule { holder, name, values }
 }

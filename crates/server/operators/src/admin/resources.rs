@@ -67,6 +67,11 @@ trait ResourceKind: Send + Sync {
         BTreeMap::new()
     }
 
+    /// Finds the resources that only an earlier release could have meant, which are left as they are. Returns a warning for each name.
+    fn find_outdated(&self, _replica: &Replica, _resources: &[Resource]) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+
     /// The key of the registry annotation that stores the resource's owners. `None` if no owners are recorded for it.
     fn owner_annotation_key(&self, name: &str, value: &Value) -> Option<AnnotationKey>;
 

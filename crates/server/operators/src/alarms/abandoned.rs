@@ -8,7 +8,7 @@ use quartet_broker::{Absence, Broker, WhenQueueFull};
 use quartet_packet::TopicFilter;
 use quartet_units::words;
 
-use crate::backlog::{receiver, rule_name};
+use crate::backlog::receiver;
 use crate::handle::Handle;
 
 /// A session is named this long before its queue is full, so that the notice comes within somebody's working hours.
@@ -30,9 +30,7 @@ const LONGEST_ID: usize = 100;
 pub(super) fn of(handle: &Handle, backlog: &Backlog) -> [Vec<Alarm>; 2] {
     let mut alarms = Vec::new();
     let mut notices = Vec::new();
-    for queue in
-        backlog.queues.iter().filter(|queue| queue.limits.when_full == rule_name(WhenQueueFull::Keep))
-    {
+    for queue in backlog.queues.iter().filter(|queue| queue.limits.when_full == WhenQueueFull::Keep.name()) {
         let Some(absence) = handle.replica.read(|broker| absence(broker, queue)) else { continue };
         let is_urgent =
             absence.is_full || absence.shared_percent >= ALARM_PERCENT || is_full_within(queue, ALARM_AHEAD);

@@ -11,7 +11,7 @@
 
 use std::sync::atomic::Ordering;
 
-use quartet_broker::{ClusterCommand, Configure, Settings};
+use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
 use quartet_raft_log::RaftLog;
 
 use crate::Error;
@@ -59,11 +59,13 @@ pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, cluster_version
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[]).await?)
 }
 
-/// Proposes the configured settings until any non-default settings are in force. An operator may have set others since, and those must not
+/// Proposes the configured settings until others than those of an empty state are in force. An operator may have set others since, and those must not
 /// be overwritten.
 async fn propose_settings(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
-    let (settings, none) =
-        (formed.config.settings.clone().for_formation(cluster_version), Settings::default());
+    let settings = formed.config.settings.clone().for_formation(cluster_version);
+    // The upgrade of an empty state may have migrated its settings.
+    let migration = Broker::new(0, Settings::default()).migration_to(cluster_version);
+    let none = migration.map(|migration| migration.settings).unwrap_or_default();
     if settings == none {
         return Ok(());
     }

@@ -53,8 +53,8 @@ pub(super) fn translate(general: &Section<'_>, import: &mut Import<'_>) -> Resul
     packet_size(general, import)
 }
 
-/// Translates `max_queued_messages` and `max_queued_bytes`. Links are set to treat a full queue like sessions do: Mosquitto's bridges drop
-/// the newest message at these limits, whereas a link would by default reject the publisher.
+/// Translates `max_queued_messages` and `max_queued_bytes`. A limit comes with Mosquitto's rule, which drops the newest message.
+/// Otherwise one stale session that is full would stop its publishers. Links keep their messages all the same.
 fn queues(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> {
     let written = |option| {
         let Some(line) = general.get(option) else { return Ok(None) };
@@ -62,15 +62,18 @@ fn queues(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> 
         line.limit().map(|limit| limit.map(|limit| (line, limit)))
     };
     let (messages, bytes) = (written("max_queued_messages")?, written("max_queued_bytes")?);
+    if messages.or(bytes).is_none() {
+        return Ok(());
+    }
+    let rule = import.installation.set("settings", "when_queue_full", "drop-newest");
+    let links = "a link drops nothing at the limit, but makes its publishers wait";
     if let Some((line, count)) = messages {
-        import.carry(line, "settings", "maximum_queued_messages", count.min(u32::MAX.into()));
+        let key = import.installation.set("settings", "maximum_queued_messages", count.min(u32::MAX.into()));
+        line.say(Outcome::Same, format!("{key}, with {rule}; {links}"));
     }
     if let Some((line, bytes)) = bytes {
         let key = import.installation.set("settings", "maximum_queued_bytes", format!("{bytes} B"));
-        line.say(Outcome::Differs, format!("{key}; topics and properties count too"));
-    }
-    if messages.or(bytes).is_some() {
-        import.installation.set("settings", "when_link_queue_full", "same");
+        line.say(Outcome::Differs, format!("{key}, with {rule}; topics and properties count too; {links}"));
     }
     Ok(())
 }

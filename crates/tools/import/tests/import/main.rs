@@ -401,7 +401,7 @@ mod tests {
             ]
         );
         assert!(!format!("{:?}", installation.notes).contains("secret"));
-        let settings = r#"{ maximum_inflight = 20, maximum_queued_messages = 7, maximum_session_expiry = "14 d", when_link_queue_full = "same" }"#;
+        let settings = r#"{ maximum_inflight = 20, maximum_queued_messages = 7, maximum_session_expiry = "14 d", when_queue_full = "drop-newest" }"#;
         assert_eq!(table(&installation, &[])["settings"].to_string(), settings);
     }
 

@@ -78,7 +78,7 @@ impl Switch {
             Configure::new(after, broker.cluster.cluster_version).apply(broker, effects);
         }
         if !queue_rules.is_empty() {
-            broker.receivers.set_queue_rules(&broker.cluster, queue_rules);
+            broker.change_queue_rules(queue_rules);
         }
         if stage.is_some() {
             broker.put_stage_into_force(effects);
@@ -122,7 +122,9 @@ impl Switch {
         let rules =
             || broker.receivers.queue_rules.with(self.read_at, self.queue_rules.iter().cloned()).iter().len();
         let notes = self.annotations.iter().filter(|(_, text)| text.is_some()).count();
-        (self.queue_rules.is_empty() || rules() <= MAX_QUEUE_RULES)
+        // The upgrade to cluster version 9 may have added rules beyond the maximum. They can still be changed.
+        let most = MAX_QUEUE_RULES.max(broker.receivers.queue_rules.iter().len());
+        (self.queue_rules.is_empty() || rules() <= most)
             && (notes == 0 || broker.registry.has_room_for(notes, broker.cluster.cluster_version))
     }
 }

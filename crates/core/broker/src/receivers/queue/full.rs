@@ -1,5 +1,5 @@
 //! Tracks the full queues that block publishers ([`WhenQueueFull::Refuse`](crate::values::settings::WhenQueueFull::Refuse)), and how long
-//! each queue has made no progress.
+//! each queue has made no progress. That rule exists only before cluster version 9, so this stays only to apply old logs.
 //!
 //! ```text
 //!                                        its client has taken nothing, or is away, for a minute

@@ -11,7 +11,7 @@ use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::LogIndex;
 
 /// The maximum number of users, sessions and links with their own queue limits. It is bounded because each change hashes and stores all
-/// these rules.
+/// these rules. Only the upgrade to cluster version 9 can pass it, by one rule for each link and work queue.
 pub const MAX_QUEUE_RULES: usize = 10_000;
 
 /// Queue limits that override the cluster's limits. For a field that is `None`, the cluster's limit applies.

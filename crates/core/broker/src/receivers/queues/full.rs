@@ -1,4 +1,6 @@
 //! Tracks which queues are full and reject publishers, and for how long.
+//!
+//! Only the rule `refuse` needs that. It exists only before cluster version 9, so the tracking stays only to apply old logs.
 
 use crate::receivers::queue::full::FullQueue;
 use crate::receivers::queues::Queues;

@@ -51,6 +51,9 @@ pub enum AnnotationKind {
     StagedUser,
     /// Holds the bar that an interrupted run of `quartet apply` has left on a user.
     BarredUser,
+    /// Marks queue limits whose rule for a full queue was written by the upgrade to cluster version 9. A file that names no such rule
+    /// leaves it in place.
+    MigratedRule,
 }
 
 /// An annotation's kind, and the name of the annotated resource.
@@ -59,7 +62,7 @@ pub struct AnnotationKey(pub AnnotationKind, pub Box<str>);
 
 impl AnnotationKind {
     /// All kinds, in the order of their numbers on disk.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::MadeUser,
         Self::MadeLink,
         Self::MadeUserRule,
@@ -76,6 +79,7 @@ impl AnnotationKind {
         Self::Switched,
         Self::StagedUser,
         Self::BarredUser,
+        Self::MigratedRule,
     ];
 
     /// The key of this kind of annotation on the resource `name`.
@@ -101,6 +105,12 @@ impl AnnotationKey {
     #[must_use]
     pub fn declared(&self) -> Self {
         AnnotationKind::Declared.of(&alloc::format!("{}:{}", self.0.number(), self.1))
+    }
+
+    /// For the key of the makers of queue limits, the key of their [`AnnotationKind::MigratedRule`].
+    #[must_use]
+    pub fn migrated(&self) -> Self {
+        AnnotationKind::MigratedRule.of(&alloc::format!("{}:{}", self.0.number(), self.1))
     }
 }
 
@@ -155,14 +165,17 @@ impl Registry {
         fits
     }
 
-    /// With the makers of a resource, this also deletes who declares it.
+    /// With the makers of a resource, this also deletes who declares it, and the mark of an upgrade.
     pub(crate) fn delete_annotation(&mut self, key: AnnotationKey) {
+        if self.annotations.contains_key(&key.migrated()) {
+            self.delete(RegistryKey::Annotation(key.migrated()));
+        }
         self.delete(RegistryKey::Annotation(key.declared()));
         self.delete(RegistryKey::Annotation(key));
     }
 
     pub(crate) fn move_annotation(&mut self, from: AnnotationKey, to: AnnotationKey) {
-        for (from, to) in [(from.declared(), to.declared()), (from, to)] {
+        for (from, to) in [(from.declared(), to.declared()), (from.migrated(), to.migrated()), (from, to)] {
             if let Some(text) = self.annotations.get(&from).cloned() {
                 self.delete(RegistryKey::Annotation(from));
                 self.put(RegistryRow::Annotation(to, text));

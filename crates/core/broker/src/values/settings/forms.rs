@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn settings_hashes_match_release_0_3_0() {
         assert_eq!(Settings::default().digest_part(), 0x6b54_0efc_0ba7_2c97);
-        let formed = Settings::of_new_clusters().for_formation(Capability::Policies.first_version());
+        let formed = Settings::defaults_at(Capability::Policies.first_version());
         assert_eq!(formed.digest_part(), 0x91f4_51ba_69e3_443a);
         assert_eq!(Settings { events: true, ..Settings::default() }.digest_part(), 0x05e4_112b_d01c_ec3f);
     }

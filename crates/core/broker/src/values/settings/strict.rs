@@ -11,6 +11,7 @@ impl Settings {
     pub fn strict(self) -> Self {
         Self {
             when_queue_full: WhenQueueFull::Keep,
+            // These two can have other values only until a cluster reaches version 9.
             when_link_queue_full: WhenLinkQueueFull::Keep,
             wait_for_room: true,
             when_publish_denied: WhenPublishDenied::Close,

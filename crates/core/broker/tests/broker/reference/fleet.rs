@@ -13,6 +13,9 @@ use crate::reference::model::{MessageSpec, Sub, Timer};
 use crate::reference::subject::{SERIALS, Seen, Subject};
 use crate::tenancy::translated;
 
+/// The last cluster version in which a stream may lose messages at the budget.
+const LAST_WITH_EVICTED_STREAMS: u16 = 8;
+
 const BUDGET: u64 = 4 << 20;
 const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 
@@ -23,6 +26,15 @@ struct Fleet {
 
 impl Fleet {
     fn new(when_queue_full: WhenQueueFull, queued_in_memory: u32, work_per_entry: u32) -> Self {
+        Self::at(NEWEST_CLUSTER_VERSION, when_queue_full, queued_in_memory, work_per_entry)
+    }
+
+    fn at(
+        cluster_version: u16,
+        when_queue_full: WhenQueueFull,
+        queued_in_memory: u32,
+        work_per_entry: u32,
+    ) -> Self {
         let settings = Settings {
             when_queue_full,
             queued_in_memory,
@@ -34,8 +46,8 @@ impl Fleet {
         };
         let mut fleet = Self { subject: Subject::new(Broker::new(1, Settings::default())), devices: 0 };
         fleet.run(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }));
-        fleet.run(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
-        fleet.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)));
+        fleet.run(ClusterCommand::Upgrade(Upgrade { cluster_version }));
+        fleet.run(ClusterCommand::Configure(Configure::new(settings, cluster_version)));
         fleet
     }
 
@@ -84,8 +96,8 @@ impl Fleet {
         self.devices += count;
     }
 
-    fn add_stream(&mut self) {
-        let rules = StreamRules { filters: vec![filter("a/#")], keep: u32::MAX, maximum: u64::MAX };
+    fn add_stream(&mut self, maximum: u64) {
+        let rules = StreamRules { filters: vec![filter("a/#")], keep: u32::MAX, maximum };
         let change = LinkChange::Collect(CollectorRules::Stream(rules));
         self.run(ClusterCommand::ChangeLink(ChangeLink {
             name: text("s/stream"),
@@ -168,16 +180,34 @@ fn messages_queued_for_many_devices_fill_the_storage_budget_and_no_more() {
 
 #[test]
 fn storage_budget_holds_with_overlapping_subscriptions_and_a_stream() {
-    for has_stream in [false, true] {
-        let mut fleet = Fleet::new(WhenQueueFull::DropOldest, 16, 256);
-        if has_stream {
-            fleet.add_stream();
+    for (cluster_version, stream_maximum) in [
+        (NEWEST_CLUSTER_VERSION, None),
+        (NEWEST_CLUSTER_VERSION, Some(BUDGET / 4)),
+        (LAST_WITH_EVICTED_STREAMS, Some(u64::MAX)),
+    ] {
+        let mut fleet = Fleet::at(cluster_version, WhenQueueFull::DropOldest, 16, 256);
+        if let Some(maximum) = stream_maximum {
+            fleet.add_stream(maximum);
         }
         fleet.add(5, &["a", "b"]);
         fleet.add(5, &["a", "dead"]);
         fleet.add(5, &["a"]);
         fleet.flood(&["a/1", "b/1", "a/2", "dead/a", "a/1"], 8 << 10);
     }
+}
+
+#[test]
+fn stream_without_a_maximum_stops_its_publishers_at_the_budget_and_loses_nothing() {
+    let mut fleet = Fleet::new(WhenQueueFull::DropOldest, 16, 256);
+    fleet.add_stream(u64::MAX);
+    fleet.add(5, &["a"]);
+    let (size, mut accepted) = (8 << 10, 0);
+    for _ in 0..2 * BUDGET / size {
+        accepted += u64::from(fleet.publish("a/1", size as usize));
+    }
+    assert_eq!(fleet.subject.positions(), 1..accepted + 1);
+    let percent = [accepted * size, fleet.subject.stored_bytes()].map(|bytes| bytes * 100 / BUDGET);
+    assert!(percent.iter().all(|percent| (70..=110).contains(percent)), "{percent:?} % of the budget");
 }
 
 #[test]
@@ -249,10 +279,10 @@ fn lost_beside_returned_messages(mutants: Mutants) -> u64 {
 
 /// One device's queue fills the storage budget, and then a stream starts to grow. Returns how many messages the stream loses.
 fn lost_from_a_smaller_stream(mutants: Mutants) -> u64 {
-    let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
+    let mut fleet = Fleet::at(LAST_WITH_EVICTED_STREAMS, WhenQueueFull::Drop, 16, 256);
     fleet.subject.broker.set_mutants(mutants);
     fleet.add(1, &["b"]);
-    fleet.add_stream();
+    fleet.add_stream(u64::MAX);
     (0..64).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
     (0..20).for_each(|_| _ = fleet.publish("a/1", 64 << 10));
     fleet.subject.positions().start - 1

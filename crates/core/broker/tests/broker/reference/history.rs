@@ -310,7 +310,8 @@ impl History {
             );
         }
         on_result(self, all.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true))))?;
-        if self.tenancy.is_some() && self.subject.positions().end == self.model.last_position {
+        let may_skip = self.tenancy.is_some() || self.model.do_stores_wait();
+        if may_skip && self.subject.positions().end == self.model.last_position {
             self.model.stream_skips_last()?;
         }
         for (client, seen) in all {
@@ -360,6 +361,10 @@ impl History {
                     self.model.disconnect(client, true);
                 }
             }
+        }
+        // A connection that the broker has closed may have left a will.
+        if self.model.do_stores_wait() && self.subject.positions().end == self.model.last_position {
+            self.model.stream_skips_last()?;
         }
         require(self.closing.is_none(), "a connection without a session is closed", self.closing)?;
         require(

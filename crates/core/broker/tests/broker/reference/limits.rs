@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartet_broker::Capability;
+
 use crate::reference::features::Feature;
 use crate::reference::model::{Debt, Model, Outcome, Owner, RUNNER, require};
 
@@ -22,8 +24,14 @@ impl Model {
     fn rule(&self, owner: Owner) -> (usize, bool) {
         self.limits.get(&owner).copied().unwrap_or((
             usize::MAX,
-            matches!(owner, Owner::Queue(_) | Owner::Timers(_) | Owner::Session(RUNNER)),
+            matches!(owner, Owner::Queue(_) | Owner::Timers(_) | Owner::Session(RUNNER))
+                || owner == Owner::Stream && self.do_stores_wait(),
         ))
+    }
+
+    /// Whether streams and the retained store make publishers wait when they have no room.
+    pub(crate) fn do_stores_wait(&self) -> bool {
+        Capability::KeepsByDefault.is_in(self.cluster_version)
     }
 
     fn sizes(&self, new: &[Debt]) -> Sizes {
@@ -61,14 +69,20 @@ impl Model {
         self.is_near_budget(&self.sizes(new))
     }
 
-    /// Checks that a tenant's stream was allowed to leave out the last message, as one that cannot fit the quota (docs/tenants-reference.md). Its
+    /// Checks that a stream was allowed to leave out the last message, as one that cannot fit the quota (docs/tenants-reference.md). Its
     /// readers may still get that message, without a position.
     pub(crate) fn stream_skips_last(&mut self) -> Outcome {
         let position = self.last_position;
         let is_last = |debt: &Debt| debt.owner == Owner::Stream && debt.position == position;
         let last = self.debts.iter().find(|debt| is_last(debt));
         let is_large = last.is_some_and(|debt| debt.spec.size + OVERHEAD > self.budget / 16);
-        require(is_large && self.may_exceed_budget(&[]), "a stream skips only what cannot fit", last)?;
+        // A stream that makes publishers wait also leaves out what cannot wait, which `publish` has made optional.
+        let cannot_wait = self.do_stores_wait() && last.is_some_and(|debt| !debt.is_required);
+        require(
+            (is_large || cannot_wait) && self.may_exceed_budget(&[]),
+            "a stream skips only what cannot fit",
+            last,
+        )?;
         self.debts.retain(|debt| !is_last(debt));
         for debt in self.debts.iter_mut().filter(|debt| debt.position == position) {
             (debt.position, debt.is_required) = (0, false);
@@ -120,14 +134,16 @@ impl Model {
                 continue;
             };
             self.make_optional(|debt| debt.passed_to.contains(&owner));
+            // A stream deletes its oldest messages at its own maximum. Only the budget makes its publishers wait.
+            let is_trimmed = owner == Owner::Stream && limit == Feature::Limit;
+            let may_wait = is_lossless && (!is_trimmed || self.is_near_budget(&sizes));
             full.extend(
-                (is_lossless && (new.is_empty() || new.iter().any(|debt| debt.owner == owner)))
-                    .then_some(owner),
+                (may_wait && (new.is_empty() || new.iter().any(|debt| debt.owner == owner))).then_some(owner),
             );
             for debt in self.debts.iter_mut().filter(|debt| debt.is_required && debt.owner == owner) {
                 self.coverage.entry(debt.spec.number).or_default().add(limit);
                 // A stream reader's deliveries stay required, because dropped messages are read from the stream again.
-                debt.is_required = is_lossless
+                debt.is_required = is_lossless && !is_trimmed
                     || debt.holder.is_some() && debt.by != Feature::Shared
                     || debt.job.is_listed
                     || debt.by == Feature::Retained

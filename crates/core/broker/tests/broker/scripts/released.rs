@@ -40,10 +40,10 @@ fn released_cluster_versions_apply_every_script_as_recorded() {
 }
 
 /// Hashes the output and the state's digest after each command, in a cluster that never gets beyond the cluster version `released`. The
-/// script runs twice: with the settings of a new cluster, and with those that a cluster has kept since the first release.
+/// script runs twice: with the settings that a new cluster got then, and with those that a cluster has kept since the first release.
 fn digest(script: &str, released: u16) -> String {
     let mut seen = Vec::new();
-    for settings in [Settings::of_new_clusters(), Settings::default()] {
+    for settings in [Settings::defaults_at(released), Settings::default()] {
         let mut stage = Stage::new(first_cluster_version(script).min(released), settings).without_checks();
         for command in commands(script) {
             let output = match Vec::from_iter(command.split(' '))[..] {

@@ -244,3 +244,29 @@ pub(crate) fn node(id: u64) -> char {
 fn text(payload: &[u8]) -> String {
     String::from_utf8_lossy(payload).trim_end_matches('\0').to_owned()
 }
+
+/// The settings that decide what a full queue does, and the rule of each holder. A star marks a rule that an upgrade has written.
+pub(crate) fn rules(broker: &quartet_broker::Broker) -> Vec<String> {
+    let settings = broker.settings();
+    let mut limits = String::new();
+    for setting in quartet_broker::SETTINGS {
+        let value = (setting.get)(settings);
+        if setting.key.starts_with("maximum_") && setting.key.contains("_queued_") && value != setting.max {
+            limits += &format!(" {}={value}", setting.key);
+        }
+    }
+    let mut lines = vec![format!(
+        "cluster: {}{limits}, links: {:?}, stores wait: {}, budget: {} %",
+        settings.when_queue_full.name(),
+        settings.when_link_queue_full,
+        settings.wait_for_room,
+        settings.backlog_disk_percent
+    )];
+    for (holder, rule) in broker.receivers().queue_rules().iter() {
+        let (quartet_broker::RuleHolder::User(name) | quartet_broker::RuleHolder::Session(name)) = holder;
+        let mark = broker.registry().annotation(&quartet_broker::AnnotationKey::from(holder).migrated());
+        let star = if mark.is_some() { "*" } else { "" };
+        lines.push(format!("{}: {}{star}", name.as_str(), rule.when_full.map_or("-", |rule| rule.name())));
+    }
+    lines
+}

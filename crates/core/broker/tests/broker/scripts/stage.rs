@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartet_broker::{
     Admission, Backlog, BacklogId, Broker, ClusterCommand, Command, CommandNumber, Configure,
     ConnectionCommand, ConnectionId, Delivery, Effect, Effects, History, JobList, LogIndex, Message,
-    MessageHandle, Origin, PublishDue, Refill, Rows, ServerPacket, SessionSlot, Settings, Timestamp, Upgrade,
-    invariants,
+    MessageHandle, NEWEST_CLUSTER_VERSION, Origin, PublishDue, Refill, Rows, ServerPacket, SessionSlot,
+    Settings, Timestamp, Upgrade, invariants,
 };
 use quartet_packet::TopicFilter;
 
@@ -114,7 +114,9 @@ impl Stage {
             "cluster" => return Err("only the first command can name the cluster's version".into()),
             "trace" => self.trace = true,
             "restart" => self.broker = self.rows.thaw().map_err(|error| error.to_string())?,
-            "tenant" | "user" | "ban" | "api-token" => output.extend(self.change_registry(&line)?),
+            "tenant" | "user" | "ban" | "api-token" | "declare" => {
+                output.extend(self.change_registry(&line)?)
+            }
             "show" if line.word(1)? == "tenant" => output.push(self.show_tenant(line.word(2)?)),
             "show" => {
                 self.finish_quietly();
@@ -125,6 +127,15 @@ impl Stage {
                         "{} on disk, {} bytes used of {:?}",
                         all.messages_on_disk, all.used, all.budget
                     ));
+                    return Ok(output);
+                }
+                if name == "migration" {
+                    let migration = self.broker.migration_to(NEWEST_CLUSTER_VERSION);
+                    output.extend(migration.iter().flat_map(|it| &it.changes).map(ToString::to_string));
+                    return Ok(output);
+                }
+                if name == "rules" {
+                    output.extend(show::rules(&self.broker));
                     return Ok(output);
                 }
                 if let Some(name) = name.strip_prefix("$queue/") {

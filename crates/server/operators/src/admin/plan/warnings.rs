@@ -50,7 +50,7 @@ fn warning_for_settings(broker: &Broker, after: &Settings) -> Option<String> {
             "the cluster is no longer strict; quartet doctor lists the protections that are off".to_owned(),
         );
     }
-    warning_for_newly_full_receiver(broker, after).or_else(|| warning_for_blocking_stream(broker, after))
+    warning_for_newly_full_receiver(broker, after)
 }
 
 fn warning_for_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {
@@ -61,16 +61,6 @@ fn warning_for_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<
     Some(format!(
         "{} has no room, so its publishers are refused or held from now on; see quartet backlog show",
         owner_in_words(&Owner::Receiver(receiver))
-    ))
-}
-
-fn warning_for_blocking_stream(broker: &Broker, after: &Settings) -> Option<String> {
-    if broker.settings().wait_for_room || !after.wait_for_room {
-        return None;
-    }
-    let name = &broker.receivers().streams().find(|stream| stream.evicted > 0)?.name;
-    Some(format!(
-        "the stream {name} has deleted messages at the budget or a quota before; from now on publishers stop there, so check its --maximum"
     ))
 }
 

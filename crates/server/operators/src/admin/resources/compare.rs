@@ -91,7 +91,13 @@ fn compare(
     let (rules, mut outlook) = (handler_for(request.kind), outlook(replica, request)?);
     let mut obstacles = rules.check_batch(replica, &request.resources, &request.owner);
     let (mut results, mut unnoted, mut first_notes) = (Vec::new(), Vec::new(), Vec::new());
+    let mut outdated = rules.find_outdated(replica, &request.resources);
     for resource in &request.resources {
+        if let Some(warning) = outdated.remove(&resource.name) {
+            outlook.warnings.push(warning);
+            results.push(Ok(None));
+            continue;
+        }
         let noted = first_notes.len() + outlook.notes.len();
         let result = obstacles.remove(&resource.name).map_or(Ok(()), Err).and_then(|()| {
             let change = owners::difference(&*rules, &mut outlook, request, resource)

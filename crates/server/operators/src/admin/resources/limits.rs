@@ -5,8 +5,10 @@ use quartet_admin::audit_of;
 use quartet_admin::backlog::RuleValues;
 use quartet_admin::backlog::{ChangeQueueRule, Holder, RemoveQueueRule};
 use quartet_admin::carry_out;
-use quartet_admin::resources::{Difference, Resource};
-use quartet_broker::{AnnotationKey, Broker, MAX_QUEUE_RULES, Page, QueueRule, RuleHolder, Settings};
+use quartet_admin::resources::{Difference, Kind, Resource};
+use quartet_broker::{
+    AnnotationKey, Broker, MAX_QUEUE_RULES, Page, QueueRule, RuleHolder, Settings, WhenQueueFull,
+};
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -33,21 +35,29 @@ impl ResourceKind for Holder {
 
     fn value_after_change(
         &self,
-        _: &mut Outlook,
+        outlook: &mut Outlook,
         Resource { name, value }: &Resource,
         _: &Value,
     ) -> Result<(Value, Option<String>), Status> {
         let (holder, none) = (holder(*self, name)?, QueueRule::default());
-        match deserialize_fields::<Option<_>>(value)?
-            .map(|values| changed(none, &values))
-            .transpose()
-            .map_err(Status::invalid_argument)?
-        {
-            Some(rule) if rule == none => {
-                Err(Status::invalid_argument("it sets no limit; write one, or remove the section"))
-            }
-            rule => Ok((rule.map(|rule| spelled(&holder, rule)).unwrap_or_default(), None)),
+        let Some(values) = deserialize_fields::<Option<RuleValues>>(value)? else {
+            return Ok((Value::Null, None));
+        };
+        let mut rule = changed(none, &values).map_err(Status::invalid_argument)?;
+        if rule == none {
+            return Err(Status::invalid_argument("it sets no limit; write one, or remove the section"));
         }
+        if values.when_full.is_none()
+            && let Some(when_full) = outlook.replica.read(|broker| migrated_rule(broker, &holder))
+        {
+            rule.when_full = Some(when_full);
+            outlook.warnings.push(format!(
+                "{} {name:?} keeps the rule {} that the upgrade to behaviour 9 gave it; write when_full there to confirm or change it",
+                Kind::Limit(*self).section(),
+                when_full.name()
+            ));
+        }
+        Ok((spelled(&holder, rule), None))
     }
 
     fn owner_annotation_key(&self, name: &str, _: &Value) -> Option<AnnotationKey> {
@@ -98,6 +108,12 @@ impl ResourceKind for Holder {
             Ok(Vec::new())
         })
     }
+}
+
+/// The holder's rule for a full queue, if an upgrade has written it. A file from before that upgrade cannot name it.
+fn migrated_rule(broker: &Broker, holder: &RuleHolder) -> Option<WhenQueueFull> {
+    broker.registry().annotation(&AnnotationKey::from(holder).migrated())?;
+    broker.receivers().queue_rules().get(holder)?.when_full
 }
 
 pub(in crate::admin) fn spelled(holder: &RuleHolder, rule: QueueRule) -> Value {

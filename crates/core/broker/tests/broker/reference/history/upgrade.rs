@@ -1,6 +1,6 @@
 //! Histories that begin at the cluster version of the last release, and raise it while handshakes are open.
 //!
-//! The model has the same rules on both sides, because clients must not notice an upgrade. A backup keeps its cluster version, so a history
+//! The model has the same rules on both sides, except where a release changes one on purpose. A backup keeps its cluster version, so a history
 //! that restores an early one upgrades again.
 
 use super::*;
@@ -19,7 +19,11 @@ impl History {
     /// The cluster version at which this history begins, and the settings that it adapts.
     pub(super) fn beginning(&self) -> (u16, Settings) {
         match self.upgrades_from {
-            Some(_) => (LAST_RELEASE, Settings::of_new_clusters().for_formation(LAST_RELEASE)),
+            // With a limit of its own, a cluster's queues go on dropping after the upgrade. The model expects that of a queue without a rule.
+            Some(_) => (
+                LAST_RELEASE,
+                Settings { maximum_queued_messages: 100_000, ..Settings::defaults_at(LAST_RELEASE) },
+            ),
             None => (NEWEST_CLUSTER_VERSION, Settings::default()),
         }
     }

@@ -82,7 +82,7 @@ impl Model {
         if self.is_short_of_disk && !spec.is_deletion() && spec.timer.delay != Delay::Cancel {
             return require(!is_accepted, "a short disk refuses publishers", spec);
         }
-        if v3_user.is_none()
+        if (v3_user.is_none() || self.do_stores_wait())
             && (by == Feature::Publish || by == Feature::Http && user.is_some())
             && spec.retain
             && !self.may_retain(spec, user)

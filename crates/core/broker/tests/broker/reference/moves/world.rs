@@ -42,7 +42,7 @@ impl World {
         let settings = Settings {
             queued_in_memory: [0, 8, 65_536][dice.below(3)],
             backlog_budget: budget,
-            ..Settings::of_new_clusters().for_formation(cluster_version)
+            ..Settings::defaults_at(cluster_version)
         };
         let direction = [Direction::Out, Direction::Out, Direction::Within][dice.below(3)];
         let mut broker = Broker::new(seed, Settings::default());

@@ -44,6 +44,11 @@ impl Stage {
                 client_ids: line.text("owns").map(|id| vec![id.into()]),
                 ..UserEdit::default()
             }]),
+            // A file of `quartet apply` names this setting.
+            ("declare", _) => RegistryChange::Annotate(
+                vec![AnnotationKind::MadeSetting.of(name).declared()],
+                Some("file".into()),
+            ),
             ("ban", _) => RegistryChange::Ban(Box::new(Ban {
                 target: BanTarget::ClientId(name.into()),
                 reason: "".into(),
