@@ -23,6 +23,7 @@ use crate::receivers::routes::{Routes, SlotOwner};
 use crate::receivers::sessions::Sessions;
 use crate::receivers::sessions::ended::EndedSessions;
 use crate::receivers::subscriptions::Subscriptions;
+use crate::receivers::waiters::Waiters;
 use crate::stores::acl::{AccessState, Acl, FILTER_STEPS};
 use crate::stores::at_quotas::AtQuotas;
 use crate::stores::budget::BudgetState;
@@ -31,6 +32,7 @@ use crate::stores::cluster::command_stream::ProposalCursors;
 use crate::stores::cluster::votes::{DigestVerdict, Votes};
 use crate::stores::counts::{Counts, EventCounters};
 use crate::stores::delayed::DelayedMessages;
+use crate::stores::flapping::FlappingClients;
 use crate::stores::publish_keys::PublishKeys;
 use crate::stores::references::Messages;
 use crate::stores::registry::Registry;
@@ -88,6 +90,7 @@ impl Broker {
                 work_left: settings.work_per_entry,
                 filter_steps: FILTER_STEPS,
                 copies: 0,
+                checked_copies: 0,
             },
             cluster: ClusterState {
                 seed,
@@ -110,6 +113,8 @@ impl Broker {
                 ends: EndedSessions::default(),
                 broadcasts: Broadcasts::default(),
                 full_queues: FullQueues::default(),
+                waiters: Waiters::default(),
+                flapping: FlappingClients::default(),
                 queue_rules: QueueRules::default(),
                 queue_rules_changed: false,
                 links: BTreeMap::new(),
@@ -391,6 +396,8 @@ impl PartialEq for Broker {
             ends,
             broadcasts,
             full_queues,
+            waiters,
+            flapping,
             queue_rules,
             queue_rules_changed: _,
             links: _,
@@ -400,7 +407,15 @@ impl PartialEq for Broker {
         } = receivers;
         let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
         let Acl { access, text_hash: _, access_changed: _, recheck_from } = acl;
-        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _, at_quotas: _ } = counts;
+        let Counts {
+            counters,
+            faults: _,
+            work_left: _,
+            filter_steps: _,
+            copies: _,
+            checked_copies: _,
+            at_quotas: _,
+        } = counts;
         *cluster == other.cluster
             && *ends == other.receivers.ends
             && *broadcasts == other.receivers.broadcasts
@@ -411,6 +426,8 @@ impl PartialEq for Broker {
             && *access == other.acl.access
             && *recheck_from == other.acl.recheck_from
             && *full_queues == other.receivers.full_queues
+            && waiters.sweep == other.receivers.waiters.sweep
+            && *flapping == other.receivers.flapping
             && *budget == other.store.budget
             && *queue_rules == other.receivers.queue_rules
             && notes.all() == other.receivers.notes.all()

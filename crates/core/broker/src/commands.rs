@@ -9,6 +9,7 @@
 //! | `connect`, `disconnect`, `set_grants` | the start and end of a connection, and the permissions of its token |
 //! | `ownership`, `wills` | which connection owns a session, how a session ends, and when its will is published |
 //! | `subscribe`, `unsubscribe`, `publish`, `acknowledge` | the other MQTT packets |
+//! | `waiting`, `blocking` | the turns of publishers that wait for room, and the clean sessions that keep them waiting |
 //! | `publish_once`, `publish_batch`, `publish_saved` | messages without a session: from HTTP, or recovered from a lost site |
 //! | `refill`, `history`, `publish_due` | messages that the leader has read from disk, because `apply` cannot |
 //! | `link`, `relay` | links (bridges to other systems), and the definitions of streams and work queues |
@@ -21,6 +22,7 @@
 pub(crate) mod acknowledge;
 mod apply;
 mod background;
+mod blocking;
 pub(crate) mod budget;
 pub(crate) mod cluster;
 pub(crate) mod connect;
@@ -48,6 +50,7 @@ pub(crate) mod sites;
 pub(crate) mod subscribe;
 mod system;
 pub(crate) mod unsubscribe;
+pub(crate) mod waiting;
 mod wills;
 mod workers;
 
@@ -79,6 +82,7 @@ use crate::commands::set_grants::SetGrants;
 use crate::commands::sites::NoteSite;
 use crate::commands::subscribe::Subscribe;
 use crate::commands::unsubscribe::Unsubscribe;
+use crate::commands::waiting::AwaitRoom;
 use crate::stores::registry::admission::Login;
 use crate::values::ack::AckKind;
 use crate::values::calendar::SetDate;
@@ -116,6 +120,8 @@ pub enum ConnectionCommand {
     SetGrants(SetGrants),
     /// A client whose CONNECT was superseded publishes at QoS 0.
     PublishSuperseded(PublishSuperseded),
+    /// A publisher asks for a turn for its next waiting message.
+    AwaitRoom(AwaitRoom),
 }
 
 /// A command that belongs to no connection. It may be lost, so the proposer checks whether it was applied, and proposes it again if not.
@@ -194,6 +200,7 @@ impl ConnectionCommand {
             Self::Relay(command) => command.connection,
             Self::SetGrants(command) => command.connection,
             Self::PublishSuperseded(command) => command.connection,
+            Self::AwaitRoom(command) => command.connection,
         }
     }
 
@@ -249,6 +256,7 @@ impl ConnectionCommand {
             | Self::Unsubscribe(_)
             | Self::Relay(_)
             | Self::SetGrants(_)
+            | Self::AwaitRoom(_)
             | Self::PublishSuperseded(_) => return Cow::Borrowed(self),
         })
     }

@@ -31,3 +31,4 @@ pub(crate) mod fan_out;
 pub(crate) mod idempotency;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
+pub(crate) mod room;

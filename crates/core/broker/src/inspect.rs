@@ -13,4 +13,5 @@ pub(crate) mod tenant_usage;
 pub(crate) mod tenants;
 pub(crate) mod users;
 pub(crate) mod view;
+pub(crate) mod waiting;
 pub(crate) mod work_queues;

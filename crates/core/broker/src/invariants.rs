@@ -29,6 +29,7 @@ mod subscriptions_mirror_sessions;
 mod tenants_are_apart;
 mod tenants_are_indexed;
 mod totals_are_true;
+mod waiters_are_indexed;
 mod wills_are_due_in_time;
 mod window_is_kept;
 
@@ -85,6 +86,7 @@ pub const ALL: &[Invariant] = &[
     tenants_are_apart::INVARIANT,
     tenants_are_indexed::INVARIANT,
     totals_are_true::INVARIANT,
+    waiters_are_indexed::INVARIANT,
     wills_are_due_in_time::INVARIANT,
     window_is_kept::INVARIANT,
     revoked_are_closed::INVARIANT,

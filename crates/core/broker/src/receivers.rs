@@ -22,4 +22,5 @@ pub(crate) mod sessions;
 pub(crate) mod sharing;
 pub(crate) mod stream;
 pub(crate) mod subscriptions;
+pub(crate) mod waiters;
 pub(crate) mod work_queue;

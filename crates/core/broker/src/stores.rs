@@ -6,6 +6,7 @@ pub(crate) mod budget;
 pub(crate) mod cluster;
 pub(crate) mod counts;
 pub(crate) mod delayed;
+pub(crate) mod flapping;
 pub(crate) mod publish_keys;
 pub(crate) mod references;
 pub(crate) mod registry;

@@ -29,3 +29,4 @@ pub(crate) mod tenant;
 pub(crate) mod timestamp;
 pub(crate) mod topic_signature;
 pub(crate) mod undelivered;
+pub(crate) mod waiting;

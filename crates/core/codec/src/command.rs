@@ -4,7 +4,7 @@
 //!   kind(1)  fields
 //!      │
 //!      ├  1 Connect   2 Disconnect   3 Publish   4 Acknowledge   5 Subscribe   6 Unsubscribe   7 Relay   8 SetGrants
-//!      │  9 PublishSuperseded
+//!      │  9 PublishSuperseded   10 AwaitRoom
 //!      │     of a connection: node and boot are those of the segment, so only the serial is written
 //!      └ 16 NodeUp   17 NodeDown   18 AdvanceTime   19 Configure (before cluster version 4)   20 Upgrade   21 VoteDigest
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
@@ -57,6 +57,7 @@ mod kind {
     pub(super) const RELAY: u8 = 7;
     pub(super) const SET_GRANTS: u8 = 8;
     pub(super) const PUBLISH_SUPERSEDED: u8 = 9;
+    pub(super) const AWAIT_ROOM: u8 = 10;
     pub(super) const NODE_UP: u8 = 16;
     pub(super) const NODE_DOWN: u8 = 17;
     pub(super) const ADVANCE_TIME: u8 = 18;
@@ -156,6 +157,7 @@ pub(crate) fn encode_connection_command(command: &ConnectionCommand, out: &mut B
         ConnectionCommand::Relay(c) => relay::put_relay(out, c),
         ConnectionCommand::SetGrants(c) => connection::put_set_grants(out, c),
         ConnectionCommand::PublishSuperseded(c) => connection::put_publish_superseded(out, c),
+        ConnectionCommand::AwaitRoom(c) => connection::put_await_room(out, c),
     }
 }
 
@@ -215,6 +217,7 @@ pub fn decode_connection_command(origin: Origin, bytes: Bytes) -> Result<Connect
         kind::UNSUBSCRIBE => ConnectionCommand::Unsubscribe(connection::unsubscribe(origin, &mut reader)?),
         kind::RELAY => ConnectionCommand::Relay(relay::relay(origin, &mut reader)?),
         kind::SET_GRANTS => ConnectionCommand::SetGrants(connection::set_grants(origin, &mut reader)?),
+        kind::AWAIT_ROOM => ConnectionCommand::AwaitRoom(connection::await_room(origin, &mut reader)?),
         kind::PUBLISH_SUPERSEDED => {
             ConnectionCommand::PublishSuperseded(connection::publish_superseded(origin, &mut reader)?)
         }

@@ -38,6 +38,7 @@ mod settings;
 mod sites;
 mod subscription;
 mod tenant;
+mod waiting;
 mod writer;
 
 pub use reader::Malformed;

@@ -60,6 +60,7 @@ use quartet_packet::{Topic, Utf8String};
 use crate::link::{note, put_note};
 use crate::reader::{Malformed, Reader};
 use crate::settings;
+use crate::waiting;
 use crate::writer::Writer;
 use access::{access, put_access};
 use full_queue::{full_queue, put_full_queue};
@@ -311,6 +312,8 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         system,
         recheck_from,
         full_queues,
+        waiter_sweep: _,
+        flapping: _,
         budget,
         calendar,
         broadcasts,
@@ -407,12 +410,16 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         for (filter, [at_qos0, above]) in missed_by_crowds {
             [filter, at_qos0, above].into_iter().for_each(|number| out.u64(*number));
         }
-        let has_tenant_part = tenants::is_needed(header);
+        let has_waiting_part = waiting::has_header_part(header);
+        let has_tenant_part = tenants::is_needed(header) || has_waiting_part;
         if **sites != quartet_broker::SiteState::default() || has_tenant_part {
             crate::sites::put_state(out, sites);
         }
         if has_tenant_part {
             tenants::put_part(out, header);
+        }
+        if has_waiting_part {
+            waiting::put_header_part(out, header);
         }
     }
 }
@@ -448,6 +455,8 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         system: Box::new(system(&mut reader)?),
         recheck_from: reader.option(|reader| Ok(GroupId(reader.u64()?)))?,
         full_queues: Vec::new(),
+        waiter_sweep: Default::default(),
+        flapping: Default::default(),
         budget: BudgetState::default(),
         calendar: Calendar::default(),
         broadcasts: Broadcasts::default(),
@@ -495,6 +504,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
             .extend(reader.list(3, |reader| Ok((reader.u64()?, [reader.u64()?, reader.u64()?])))?);
         *header.sites = reader.trailing(crate::sites::state)?.unwrap_or_default();
         reader.trailing(|reader| tenants::read_part(reader, &mut header))?;
+        reader.trailing(|reader| waiting::read_header_part(reader, &mut header))?;
     }
     reader.end()?;
     Ok(header)

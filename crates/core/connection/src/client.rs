@@ -9,6 +9,12 @@ use quartet_packet::{ConnAck, Connect, ReasonCode, UserProperties, Utf8String, V
 use crate::labels::MessageIds;
 use crate::{Config, Connection, Error};
 
+/// The user property of CONNECT with which a publisher asks for 0x97 in place of a wait for room.
+pub const WHEN_FULL: &str = "when-full";
+
+/// The value of [`WHEN_FULL`] that asks for it.
+pub const REFUSE: &str = "refuse";
+
 /// The parts of CONNECT that the connection needs later.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -43,6 +49,8 @@ pub(crate) struct Client {
     authentication_data: Option<Bytes>,
     /// Whether the client asks for Response Information [MQTT-3.1.2-28].
     response_information: bool,
+    /// Whether a message for which there is no room gets 0x97, and does not wait.
+    pub(crate) is_refused_when_full: bool,
     asks_for_message_ids: bool,
     /// Whether CONNECT asked if the cluster supports idempotency keys. If it does, CONNACK confirms this in a user property.
     asks_for_keys: bool,
@@ -87,6 +95,10 @@ impl Client {
             claimed_tenant: None,
             authentication_data: None,
             response_information: connect.request_response_information,
+            is_refused_when_full: connect
+                .user_properties
+                .iter()
+                .any(|(name, value)| name.as_str() == WHEN_FULL && value.as_str() == REFUSE),
             asks_for_message_ids: asks(MESSAGE_ID),
             asks_for_keys: asks(IDEMPOTENCY_KEY),
             message_ids: None,

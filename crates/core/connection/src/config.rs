@@ -19,6 +19,8 @@ pub struct Config {
     /// The time allowed for CONNECT to arrive, and again for each authentication exchange. It stops unidentified idle sockets from holding
     /// file descriptors.
     pub connect_timeout: Duration,
+    /// How long a client whose session ends with its connection may keep publishers waiting by acknowledging nothing.
+    pub write_timeout: Duration,
     /// Largest packet that is read, in bytes, fixed header included. A larger one is refused by its header, before memory is allocated. It
     /// bounds the cost of an incomplete packet, and must fit one batch of the log.
     pub maximum_packet_size: u32,
@@ -77,6 +79,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             connect_timeout: Duration::from_secs(10),
+            write_timeout: Duration::from_secs(30),
             maximum_packet_size: 1 << 20,
             receive_maximum: NonZeroU16::new(1024).unwrap_or(NonZeroU16::MAX),
             throttles_bursts: true,

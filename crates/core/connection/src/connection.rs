@@ -17,13 +17,13 @@ use crate::answer_window::AnswerWindow;
 use crate::authentication::AuthenticationExchange;
 use crate::backed_up::BackedUp;
 use crate::client::Client;
-use crate::deferred::DeferredMessages;
 use crate::freed_ids::FreedIds;
 use crate::grants::CredentialLimits;
 use crate::handshakes::Handshakes;
 use crate::in_flight::{self, InFlight};
 use crate::inbound_alias::InboundAliases;
 use crate::keep_alive::KeepAlive;
+use crate::lag::Lag;
 use crate::outbound_alias::OutboundAliases;
 use crate::outbox::Outbox;
 use crate::phase::Phase;
@@ -35,6 +35,7 @@ use crate::refusals::Refusals;
 use crate::superseded::SUPERSEDED;
 use crate::tenancy::TenantClient;
 use crate::traffic::ConnectionTraffic;
+use crate::waiting::Waiting;
 use crate::wind_down::WindDown;
 use crate::{
     CONNECT_PATIENCE, Config, DisconnectReason, Error, Input, MonotonicTime, NodeFacts, Output, Reading,
@@ -98,7 +99,8 @@ pub struct Connection {
     pub(crate) freed_ids: FreedIds,
     pub(crate) pause: ReadPause,
     pub(crate) backed_up: BackedUp,
-    pub(crate) deferred: DeferredMessages,
+    pub(crate) lag: Lag,
+    pub(crate) waiting: Waiting,
     pub(crate) acknowledgements: Acknowledgements,
     pub(crate) outbox: Outbox,
     /// Server Reference: where clients should go while the node stops.
@@ -160,7 +162,8 @@ impl Connection {
             freed_ids: FreedIds::default(),
             pause: ReadPause::default(),
             backed_up: BackedUp::default(),
-            deferred: DeferredMessages::default(),
+            lag: Lag::default(),
+            waiting: Waiting::default(),
             acknowledgements: Acknowledgements::default(),
             outbox: Outbox::default(),
             server_reference: None,
@@ -186,6 +189,11 @@ impl Connection {
             Input::Bytes { buffer, applied } => {
                 self.note_arrival(now, buffer.len().saturating_sub(self.left_in_buffer));
                 self.receive(now, buffer, self.index_for_staleness_check(applied), outputs);
+                if let Phase::Connected { session } = self.phase
+                    && self.has_turn()
+                {
+                    self.advance_line(now, session, outputs);
+                }
                 if buffer.is_empty() {
                     self.end_if_client_left_after_connect(outputs);
                 }
@@ -238,6 +246,10 @@ impl Connection {
     /// Returns whether the driver should now read the socket, pass in buffered bytes, or pause.
     #[must_use]
     pub fn reading(&self) -> Reading {
+        if self.has_turn() { Reading::Buffered } else { self.reading_of_packets() }
+    }
+
+    fn reading_of_packets(&self) -> Reading {
         match self.phase {
             Phase::AwaitConnect { .. } => Reading::Open,
             Phase::AwaitAuth { .. } => match &self.exchange {
@@ -249,9 +261,7 @@ impl Connection {
             },
             Phase::Deferred | Phase::AwaitConnAck => Reading::Ahead,
             Phase::Connected { .. } | Phase::Superseded(_)
-                if self.in_flight.is_full()
-                    || self.pause.until.is_some()
-                    || self.deferred.is_reading_paused() =>
+                if self.in_flight.is_full() || self.pause.until.is_some() || self.leaves_publish_unread() =>
             {
                 Reading::Paused
             }
@@ -363,7 +373,7 @@ impl Connection {
 
     /// Returns the maximum number of packets that the broker can have pending for one connection, apart from outbound PUBLISH packets. It
     /// counts acknowledgements, confirmations for one read's QoS 0 messages that go through the log, CONNACK, the end of a QoS 0 replay
-    /// step, and the close.
+    /// step, two calls for waiting messages, and the close.
     #[must_use]
     pub fn maximum_answers(config: &Config) -> usize {
         let answers = in_flight::answers_owed(config.receive_maximum.get());
@@ -373,7 +383,7 @@ impl Connection {
             .unwrap_or(usize::MAX)
             .saturating_mul(2)
             .saturating_add(turn)
-            .saturating_add(3)
+            .saturating_add(5)
     }
 
     /// Extends the connect timeout and restarts the keep alive when bytes arrive. Even part of a packet shows that the client is alive.
@@ -400,7 +410,7 @@ impl Connection {
             return;
         }
         loop {
-            match self.reading() {
+            match self.reading_of_packets() {
                 Reading::Open | Reading::Buffered => {}
                 Reading::Ahead | Reading::Paused | Reading::Closed => return,
             }
@@ -408,7 +418,9 @@ impl Connection {
             if self.may_hold_packets {
                 return;
             }
-            if (self.is_connected() || self.continues_without_session()) && self.leaves_unread(now, buffer) {
+            if (self.is_connected() || self.continues_without_session())
+                && self.leaves_unread(now, buffer, outputs)
+            {
                 self.may_hold_packets = true;
                 return;
             }
@@ -421,7 +433,10 @@ impl Connection {
             self.traffic.received(&packet);
             let size = before.saturating_sub(buffer.len());
             spent = spent.saturating_add(cost(size, &packet));
-            if self.skip_late(&packet, outputs) || self.drop_without_turn(&packet, outputs) {
+            if self.finish_or_skip_publish(&packet)
+                || self.skip_late(&packet, outputs)
+                || self.drop_without_turn(&packet, outputs)
+            {
                 continue;
             }
             match (&self.phase, packet) {
@@ -500,17 +515,10 @@ impl Connection {
                 self.phase = Phase::Closed;
                 self.propose_disconnect(session, None, outputs);
             }
-            (Phase::Connected { .. }, ServerPacket::Deferred { publish, is_first }) => {
-                self.deferred.add(now, *publish, is_first)
-            }
-            (Phase::Connected { .. }, packet) => {
-                self.deferred.propose_all_if_first_acked(&packet, outputs);
-                let packet = self.hide_full_queue(now, packet);
-                let resends = self.deferred.take_resend_count(&packet);
-                for packet in core::iter::repeat_n(packet, 1 + resends) {
-                    if self.is_connected() {
-                        self.send(now, packet, message.as_ref(), outputs);
-                    }
+            (&Phase::Connected { session }, packet) => {
+                self.follow_resend(now, session, &packet, outputs);
+                if let Some(packet) = self.pass_through_line(now, packet) {
+                    self.send(now, packet, message.as_ref(), outputs);
                 }
             }
             // Ignore late packets for a connection that has ended. An orphaned connection (closed while awaiting CONNACK) can get them if
@@ -537,12 +545,13 @@ impl Connection {
         self.alarm = None;
         self.may_hold_packets |= self.pause.goes_on(now);
         if self.is_connected() {
-            self.deferred.retry_if_due(now, outputs);
+            self.wake_lag(now, drained && self.reading() == Reading::Open);
             self.wake_freed_ids(now);
             let is_idle = !self.backed_up.awaits_acknowledgement();
             self.answer_window.iter_mut().for_each(|window| window.handle_timer(now, is_idle));
             self.wake_reader_window(now, drained, outputs);
             self.wake_wind_down(now, outputs);
+            self.wake_line(now, outputs);
         }
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return;
@@ -637,7 +646,8 @@ impl Connection {
                 let others = [
                     self.grants.until,
                     self.pause.until,
-                    self.deferred.due,
+                    self.deadline_of_line(),
+                    self.deadline_of_lag(),
                     reader_window,
                     self.answer_window.as_ref().and_then(|window| window.deadline()),
                     self.freed_ids.deadline(),

@@ -104,6 +104,7 @@ impl DisconnectReason {
             Self::Disconnected(reason) if reason.is_error() => "client-error",
             Self::Disconnected(_) => "normal",
             Self::PeerClosed => "connection-lost",
+            Self::Broken(Error::WaitedUnheard) => "waited-too-long",
             Self::Broken(error) => reason_name(error.reason()),
             Self::Closed(reason) => reason.name(),
             Self::Refused(refusal) => reason_name(refusal.reason()),
@@ -167,6 +168,7 @@ impl Connection {
     /// Outputs the remaining packets, and then asks the driver to close the socket.
     pub(crate) fn close(&mut self, disconnect_reason: DisconnectReason, outputs: &mut Vec<Output>) {
         self.outbox.flush(outputs);
+        self.waiting.clear();
         self.disconnect_reason = Some(disconnect_reason);
         outputs.push(Output::Close(disconnect_reason));
     }
@@ -277,7 +279,10 @@ fn code_of_close(reason: CloseReason) -> Option<ReasonCode> {
         CloseReason::NotAuthorized | CloseReason::WillNotAuthorized | CloseReason::Revoked(_) => {
             ReasonCode::NotAuthorized
         }
-        CloseReason::QuotaExceeded(_) => ReasonCode::QuotaExceeded,
+        CloseReason::QuotaExceeded(_)
+        | CloseReason::NeverFits(_)
+        | CloseReason::BlocksPublishers(_)
+        | CloseReason::WillsPileUp(_) => ReasonCode::QuotaExceeded,
         CloseReason::JobsUnanswered | CloseReason::Poisoned => ReasonCode::ImplementationSpecificError,
         CloseReason::ProtocolError => ReasonCode::ProtocolError,
     })
@@ -355,6 +360,19 @@ impl fmt::Display for DisconnectReason {
                 | Limit::Retained
                 | Limit::UserRetained => "the cluster has reached its limit of sessions",
             },
+            Self::Closed(CloseReason::NeverFits(limit)) => {
+                return write!(
+                    f,
+                    "a message is larger than the limit {} allows even when nothing else is stored; publish less at once, or raise that limit",
+                    limit.name()
+                );
+            }
+            Self::Closed(CloseReason::BlocksPublishers(_)) => {
+                "this client does not keep up, and its full queue has kept publishers waiting; acknowledge faster, use a persistent session, or subscribe at QoS 0"
+            }
+            Self::Closed(CloseReason::WillsPileUp(_)) => {
+                "this client keeps losing its connection, and its wills go to a queue that is full; try again later"
+            }
             Self::Closed(CloseReason::JobsUnanswered) => {
                 "this worker's window is full of jobs that it did not acknowledge in time; acknowledge each job, or raise the queue's timeout"
             }

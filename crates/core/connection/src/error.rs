@@ -104,6 +104,11 @@ pub enum Error {
     /// The client publishes faster than [`PublishRate`](crate::PublishRate) allows, and the configured action is to disconnect it.
     #[error("the client publishes faster than this server allows")]
     PublishRate,
+    /// The client's messages wait for room, the node could hold no more of them, and none has got in for its Keep Alive.
+    #[error(
+        "its messages have waited for room for its whole Keep Alive, and the node can hold no more of them; it still has them, and may send them again"
+    )]
+    WaitedUnheard,
     /// An alias above the maximum of CONNACK [MQTT-3.3.2-9].
     #[error("topic alias {alias} is above the maximum of {maximum}")]
     TopicAliasTooHigh {
@@ -189,6 +194,7 @@ impl Error {
             Self::PayloadFormat => ReasonCode::PayloadFormatInvalid,
             Self::ReceiveMaximum(_) => ReasonCode::ReceiveMaximumExceeded,
             Self::PublishRate => ReasonCode::MessageRateTooHigh,
+            Self::WaitedUnheard => ReasonCode::QuotaExceeded,
             Self::TopicAliasTooHigh { .. } => ReasonCode::TopicAliasInvalid,
             Self::AnswerTooLarge { .. } => ReasonCode::PacketTooLarge,
         }

@@ -66,6 +66,16 @@ pub(crate) struct Change {
     pub(crate) after: Option<Progress>,
 }
 
+/// Whether a message of the client has waited for room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum History {
+    New,
+    /// It has joined the waiting line without being proposed.
+    Held,
+    /// It has come back from the log.
+    Returned,
+}
+
 /// One open handshake.
 #[derive(Debug)]
 pub struct Handshake {
@@ -78,6 +88,7 @@ pub struct Handshake {
     unanswered: u32,
     /// Whether the identifier was in use when its latest PUBLISH came.
     was_open: bool,
+    history: History,
     /// Whether it may be older than [`began`](Self::began) says.
     pub may_be_older: bool,
 }
@@ -85,7 +96,15 @@ pub struct Handshake {
 impl Handshake {
     fn new(step: Step, now: MonotonicTime) -> Self {
         let progress = Progress { step, since: now, began: Some(now), sequence: 0, frees_id: false };
-        Self { progress, topic: None, mark: 0, unanswered: 0, was_open: false, may_be_older: false }
+        Self {
+            progress,
+            topic: None,
+            mark: 0,
+            unanswered: 0,
+            was_open: false,
+            history: History::New,
+            may_be_older: false,
+        }
     }
 
     /// Whether the client has published the message.
@@ -189,6 +208,16 @@ impl Handshakes {
             self.qos1 = self.qos1.saturating_add(1);
         } else if before.is_none_or(|before| before.progress.step == Step::AwaitsOldPubRel) {
             self.qos2 += 1;
+        }
+    }
+
+    pub(crate) fn history(&self, id: Option<PacketId>, qos: QoS) -> History {
+        id.and_then(|id| self.inbound.get(&inbound_key(id, qos))).map_or(History::New, |row| row.history)
+    }
+
+    pub(crate) fn note_history(&mut self, id: Option<PacketId>, qos: QoS, history: History) {
+        if let Some(row) = id.and_then(|id| self.inbound.get_mut(&inbound_key(id, qos))) {
+            row.history = history;
         }
     }
 

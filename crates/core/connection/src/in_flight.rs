@@ -136,6 +136,11 @@ impl InFlight {
         self.owed == self.qos0
     }
 
+    /// How many more answers may be owed.
+    pub(crate) fn answers_left(&self) -> usize {
+        usize::try_from(answers_owed(self.receive_maximum).saturating_sub(self.owed)).unwrap_or(usize::MAX)
+    }
+
     /// Whether reading must pause until answers are delivered.
     pub(crate) fn is_full(&self) -> bool {
         self.owed >= answers_owed(self.receive_maximum) || self.behind >= BEHIND

@@ -12,8 +12,7 @@ pub struct NodeFacts {
     pub cluster_version: u16,
     /// Whether the setting `idempotency_keys` is on.
     pub uses_keys: bool,
-    /// Whether the cluster is short of disk space. Messages that would be stored are then refused before they are written, or left unread
-    /// if the client's version has no code for a refusal.
+    /// Whether the cluster is short of disk space. Messages that would be stored then wait, or are refused, before they are written.
     pub is_short_of_disk: bool,
     /// Whether a node is short of memory. Reading then pauses after each message at QoS 1 or 2.
     pub is_short_of_memory: bool,

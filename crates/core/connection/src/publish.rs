@@ -17,7 +17,7 @@ use core::num::NonZeroU16;
 
 use bytes::Bytes;
 use quartet_broker::{
-    ConnectionCommand, Message, Publish, PublishMarks, PublishVerdict, SessionSlot, mutant,
+    ConnectionCommand, Message, MessageOutline, Publish, PublishMarks, PublishVerdict, SessionSlot, mutant,
 };
 use quartet_packet::{
     self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic, Utf8String,
@@ -217,10 +217,16 @@ impl Connection {
                 id: None,
             },
             key: key.ok().flatten(),
-            marks: PublishMarks { is_resent_by_alias, has_key_in_properties },
+            marks: PublishMarks { is_resent_by_alias, has_key_in_properties, ..PublishMarks::default() },
             objection,
             fatal,
         })
+    }
+
+    /// Describes the message of a PUBLISH that is not handled yet. `None` if it breaks the standard.
+    pub(crate) fn outline_publish(&mut self, publish: packet::Publish) -> Option<MessageOutline> {
+        let checked = self.resolve_and_check_publish(publish, &mut Vec::new()).ok()?;
+        Some(MessageOutline::of(&checked.message, checked.key.is_some()))
     }
 
     /// The placeholder for a resend whose alias is unknown. Its topic is only for logs and traces.
@@ -262,6 +268,9 @@ impl Connection {
         dup: bool,
         outputs: &mut Vec<Output>,
     ) {
+        if message.retain {
+            self.note_retained_qos0(&message);
+        }
         // While disk space is short, a retained message goes through the log only if it makes an existing one obsolete. Only the node can
         // look that up, so the message is handed to it for routing.
         let retains = message.retain && (!self.facts.is_short_of_disk || message.payload.is_empty());
@@ -285,7 +294,7 @@ impl Connection {
         }
     }
 
-    /// Proposes a QoS 1 or 2 message to the log. Its PUBACK or PUBREC is sent only when that command is applied.
+    /// Proposes a QoS 1 or 2 message to the log, or has it wait for room. Its PUBACK or PUBREC is sent only when that command is applied.
     fn begin_handshake(
         &mut self,
         now: MonotonicTime,
@@ -298,8 +307,23 @@ impl Connection {
         let Checked { mut message, objection, fatal, key, marks } = checked;
         let is_open = message.qos == QoS::ExactlyOnce && self.handshakes.is_open(packet_id);
         self.traffic.duplicates += u64::from(is_open);
-        self.handshakes.read_publish(now, packet_id, message.qos, dup, &message.topic);
-        self.in_flight.owe_command();
+        let disk_verdict = self.refuse_while_disk_is_short(&mut message, is_open);
+        let verdict = objection.map_or(disk_verdict, Objection::verdict);
+        let publish = Publish {
+            connection: self.id,
+            session,
+            packet_id: Some(packet_id),
+            message,
+            verdict,
+            dup,
+            key,
+            marks,
+        };
+        if self.waiting.has_original_of(&publish) {
+            return Ok(());
+        }
+        self.note_publish_for_answer_window(now);
+        self.handshakes.read_publish(now, packet_id, publish.message.qos, dup, &publish.message.topic);
         let is_throttled = !self.is_v5() || self.config.throttles_bursts;
         if !is_throttled && self.handshakes.count_unreleased() > self.config.receive_maximum.get().into() {
             return Err(Error::ReceiveMaximum(self.config.receive_maximum.get()));
@@ -314,24 +338,10 @@ impl Connection {
                 return Err(Error::DollarTopic);
             }
         }
-        if message.qos == QoS::ExactlyOnce && mutant!(self.config.mutants, PubRecBeforeCommit) {
+        if publish.message.qos == QoS::ExactlyOnce && mutant!(self.config.mutants, PubRecBeforeCommit) {
             self.write(&packet::Packet::PubRec(PubRec::new(packet_id)))?;
         }
-        let disk_verdict = self.refuse_while_disk_is_short(&mut message, is_open);
-        let verdict = objection.map_or(disk_verdict, Objection::verdict);
-        let publish = Publish {
-            connection: self.id,
-            session,
-            packet_id: Some(packet_id),
-            message,
-            verdict,
-            dup,
-            key,
-            marks,
-        };
-        if !self.deferred.try_absorb_resend(&publish) {
-            self.propose(session, ConnectionCommand::Publish(publish), outputs);
-        }
+        self.propose_or_hold(now, session, publish, is_open, outputs);
         Ok(())
     }
 }

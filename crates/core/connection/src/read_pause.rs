@@ -1,4 +1,4 @@
-//! Pauses reading from a client that publishes too fast, or whose messages cannot be accepted now.
+//! Pauses reading from a client that publishes too fast.
 //!
 //! ```text
 //!   PUBLISH ─► over its rate? ──── no ────────────────────► accepted
@@ -6,8 +6,6 @@
 //!                  ├──────────► accepted, then paused ────────┤ until its rate allows the next
 //!                  │ yes, ExcessAction::Disconnect            │
 //!                  └──────────► 0x96, closed                  │
-//!   before 5.0, QoS 1 or 2, while disk is short: paused, left unread, and tried again after a second
-//!   before 5.0, QoS 1 or 2, after a message that met a full queue: the same, once
 //!   QoS 1 or 2, while a node is short of memory: accepted, then paused
 //!   over its tenant's rate: left unread until its turn, or else each new connection would get a message through
 //! ```
@@ -19,10 +17,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use quartet_broker::{Delay, Message, PublishVerdict, ServerPacket};
+use quartet_broker::{Message, PublishVerdict};
 use quartet_packet::{Packet, PublishProperties, QoS, ReasonCode};
 
 use crate::tenant_rate::Turn;
+use crate::waiting::makes_room;
 use crate::{Connection, DropReason, Error, MonotonicTime, Output};
 
 /// What happens to a client that publishes too fast.
@@ -51,9 +50,6 @@ const AHEAD: u64 = 1_000_000_000;
 
 /// Nanoseconds in a millisecond.
 const MILLISECOND: u64 = 1_000_000;
-
-/// How long the PUBLISH of an MQTT 3.x client stays unread before the next check, when the disk or a queue is full.
-pub(crate) const RETRY: Duration = Duration::from_secs(1);
 
 /// The pause after each QoS 1 or 2 message while a node is short of memory. It cuts a busy publisher to about a hundredth of its rate, and
 /// does not affect a device that publishes rarely.
@@ -91,8 +87,6 @@ pub(crate) struct ReadPause {
     bytes: RateMeter,
     /// The time at which reading resumes. `None` if it is not paused.
     pub(crate) until: Option<MonotonicTime>,
-    /// After a message of an MQTT 3.x client hit a full queue, no further QoS 1 or 2 PUBLISH is read until this time.
-    crowded_until: Option<MonotonicTime>,
 }
 
 impl ReadPause {
@@ -136,12 +130,17 @@ impl Connection {
         Ok(())
     }
 
-    /// Whether the next packet in `buffer` must stay unread, for lack of storage or because of the tenant's rate limit.
-    pub(crate) fn leaves_unread(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
+    /// Whether the next packet in `buffer` must stay unread, because of the waiting line or the tenant's rate limit.
+    pub(crate) fn leaves_unread(
+        &mut self,
+        now: MonotonicTime,
+        buffer: &[u8],
+        outputs: &mut Vec<Output>,
+    ) -> bool {
         if (self.skips_publishes() || self.continues_without_session()) && begins_handshake(buffer) {
             return false;
         }
-        if self.waits_for_room(now, buffer) {
+        if begins_handshake(buffer) && self.pause_at_publish(now, buffer, outputs) {
             return true;
         }
         let cannot_wait = self.is_awaited() || self.wind_down.is_some();
@@ -173,45 +172,11 @@ impl Connection {
         true
     }
 
-    /// Whether the next packet is a QoS 1 or 2 PUBLISH that must wait for disk or queue space. This applies only to MQTT 3.x, which has no
-    /// reason code to reject it.
-    fn waits_for_room(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
-        self.pause.crowded_until = self.pause.crowded_until.filter(|until| now < *until);
-        let short = self.facts.is_short_of_disk.then(|| now.plus(RETRY));
-        if self.is_v5() || !begins_handshake(buffer) {
-            return false;
-        }
-        let Some(until) = short.or(self.pause.crowded_until) else { return self.deferred.pause_if_blocked() };
-        self.pause.until = Some(until);
-        true
-    }
-
-    /// For an MQTT 3.x client, turns a "queue full" acknowledgement into success, because the message was accepted anyway. The client's
-    /// next message then stays unread for a while.
-    pub(crate) fn hide_full_queue(&mut self, now: MonotonicTime, answer: ServerPacket) -> ServerPacket {
-        if self.is_v5() {
-            return answer;
-        }
-        let told = if let ServerPacket::PubAck(id, ReasonCode::QuotaExceeded) = answer {
-            ServerPacket::PubAck(id, ReasonCode::Success)
-        } else if let ServerPacket::PubRec(id, ReasonCode::QuotaExceeded) = answer {
-            ServerPacket::PubRec(id, ReasonCode::Success)
-        } else {
-            return answer;
-        };
-        self.pause.crowded_until = Some(now.plus(RETRY));
-        told
-    }
-
-    /// Decides whether a QoS 1 or 2 message is rejected for lack of disk space. A rejected message is still proposed, with its content
+    /// Decides whether a QoS 1 or 2 message is rejected for lack of disk space, if its client does not want to wait. A rejected message is still proposed, with its content
     /// removed, because only the broker knows whether its packet identifier is in use. If the handshake `is_open`, the content is kept so
     /// that the broker can tell a resend from a new message.
     pub(crate) fn refuse_while_disk_is_short(&self, message: &mut Message, is_open: bool) -> PublishVerdict {
-        let deletes = message.retain && message.payload.is_empty();
-        if !self.facts.is_short_of_disk || deletes || !self.is_v5() {
-            return PublishVerdict::Admit;
-        }
-        if Delay::of(&message.topic).is_some_and(|delay| delay.cancels()) {
+        if !self.facts.is_short_of_disk || !self.is_refused_when_full() || makes_room(message) {
             return PublishVerdict::Admit;
         }
         if !is_open {

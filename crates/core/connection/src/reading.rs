@@ -7,13 +7,13 @@ use core::time::Duration;
 pub enum Reading {
     /// Read from the socket, and pass the bytes to the connection.
     Open,
-    /// The buffer may still hold complete packets. Reserve proposal capacity, and pass the buffer in again before reading more.
+    /// The buffer may still hold complete packets, or waiting messages have their turn. Reserve proposal capacity, and pass the buffer in again before reading more.
     Buffered,
     /// CONNACK or the authentication mechanism is awaited, and nothing in the buffer is processed yet. Read up to [`MAX_PIPELINED`] bytes,
     /// only to detect that the client closes. If nothing follows its CONNECT, the connection is over. Otherwise the bytes are processed
     /// after CONNACK, and the close is an input once the buffer is empty.
     Ahead,
-    /// Do not read: too many responses are pending, or the client publishes too fast.
+    /// Do not read: too many responses are pending, the client publishes too fast, or too much of it waits for room.
     Paused,
     /// Nothing will be read any more.
     Closed,

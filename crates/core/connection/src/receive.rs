@@ -29,12 +29,7 @@ impl Connection {
         self.keep_alive.restart(now);
 
         let result = match packet {
-            Packet::Publish(publish) => {
-                if publish.packet_id.is_some() {
-                    self.note_publish_for_answer_window(now);
-                }
-                self.handle_publish(now, session, publish, outputs)
-            }
+            Packet::Publish(publish) => self.handle_publish(now, session, publish, outputs),
             Packet::PubAck(ack) => {
                 self.note_acknowledgement(now, ack.packet_id, true);
                 self.acknowledgements.push(AckKind::PubAck, ack.packet_id, ack.reason);

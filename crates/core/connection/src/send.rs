@@ -30,8 +30,11 @@ impl Connection {
     ) {
         self.note_answer_written(now, &packet);
         let result = match packet {
-            // `deliver` handles both of these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
-            ServerPacket::ConnAck { .. } | ServerPacket::Deferred { .. } => Err(self.fault()),
+            // `deliver` handles these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
+            ServerPacket::ConnAck { .. }
+            | ServerPacket::Held(_)
+            | ServerPacket::Room(_)
+            | ServerPacket::Deferred { .. } => Err(self.fault()),
             ServerPacket::Publish { .. } => self.send_publish(now, &packet, message, outputs),
             ServerPacket::PubAck(packet_id, reason) => {
                 self.in_flight.command_answered(&mut self.faults);

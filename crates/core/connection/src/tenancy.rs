@@ -8,7 +8,7 @@ use quartet_broker::{Connect, IdMask, Namespace, Tenant};
 use quartet_packet::{ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::tenant_rate::{TenantRate, Turn};
-use crate::{Connection, Error};
+use crate::{Connection, Error, HeldBytes};
 
 /// What a node knows of a client's tenant.
 #[derive(Clone, Debug)]
@@ -19,6 +19,8 @@ pub struct Tenancy {
     pub id_mask: IdMask,
     /// The publish rate limiter that all of the tenant's clients on this node share.
     pub rate: Arc<TenantRate>,
+    /// The tenant's share of the node's account of messages that wait for room.
+    pub held: Arc<HeldBytes>,
 }
 
 /// The tenant of a connected client, and its client id with the tenant's prefix, as the replicated state stores it.

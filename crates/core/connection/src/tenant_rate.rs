@@ -5,7 +5,10 @@ use core::sync::atomic::{AtomicU32, AtomicU64};
 use core::time::Duration;
 
 use crate::MonotonicTime;
-use crate::read_pause::{RETRY, RateMeter};
+use crate::read_pause::RateMeter;
+
+/// How long a publisher that could not book a turn waits before it asks again.
+const RETRY: Duration = Duration::from_secs(1);
 
 /// How far takeovers may put a tenant ahead of its rate. Its other publishers wait that long, which is less than a usual keep alive.
 const MOST_DEBT: Duration = Duration::from_secs(20);

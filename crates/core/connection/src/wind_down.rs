@@ -133,7 +133,9 @@ impl Connection {
     pub(crate) fn end_if_wound_down(&mut self, outputs: &mut Vec<Output>) {
         if self.wind_down.as_ref().is_some_and(|wind_down| wind_down.stage != Stage::AwaitsDeliveries)
             && self.in_flight.is_all_answered()
-            && self.handshakes.count_unreleased() == 0
+            // Messages that wait for room are left to the next connection.
+ && usize::try_from(self.handshakes.count_unreleased()).is_ok_and(|open| open <= self.waiting.held_count())
+ && !self.has_turn()
             && !(self.asked_for_no_expiry() && self.backed_up.awaits_acknowledgement())
         {
             self.end(STOPPING, outputs);

@@ -104,6 +104,20 @@ impl Decoder {
         }
     }
 
+    /// Decodes the PUBLISH at the front of `buffer` without its payload, which need not have come yet, and returns it with the size of that
+    /// payload. `None` if its header is incomplete or breaks the standard.
+    #[must_use]
+    pub fn peek_publish(&self, buffer: &[u8]) -> Option<(Publish, usize)> {
+        let (remaining_length, digits) = read_remaining_length(buffer).ok()??;
+        let body = buffer.get(1 + digits..)?;
+        let body = body.get(..remaining_length).unwrap_or(body);
+        let mut reader = PacketReader::new(Bytes::copy_from_slice(body));
+        let mut publish =
+            Publish::decode(buffer.first()? & 0x0F, self.version?, self.role, &mut reader).ok()?;
+        let payload_size = core::mem::take(&mut publish.payload).len() + remaining_length - body.len();
+        Some((publish, payload_size))
+    }
+
     // This function and its helpers are inlined, because each return would otherwise copy a 144-byte packet.
     #[inline(always)]
     fn try_decode(

@@ -256,7 +256,9 @@ fn add_to_parcel(
 /// Estimates the work of applying a command, in steps. One step is the cost of one delivery. The caller adds a step for each receiver.
 fn estimate_apply_cost(command: &ConnectionCommand) -> u64 {
     match command {
-        ConnectionCommand::Publish(_) | ConnectionCommand::PublishSuperseded(_) => 1,
+        ConnectionCommand::Publish(_)
+        | ConnectionCommand::PublishSuperseded(_)
+        | ConnectionCommand::AwaitRoom(_) => 1,
         ConnectionCommand::Acknowledge(command) => command.acks.len() as u64,
         ConnectionCommand::Relay(command) => command.steps.len() as u64,
         ConnectionCommand::Connect(_)

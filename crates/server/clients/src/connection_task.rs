@@ -197,7 +197,8 @@ impl Task {
         let now = context.instant(Instant::now());
         let operator = arrival.operator.as_ref();
         let assigned = operator.map_or_else(|| context.assigned_client_id(), |login| login.client_id.clone());
-        let connection = Connection::new(id, assigned, config, now, &mut outputs);
+        let mut connection = Connection::new(id, assigned, config, now, &mut outputs);
+        connection.set_held_account(Arc::clone(&context.held_messages));
         let end_permit = context.replica.permit_for_end();
         let rights = Rights::new(&context.replica, operator.is_some_and(|login| login.reads_only));
         let mut task = Self {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use quartet_broker::{Boot, ConnectionId, NodeId, Origin};
-use quartet_connection::{MonotonicTime, NodeFacts};
+use quartet_connection::{HeldAccount, MonotonicTime, NodeFacts};
 use quartet_packet::Utf8String;
 use quartet_replica::{Replica, Serving};
 use tokio::sync::{Semaphore, watch};
@@ -71,6 +71,8 @@ pub struct ClientContext {
     pub rejections: Rejections,
     /// Each tenant's publish rate on this node, for enforcing its quota.
     pub tenant_rates: TenantRates,
+    /// The account of the messages that wait for room on this node.
+    pub held_messages: Arc<HeldAccount>,
     /// The traffic by topic, for operators.
     pub(crate) topics: Mutex<TopicTree>,
     /// Recent disconnects and refusals, for operators.
@@ -133,6 +135,7 @@ impl ClientContext {
             refusal_events: RefusalEvents::default(),
             rejections: Rejections::default(),
             tenant_rates: TenantRates::default(),
+            held_messages: Arc::new(HeldAccount::new(memory.payloads.limit_of_held())),
             topics: Mutex::default(),
             client_events: Mutex::new(ClientEventMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),

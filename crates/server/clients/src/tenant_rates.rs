@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use quartet_broker::{Broker, Quota, Tenant, TenantId};
-use quartet_connection::{MonotonicTime, Tenancy, TenantRate};
+use quartet_connection::{HeldBytes, MonotonicTime, Tenancy, TenantRate};
 use quartet_replica::Replica;
 
 use crate::qos0_backlog::TenantBacklog;
@@ -27,6 +27,7 @@ pub struct TenantRates {
 struct Meters {
     rate: Arc<TenantRate>,
     qos0: Arc<TenantBacklog>,
+    held: Arc<HeldBytes>,
 }
 
 /// How often a tenant has met the quotas that each node enforces by itself.
@@ -73,7 +74,12 @@ impl TenantRates {
         let meters = all.entry(tenant.id).or_default();
         meters.follow(tenant);
         let rate = Arc::clone(&meters.rate);
-        Tenancy { tenant: Arc::clone(tenant), id_mask: broker.id_mask(tenant.id), rate }
+        Tenancy {
+            tenant: Arc::clone(tenant),
+            id_mask: broker.id_mask(tenant.id),
+            rate,
+            held: Arc::clone(&meters.held),
+        }
     }
 
     /// Returns how many messages the tenant has published on this node, and how often a publisher had to wait. See [`TenantRate::counts`].

@@ -111,6 +111,7 @@ impl Config {
                 .map(|files| files.of_node(&self.node.name)),
             connection: Arc::new(quartet_connection::Config {
                 connect_timeout: limits.connect_timeout.0,
+                write_timeout: limits.write_timeout.0,
                 maximum_packet_size: limits.packet_size(),
                 throttles_bursts: !limits.is_receive_maximum_set,
                 receive_maximum: NonZeroU16::new(limits.receive_maximum).unwrap_or(NonZeroU16::MIN),

@@ -190,6 +190,8 @@ impl Driver {
                     | ServerPacket::Replaying
                     | ServerPacket::AwaitsRetained(_)
                     | ServerPacket::WindowEmpty
+                    | ServerPacket::Held(_)
+                    | ServerPacket::Room(_)
                     | ServerPacket::Deferred { .. }
                     | ServerPacket::Linked(_)
                     | ServerPacket::Published(_)

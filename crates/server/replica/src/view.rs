@@ -166,6 +166,7 @@ impl View {
             ConnectionCommand::Disconnect(disconnect) if disconnect.will_due => of_will(),
             ConnectionCommand::Connect(_) => of_will(),
             ConnectionCommand::Acknowledge(_)
+            | ConnectionCommand::AwaitRoom(_)
             | ConnectionCommand::Disconnect(_)
             | ConnectionCommand::Subscribe(_)
             | ConnectionCommand::Unsubscribe(_)

@@ -42,6 +42,8 @@ impl Broker {
             ends,
             broadcasts,
             full_queues,
+            waiters,
+            flapping,
             queue_rules,
             queue_rules_changed: _,
             links: _,
@@ -51,7 +53,15 @@ impl Broker {
         } = receivers;
         let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
         let Acl { access, text_hash, access_changed: _, recheck_from } = acl;
-        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _, at_quotas: _ } = counts;
+        let Counts {
+            counters,
+            faults: _,
+            work_left: _,
+            filter_steps: _,
+            copies: _,
+            checked_copies: _,
+            at_quotas: _,
+        } = counts;
         let ClusterState {
             seed,
             cluster_version,
@@ -130,6 +140,8 @@ impl Broker {
             ^ collectors.digest()
             ^ broadcasts.digest()
             ^ full_queues.digest()
+            ^ waiters.digest()
+            ^ flapping.digest()
             ^ budget.digest()
             ^ subscriptions.crowds.digest()
             ^ queue_rules.digest()

@@ -58,6 +58,11 @@ impl Acknowledge {
             }
             Next::Close => _ = broker.close(self.connection, CloseReason::ProtocolError, effects),
         }
+        if let Some(report) =
+            self.acks.iter().find(|ack| matches!(ack.kind, AckKind::Behind | AckKind::Silent))
+        {
+            broker.close_if_blocking(self.session, report.kind == AckKind::Silent, effects);
+        }
     }
 
     /// Takes each acknowledgement in turn, and sends the PUBREL or PUBCOMP that answers it.
@@ -363,6 +368,7 @@ impl Ack {
             // cleared yet, so the acknowledgement is for a message of the old cluster, and is ignored.
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
+            AckKind::Behind | AckKind::Silent => return Step::Nothing,
             AckKind::CloseWindow => {
                 outbound.window_limits.closed_to = rules.closes_to;
                 return Step::Nothing;

@@ -39,6 +39,9 @@ impl Broker {
         if let Some(connection) = command.connection() {
             self.recheck_sender(connection, effects);
         }
+        if !self.receivers.waiters.is_empty() {
+            self.note_possible_room(&command);
+        }
         match command {
             Command::Connection(command) => match command {
                 ConnectionCommand::Connect(connect) => connect.apply(self, effects),
@@ -50,6 +53,7 @@ impl Broker {
                 ConnectionCommand::Relay(relay) => relay.apply(self, effects),
                 ConnectionCommand::SetGrants(set) => set.apply(self, effects),
                 ConnectionCommand::PublishSuperseded(publish) => publish.apply(self, effects),
+                ConnectionCommand::AwaitRoom(await_room) => await_room.apply(self, effects),
             },
             Command::Cluster(command) => match command {
                 ClusterCommand::NodeUp(node_up) => node_up.apply(self, effects),

@@ -24,6 +24,9 @@ impl Broker {
         // At least one, so that a setting of 0 does not stop the work for ever.
         let mut budget = self.cluster.settings.work_per_entry.max(1);
         self.counts.work_left = 0;
+        if !self.receivers.waiters.is_empty() && self.has_work_that_may_make_room() {
+            self.recheck_all_waiters();
+        }
         // Three kinds of work have a separate budget each, so that none starves the others: ending sessions and publishing wills, filling
         // send windows, and all the rest.
         let separate_budget = self.cluster.has(Capability::Turns).then_some(budget);
@@ -51,6 +54,7 @@ impl Broker {
         while budget > 0 && self.receivers.ends.forget_beyond(self.cluster.settings.remembered_ends) {
             budget -= 1;
         }
+        self.serve_waiters(effects);
     }
 
     /// Disconnects the sessions whose node has stopped, crashed or restarted, within the budget.
@@ -100,25 +104,34 @@ impl Broker {
     /// Whether background work is pending. If so, the leader should propose another entry.
     #[must_use]
     pub fn has_work(&self) -> bool {
+        self.has_work_that_may_make_room()
+            || !self.system.due.is_empty()
+            || self.next_deadline_of_waiters().is_some_and(|at| at <= self.cluster.time)
+    }
+
+    fn has_work_that_may_make_room(&self) -> bool {
         !self.cluster.ended_boots.is_empty()
             || self.is_broadcasting()
             || self.receivers.sessions.indexes().ending() > 0
             || self.receivers.sessions.indexes().first_unpumped().is_some()
             || self.receivers.groups.first_unpumped().is_some()
             || self.receivers.groups.first_abandoned().is_some()
-            || !self.system.due.is_empty()
             || self.acl.recheck_from.is_some()
             || self.registry.head.sweep.is_some()
             || self.registry.tenants.first_removing().is_some()
             || self.receivers.collectors.sums().behind > 0
             || length(self.receivers.ends.len()) > u64::from(self.cluster.settings.remembered_ends)
-            || self.next_deadline().is_some_and(|at| at <= self.cluster.time)
+            || self.next_timer().is_some_and(|at| at <= self.cluster.time)
     }
 
     /// The earliest time at which a timer needs a log entry: a session, message, user or ban expires, a delayed message, will or job is
-    /// due, or an offline client's messages return to their shared subscription.
+    /// due, an offline client's messages return to their shared subscription, or waiting publishers have to be checked.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Timestamp> {
+        self.next_timer().into_iter().chain(self.next_deadline_of_waiters()).min()
+    }
+
+    fn next_timer(&self) -> Option<Timestamp> {
         let sessions = [
             self.receivers.sessions.indexes().first_deadline(),
             self.receivers.sessions.indexes().first_will(),

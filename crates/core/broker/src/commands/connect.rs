@@ -204,6 +204,11 @@ impl Connect {
         {
             return Some(CloseReason::WillNotAuthorized);
         }
+        if let Some(will) = &self.will
+            && let Some(limit) = broker.limit_for_will(self.client_id.as_bytes(), existing, will)
+        {
+            return Some(CloseReason::WillsPileUp(limit));
+        }
         // Ended sessions use memory until background work releases them, so a client that ends large sessions quickly could fill the node's
         // memory. `maximum_sessions` therefore limits them too. They are counted apart from live sessions, so that a session can still be
         // replaced at the limit.

@@ -71,6 +71,7 @@ impl Broker {
         effects.push(Effect::Close { connection, reason });
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
         let loss = self.loss_of_connection(slot);
+        self.receivers.set_wait(slot, None);
         self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.unpumped = false;
@@ -101,6 +102,7 @@ impl Broker {
         let (is_awaited, may_give_back) =
             (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
         let loss = self.loss_of_connection(slot);
+        self.receivers.set_wait(slot, None);
         let expiry = self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.left_at = (is_awaited
@@ -141,6 +143,7 @@ impl Broker {
                 Some(session.client_id.as_str()),
             );
         }
+        self.receivers.set_wait(slot, None);
         let ended = self.receivers.sessions.change(slot, |session| {
             let waiting = session.waiting();
             session.ending = true;

@@ -1,6 +1,6 @@
 //! Applies a PUBLISH. One log entry records the packet identifier, finds the subscribers, queues their copies and retains the message.
 //!
-//! `Publish::apply` has the steps. An MQTT 3.x message waits if there is no room for it (`publish/deferral.rs`). A QoS 2 duplicate is only
+//! `Publish::apply` has the steps. A message waits if there is no room for it (`publish/holding.rs`). A QoS 2 duplicate is only
 //! acknowledged (`publish/duplicates.rs`). A new message passes its idempotency key (`publish/keys.rs`) and the gate, is answered, and goes
 //! to its receivers.
 //!
@@ -12,16 +12,18 @@
 //! connection is still going through the log and must not be overtaken.
 
 mod compat;
-mod deferral;
 mod duplicates;
+mod holding;
 mod keys;
 
 use quartet_packet::{PacketId, QoS, ReasonCode};
 
 use crate::broker::Broker;
+use crate::commands::publish::holding::GoesOn;
 use crate::commands::publish::keys::KeyVerdict;
 use crate::gate::idempotency::Keyed;
-use crate::gate::inbound::{Accepted, Publisher, Refusal};
+use crate::gate::inbound::{Accepted, Content, Publisher, Refusal};
+use crate::gate::room::Room;
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
 use crate::receivers::session::inbound::compat::repetitions::ContentHash;
@@ -41,9 +43,19 @@ impl Publish {
         }
         self.note_stale_alias(broker);
         let keyed = self.hash_key(broker);
-        if self.defer_if_no_room(keyed, broker, effects) {
-            return self.return_to_connection(broker, effects);
+        if let Some(GoesOn { publish, room }) = self.hold_if_no_room(keyed, broker, effects) {
+            publish.answer_and_deliver(keyed, room, broker, effects);
         }
+    }
+
+    #[inline]
+    fn answer_and_deliver(
+        mut self,
+        keyed: Option<Keyed>,
+        room: Option<Room>,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) {
         let answer = Answer::for_publish(&self);
         let memory = match self.note_packet_id_and_detect_duplicate(keyed, broker) {
             Arrival::New(memory) => memory,
@@ -51,7 +63,9 @@ impl Publish {
             // A duplicate is acknowledged like its original, even if the message would be rejected now [MQTT-4.3.3-10].
             Arrival::Known => return answer.send(ReasonCode::Success, effects),
         };
-        match self.check_key_and_pass_gate(keyed, broker, effects) {
+        // Only now, since a resend is recognised by the message as its client has sent it.
+        self.message.retain &= !self.marks.is_outdated;
+        match self.check_key_and_pass_gate(keyed, room, broker, effects) {
             Decision::Accept(accepted) => {
                 answer.hold_packet_id(broker, memory);
                 answer.send_ack_and_deliver_message(accepted, broker, effects);
@@ -78,10 +92,15 @@ impl Publish {
     fn check_key_and_pass_gate(
         mut self,
         keyed: Option<Keyed>,
+        room: Option<Room>,
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Decision {
-        let Some(keyed) = keyed else { return self.pass_gate(broker, effects) };
+        if self.marks.has_expired && self.reason_to_refuse(broker).is_none() {
+            broker.queues().count_expired_before_routing();
+            return Decision::Drop;
+        }
+        let Some(keyed) = keyed else { return self.pass_gate(room, broker, effects) };
         let new_key = match self.check_key(keyed, broker, effects) {
             KeyVerdict::Pass(new_key) => new_key,
             KeyVerdict::Repeat => return Decision::Drop,
@@ -90,10 +109,10 @@ impl Publish {
                 None
             }
         };
-        let Some(new_key) = new_key else { return self.pass_gate(broker, effects) };
+        let Some(new_key) = new_key else { return self.pass_gate(room, broker, effects) };
         broker.note_key(new_key, Some(self.session), &mut self.message);
         let is_retained = self.message.retain;
-        let decision = self.pass_gate(broker, effects);
+        let decision = self.pass_gate(room, broker, effects);
         let uses_key = match &decision {
             // The key stays unused if nobody gets the message, so the publisher can send it again once there is a receiver.
             Decision::Accept(accepted) => is_retained || accepted.has_receivers(),
@@ -107,12 +126,20 @@ impl Publish {
     }
 
     /// Checks the message against the ACL and the limits, and finds its receivers.
-    fn pass_gate(self, broker: &mut Broker, effects: &mut Effects) -> Decision {
+    fn pass_gate(self, room: Option<Room>, broker: &mut Broker, effects: &mut Effects) -> Decision {
         let reason = match self.verdict {
             PublishVerdict::Refuse(reason) => reason,
             PublishVerdict::StaleAlias => PublishVerdict::STALE_ALIAS_CODE,
             PublishVerdict::Admit => {
-                match broker.admit_or_divert_to_side_queue(self.session, self.message, effects) {
+                let admitted = match room {
+                    Some(room) => broker.admit_message(
+                        Publisher::Client(self.session),
+                        Content::WithRoom(self.message, room),
+                        effects,
+                    ),
+                    None => broker.admit_or_divert_to_side_queue(self.session, self.message, effects),
+                };
+                match admitted {
                     Ok(accepted) => return Decision::Accept(accepted),
                     Err(refusal) => count_refusal_and_pick_code(refusal, is_v5(self.session, broker), broker),
                 }
@@ -175,7 +202,7 @@ enum Arrival {
 enum Decision {
     /// It is acknowledged, and goes to its receivers.
     Accept(Accepted),
-    /// It is only acknowledged: its idempotency key is known, or its publisher cannot be told that it is denied.
+    /// It is only acknowledged: its idempotency key is known, it has expired while it waited, or its publisher cannot be told that it is denied.
     Drop,
     Refuse(ReasonCode),
 }

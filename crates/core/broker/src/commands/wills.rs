@@ -10,14 +10,17 @@ use alloc::boxed::Box;
 
 use crate::broker::Broker;
 use crate::commands::connect::Will;
+use crate::gate::fan_out::FanOut;
 use crate::gate::inbound::{Content, Publisher};
 use crate::receivers::session::will::SessionWill;
+use crate::stores::retained::publisher as client_hash;
 use crate::values::capability::Capability;
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::faults::FaultKind;
+use crate::values::limit::Limit;
 use crate::values::message::stored::StoredMessage;
-use crate::values::receiver::SessionSlot;
+use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
 impl Broker {
@@ -83,13 +86,50 @@ impl Broker {
         };
         // The will may be denied now: the ACL may have changed since CONNECT, or the will was not checked then.
         let handle = will.message.handle;
-        let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
+        let Ok(accepted) = self.admit_message(Publisher::Will(slot), Content::Stored(will.message), effects)
+        else {
             self.counts.counters.wills_denied += 1;
             self.store.messages.release(handle, effects);
             return 0;
         };
+        self.note_will_at_limit(slot, accepted.exceeds_limit);
+        let work = accepted.copy_count();
+        accepted.publish(self, effects);
         self.counts.counters.wills_published += 1;
         work
+    }
+
+    fn note_will_at_limit(&mut self, slot: SessionSlot, exceeds_limit: bool) {
+        if !exceeds_limit && self.receivers.flapping.0.is_empty() {
+            return;
+        }
+        let Some(session) = self.receivers.sessions.get(slot) else { return };
+        let client = client_hash(self.cluster.seed, session.client_id.as_bytes());
+        if exceeds_limit {
+            self.receivers.flapping.count_will(client, self.cluster.time);
+        } else {
+            self.receivers.flapping.forget_client(client);
+        }
+    }
+
+    /// The limit at which a client has to pause before it connects with this will again (`stores/flapping.rs`). One whose own queue is full
+    /// never has to, since only it can empty that.
+    pub(super) fn limit_for_will(
+        &self,
+        client_id: &[u8],
+        session: Option<SessionSlot>,
+        will: &Will,
+    ) -> Option<Limit> {
+        let flapping = &self.receivers.flapping;
+        if flapping.0.is_empty()
+            || !flapping.has_to_pause(client_hash(self.cluster.seed, client_id), self.cluster.time)
+            || session.is_some_and(|slot| {
+                self.ledger().limit_that_holds_publishers(QueueName::Session(slot)).is_some()
+            })
+        {
+            return None;
+        }
+        FanOut::exceeded_keep_limit(&will.message.topic, self)
     }
 
     /// Publishes delayed wills that are due, within the budget.

@@ -13,7 +13,7 @@ mod collecting;
 mod delivering;
 mod filtered_share;
 mod full_links;
-mod matching;
+pub(super) mod matching;
 pub(crate) mod refusal;
 mod replaced;
 mod sharing;
@@ -35,6 +35,7 @@ use crate::gate::fan_out::sharing::Sharing;
 use crate::gate::inbound::Permit;
 use crate::mutant;
 use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::ledger::lines::Standing;
 use crate::receivers::routes::MessageCopy;
 use crate::receivers::session::Session;
 use crate::stores::cluster::value_dates::ValueName;
@@ -49,6 +50,7 @@ use crate::values::message::{Message, MessageHandle};
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
+use crate::values::waiting::{Leeway, MessageOutline};
 
 /// How many receivers ahead the fan-out prefetches session memory. Three deliveries take about as long as one memory access.
 const PREFETCH_DISTANCE: usize = 3;
@@ -64,9 +66,12 @@ pub(crate) struct FanOut {
     matched: Matched,
     /// Whether the message is a `$SYS` value. Such values are not queued for offline sessions.
     system: bool,
-    /// Whether the message may go into the extra space above a full queue's limit, because its MQTT 3.x publisher cannot be sent a
-    /// rejection.
+    /// Before cluster version 9: whether the message may go into the extra space above a full queue's limit, because its MQTT 3.x
+    /// publisher cannot be sent a rejection.
     takes_reserve: bool,
+    pub(super) standing: Standing,
+    /// Whether the message is retained also at a limit.
+    is_always_retained: bool,
     admitted: Option<Admitted>,
     /// The original publishing time of a message that moves to or from a link's dead letters. `None` means now.
     link_time: Option<Timestamp>,
@@ -189,13 +194,35 @@ enum MessageBytes {
 
 impl FanOut {
     /// Finds the receivers of a new message. `publisher` is the publishing session, for No Local ([MQTT-3.8.3-3]).
-    pub(crate) fn for_new_message(
+    pub(crate) fn for_new_message(broker: &Broker, message: Message, publisher: Option<SessionSlot>) -> Self {
+        let matched =
+            matching(broker, &message.topic, message.qos, publisher, message.published_by.as_deref());
+        Self::for_matched_message(broker, message, publisher, matched)
+    }
+
+    /// Finds the receivers of a client's message, only to check their room.
+    pub(super) fn for_outline(
+        broker: &Broker,
+        outline: &MessageOutline,
+        publisher: SessionSlot,
+        standing: Standing,
+    ) -> Self {
+        let matched = matching(broker, &outline.topic, outline.qos, Some(publisher), None);
+        let message = Message { qos: outline.qos, ..Message::lost() };
+        Self { size: outline.size, standing, ..Self::new(message, matched, Retention::Unchanged) }
+    }
+
+    pub(super) fn into_matched(self) -> Matched {
+        self.matched
+    }
+
+    #[inline]
+    pub(super) fn for_matched_message(
         broker: &Broker,
         mut message: Message,
         publisher: Option<SessionSlot>,
+        matched: Matched,
     ) -> Self {
-        let matched =
-            matching(broker, &message.topic, message.qos, publisher, message.published_by.as_deref());
         if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
             message.published_by =
                 publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
@@ -275,6 +302,8 @@ impl FanOut {
             bytes: MessageBytes::Unstored(message),
             system: false,
             takes_reserve: false,
+            standing: Standing::AHEAD,
+            is_always_retained: false,
             admitted: None,
             link_time: None,
             moved: None,
@@ -311,6 +340,8 @@ impl FanOut {
             bytes: MessageBytes::Stored(stored.handle),
             system: false,
             takes_reserve: false,
+            standing: Standing::AHEAD,
+            is_always_retained: false,
             admitted: None,
             link_time: None,
             moved: None,
@@ -364,6 +395,8 @@ impl FanOut {
             size: self.size,
             system: self.system,
             takes_reserve: self.takes_reserve,
+            leeway: self.standing.leeway,
+            is_always_retained: self.is_always_retained,
             admitted: self.admitted,
             link_time: self.link_time,
             moved: self.moved,
@@ -432,6 +465,8 @@ struct FanOutRun<'a> {
     size: u32,
     system: bool,
     takes_reserve: bool,
+    leeway: Leeway,
+    is_always_retained: bool,
     admitted: Option<Admitted>,
     link_time: Option<Timestamp>,
     moved: Option<Lifetime>,

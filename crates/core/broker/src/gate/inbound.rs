@@ -15,7 +15,9 @@ use quartet_packet::{QoS, Topic};
 use crate::broker::Broker;
 use crate::gate::fan_out::refusal::QueueAdmission;
 use crate::gate::fan_out::{Custody, FanOut};
+use crate::gate::room::Room;
 use crate::mutant;
+use crate::receivers::ledger::lines::Standing;
 use crate::receivers::session::Session;
 use crate::stores::cluster::ClusterState;
 use crate::stores::registry::admission::Login;
@@ -29,6 +31,7 @@ use crate::values::message::Message;
 use crate::values::message::stored::StoredMessage;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
+use crate::values::waiting::{Leeway, MessageOutline};
 
 /// A command with several messages stops once its log entry has made this many copies for subscribers, which bounds the time to apply the
 /// entry (invariant 12). The proposer sends the remaining messages again.
@@ -78,6 +81,8 @@ pub(crate) enum Publisher {
 pub(crate) enum Content {
     /// The message is not stored yet.
     New(Message),
+    /// A client's new message, for which room has been found.
+    WithRoom(Message, Room),
     /// The message is already stored. [`Accepted`] takes over the caller's reference to it.
     Stored(StoredMessage),
 }
@@ -102,8 +107,10 @@ pub(crate) struct Accepted {
     /// The message and its receivers. `None` for a delayed message, whose receivers are found when it is due. Boxed, since each move
     /// would copy some hundred bytes.
     fan_out: Option<Box<FanOut>>,
-    /// Whether the publisher has to slow down, because its message uses the reserve above a full queue's limit.
+    /// Before cluster version 9: whether the publisher has to slow down, because its message uses the reserve above a full queue's limit.
     pub(crate) is_throttled: bool,
+    /// Whether this is a will for which a queue has no room.
+    pub(crate) exceeds_limit: bool,
 }
 
 /// What happens to a message when a receiver's queue is full and must not drop messages.
@@ -112,8 +119,9 @@ enum AtFullQueue {
     Refuse,
     /// The message is queued regardless of the limit.
     Exceed,
-    /// The message is queued if it fits in the extra space that a queue has above its limit for messages that cannot be rejected.
-    UseReserve,
+    /// The message is queued if it fits with this leeway, and dropped otherwise. Before cluster version 9, each limit has a quarter more
+    /// for it.
+    Drop(Leeway),
 }
 
 impl Refusal {
@@ -177,6 +185,28 @@ impl Publisher {
         )
     }
 
+    /// Whether this publisher is refused while others wait for the same room. Messages that are stored already do not stand in line.
+    fn standing(self, broker: &Broker) -> Standing {
+        match self {
+            Self::Client(slot)
+                if broker.receivers.sessions.get(slot).is_some_and(|session| session.link.is_some()) =>
+            {
+                Standing::AHEAD
+            }
+            Self::Client(_) | Self::Http | Self::HttpUser(_) | Self::Superseded(_) => Standing::NEWCOMER,
+            Self::Link(_)
+            | Self::Will(_)
+            | Self::Delayed { .. }
+            | Self::DeadLetter
+            | Self::Moved { .. }
+            | Self::Saved { .. }
+            | Self::Event
+            | Self::System
+            | Self::Imported(_)
+            | Self::Certificate { .. } => Standing::AHEAD,
+        }
+    }
+
     fn rule_at_full_queue(self, cluster: &ClusterState) -> AtFullQueue {
         match self {
             Self::Client(_)
@@ -193,10 +223,17 @@ impl Publisher {
             }
             // Queue the message even beyond the limit: it was already acknowledged to its publisher, and already uses disk space.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
-            // These messages have no connected publisher that could be notified of a rejection.
-            Self::Will(_) | Self::Event | Self::System | Self::Certificate { .. } | Self::Imported(_) => {
-                AtFullQueue::UseReserve
+            Self::Will(_) | Self::Event | Self::System | Self::Certificate { .. } | Self::Imported(_)
+                if !cluster.has(Capability::WaitingLine) =>
+            {
+                AtFullQueue::Drop(Leeway::None)
             }
+            // These are stored already, or belong to a message that is.
+            Self::Will(_) | Self::Certificate { .. } | Self::Imported(_) => AtFullQueue::Exceed,
+            // Nothing can wait for an event, and nothing bounds their number.
+            Self::Event => AtFullQueue::Drop(Leeway::UpToBudget),
+            // The next value replaces it.
+            Self::System => AtFullQueue::Drop(Leeway::None),
         }
     }
 }
@@ -220,12 +257,20 @@ impl Broker {
                 }
                 Box::new(FanOut::for_stored_message(self, stored, publisher.session()))
             }
+            Content::WithRoom(message, room) => {
+                return self.admit_with_room(publisher, message, room, effects);
+            }
             Content::New(message) => {
                 if !self.may_publish(publisher, &message.topic, message.published_by.as_deref()) {
                     return Err(Refusal::Denied);
                 }
-                if let Some(user) = self.user_hash_if_limits_apply(publisher, &message)
-                    && let Some(limit) = self.expire_then_check_storage_limits(&message, user, effects)
+                if (message.retain || self.cluster.proposal_cursors.short_of_disk())
+                    && let Some(user) = self.user_hash_if_limits_apply(publisher, &message)
+                    && let Some(limit) = self.expire_then_check_storage_limits(
+                        &MessageOutline::of(&message, false),
+                        user,
+                        effects,
+                    )
                     && !(limit == Limit::TenantRetained && self.isolates_tenants(publisher))
                 {
                     self.count_limit_reached(limit, &message.topic);
@@ -240,18 +285,52 @@ impl Broker {
             }
         };
         let mut is_throttled = false;
+        let mut exceeds_limit = false;
         match publisher.rule_at_full_queue(&self.cluster) {
             AtFullQueue::Refuse => {
+                fan_out.standing = publisher.standing(self);
                 match fan_out.queue_admission(publisher.session_if_client_publish(), self, effects) {
                     QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
                     QueueAdmission::Reserve => is_throttled = true,
                     QueueAdmission::Free => {}
                 }
             }
-            AtFullQueue::Exceed => *fan_out = fan_out.admitted(),
-            AtFullQueue::UseReserve => {}
+            AtFullQueue::Exceed if !self.cluster.has(Capability::WaitingLine) => {
+                *fan_out = fan_out.admitted()
+            }
+            AtFullQueue::Exceed => {
+                exceeds_limit = matches!(publisher, Publisher::Will(_))
+                    && fan_out.find_full_queue(self, effects).is_some();
+                fan_out.pass_all_limits();
+            }
+            AtFullQueue::Drop(leeway) => fan_out.standing = Standing::ahead(leeway),
         }
-        Ok(Accepted { fan_out: Some(fan_out), is_throttled })
+        Ok(Accepted { fan_out: Some(fan_out), is_throttled, exceeds_limit })
+    }
+
+    #[inline(always)]
+    fn admit_with_room(
+        &mut self,
+        publisher: Publisher,
+        message: Message,
+        room: Room,
+        effects: &mut Effects,
+    ) -> Result<Accepted, Refusal> {
+        if !self.may_publish(publisher, &message.topic, message.published_by.as_deref()) {
+            return Err(Refusal::Denied);
+        }
+        if let Some(delay) = self.cluster.delay_of(&message.topic) {
+            return self.store_delayed(publisher, &delay, message, effects);
+        }
+        let fan_out = match room.matched {
+            Some(matched) => FanOut::for_matched_message(self, message, publisher.session(), *matched),
+            None => self.build_fan_out(publisher, message),
+        };
+        Ok(Accepted {
+            fan_out: Some(Box::new(fan_out.admitted())),
+            is_throttled: false,
+            exceeds_limit: false,
+        })
     }
 
     /// Makes the check for full queues that a link's message would have to pass, and returns true if a queue of the message's own tenant
@@ -284,6 +363,7 @@ impl Broker {
         Accepted {
             fan_out: Some(Box::new(FanOut::for_side_queue(self, message, side, time))),
             is_throttled: false,
+            exceeds_limit: false,
         }
     }
 
@@ -354,8 +434,7 @@ impl Broker {
     /// for those limits or for a disk shortage ([`expire_then_check_storage_limits`](Self::expire_then_check_storage_limits)).
     fn user_hash_if_limits_apply(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
-            // MQTT 3.x clients are exempt, because their messages could be rejected only by closing the connection. Instead, the node stops
-            // reading from such a client, and the messages that it has already read are accepted.
+            // MQTT 3.x has no way to refuse a message. Such a client gets here only before cluster version 9.
             Publisher::Client(slot) => self
                 .receivers
                 .sessions
@@ -383,18 +462,18 @@ impl Broker {
         effects: &mut Effects,
     ) -> Option<Limit> {
         let user = self.receivers.sessions.get(slot)?.user;
-        self.expire_then_check_storage_limits(message, user, effects)
+        self.expire_then_check_storage_limits(&MessageOutline::of(message, false), user, effects)
     }
 
     /// Returns the limit that a new message would exceed, if any: the disk reserve, or a limit on retained messages.
-    fn expire_then_check_storage_limits(
+    pub(super) fn expire_then_check_storage_limits(
         &mut self,
-        message: &Message,
+        message: &MessageOutline,
         user: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
         let is_short = self.cluster.proposal_cursors.short_of_disk();
-        if (message.retain && message.payload.is_empty()) || !(message.retain || is_short) {
+        if message.deletes_retained() || !(message.retain || is_short) {
             return None;
         }
         let delay = if self.cluster.has(Capability::NoStaleRetained) {
@@ -408,9 +487,10 @@ impl Broker {
         if is_short {
             return Some(Limit::DiskReserve);
         }
-        let when_due = delay.map(|delay| Message { topic: delay.topic, ..message.clone() });
-        let message = when_due.as_ref().unwrap_or(message);
-        self.queues().retained_limit(&message.topic, message.size(), user, effects)
+        let topic = delay.as_ref().map_or(&message.topic, |delay| &delay.topic);
+        let prefix = message.topic.as_bytes().len().saturating_sub(topic.as_bytes().len());
+        let size = message.size.saturating_sub(u32::try_from(prefix).unwrap_or(0));
+        self.queues().retained_limit(topic, size, user, effects)
     }
 
     /// Stores a delayed message until it is due. Its publisher's rights are checked again then.
@@ -433,7 +513,7 @@ impl Broker {
             self.counts.at_quotas.note(limit, login.and_then(|login| login.tenant), self.cluster.time);
             return Err(Refusal::CannotWait(limit));
         }
-        Ok(Accepted { fan_out: None, is_throttled: false })
+        Ok(Accepted { fan_out: None, is_throttled: false, exceeds_limit: false })
     }
 
     /// Finds the receivers of an admitted message.

@@ -23,8 +23,10 @@ use crate::receivers::sessions::Sessions;
 use crate::receivers::sessions::ended::EndedSessions;
 use crate::receivers::stream::MessageStream;
 use crate::receivers::subscriptions::Subscriptions;
+use crate::receivers::waiters::Waiters;
 use crate::receivers::work_queue::WorkQueue;
 use crate::stores::cluster::ClusterState;
+use crate::stores::flapping::FlappingClients;
 use crate::stores::samples::Samples;
 use crate::values::backlog::Backlog;
 use crate::values::capability::Capability;
@@ -45,6 +47,8 @@ pub struct Receivers {
     pub(crate) broadcasts: Broadcasts,
     /// The full queues that cause publishers to be rejected.
     pub(crate) full_queues: FullQueues,
+    pub(crate) waiters: Waiters,
+    pub(crate) flapping: FlappingClients,
     pub(crate) queue_rules: QueueRules,
     /// Whether `queue_rules` has changed since the last checkpoint.
     pub(crate) queue_rules_changed: bool,

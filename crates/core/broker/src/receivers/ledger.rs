@@ -10,8 +10,10 @@ pub(crate) mod budget;
 pub(crate) mod freeing;
 pub(crate) mod largest;
 pub(crate) mod limits;
+pub(crate) mod lines;
 pub(crate) mod links;
 pub(crate) mod listing;
+mod shares;
 mod slices;
 mod tenants;
 

@@ -53,6 +53,7 @@ use crate::values::receiver::{Receiver, ReceiverKind, link_name_from_client_id};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
+use crate::values::waiting::Wait;
 
 /// Marks a session that was imported from another broker without its user, so that any user may resume it. It is stored as `last_connect`,
 /// and no real CONNECT can have this log index.
@@ -95,7 +96,9 @@ pub(crate) struct Session {
     /// Whether the last connection's token listed topics. If so, the next connection's token may deny messages that are already queued.
     pub(crate) had_grants: bool,
     pub(crate) habits: Habits,
-    /// The identifier of the client's first PUBLISH that is deferred because a receiver's queue is full.
+    /// Set while the connection has messages that wait for room. Change it with `Receivers::set_wait`.
+    pub(crate) wait: Option<Box<Wait>>,
+    /// In place of `wait` before cluster version 9: the identifier of the first PUBLISH that waits.
     pub(crate) deferred: Option<PacketId>,
     pub(crate) inbound: LazyBox<Inbound>,
     pub(crate) outbound: Outbound,
@@ -142,6 +145,7 @@ impl Session {
             grants: None,
             had_grants: false,
             habits: Habits::default(),
+            wait: None,
             deferred: None,
             inbound: LazyBox::default(),
             outbound: Outbound::new(window),
@@ -345,6 +349,7 @@ impl Session {
             grants,
             had_grants,
             habits,
+            wait,
             deferred,
             inbound: _,
             outbound,
@@ -374,6 +379,7 @@ impl Session {
         let mixer = link.iter().fold(mixer, |mixer, link| mixer.word(link.digest_part()));
         let mixer = maximum_packet_size.iter().map(|size| size.get().into()).fold(mixer, DigestHasher::word);
         let mixer = deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
+        let mixer = wait.iter().fold(mixer, |mixer, wait| mixer.word(wait.digest_part()));
         let mixer = login.add_to_digest(mix_counts(undelivered.as_deref(), mixer));
         let mixer = grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
         let mixer = if *missed_before > 0 { mixer.word(*missed_before) } else { mixer };

@@ -191,3 +191,31 @@ impl MessageStream {
             .fold(mixer, DigestHasher::word)
     }
 }
+
+/// The sums over streams that have a maximum size.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct BoundedStreams {
+    pub(crate) maximum: u64,
+    /// How much of their maximum they hold.
+    pub(crate) used: u64,
+}
+
+impl BoundedStreams {
+    /// No disk is larger, and the sum over all streams cannot overflow.
+    const LARGEST: u64 = 1 << 46;
+
+    pub(crate) fn of(stream: &MessageStream) -> Self {
+        if stream.rules.maximum == u64::MAX {
+            return Self::default();
+        }
+        let maximum = stream.rules.maximum.min(Self::LARGEST);
+        Self { maximum, used: stream.size().weight().min(maximum) }
+    }
+
+    pub(crate) fn with_change(self, before: Self, after: Self) -> Self {
+        Self {
+            maximum: self.maximum + after.maximum - before.maximum,
+            used: self.used + after.used - before.used,
+        }
+    }
+}

@@ -69,6 +69,8 @@ impl BrokerBuilder {
             system,
             recheck_from,
             full_queues,
+            waiter_sweep,
+            flapping,
             budget,
             calendar,
             broadcasts,
@@ -96,6 +98,8 @@ impl BrokerBuilder {
         broker.system = *system;
         broker.acl.recheck_from = recheck_from;
         broker.receivers.full_queues = FullQueues::restored(full_queues);
+        broker.receivers.waiters.sweep = waiter_sweep;
+        broker.receivers.flapping = flapping;
         broker.store.budget = budget;
         broker.receivers.broadcasts = broadcasts;
         broker.cluster.ended_boots = ended_boots.into_iter().collect();
@@ -292,6 +296,7 @@ impl BrokerBuilder {
             head_position,
             queue,
             backlog,
+            wait,
             deferred,
             cursors,
             unfreed_ids,
@@ -319,6 +324,7 @@ impl BrokerBuilder {
         session.set_tenant(login.tenant);
         session.login = login;
         (session.grants, session.had_grants) = (Grants::new(grants), had_grants);
+        session.wait = wait;
         session.deferred = deferred;
 
         for (packet_id, message) in unreleased {
@@ -390,6 +396,7 @@ impl BrokerBuilder {
             }
         }
         for (slot, session) in self.sessions {
+            self.broker.receivers.waiters.add_session(slot, &session);
             if !self.broker.receivers.sessions.restore(slot, session) {
                 return Err(Error::SessionTwice { slot });
             }

@@ -131,6 +131,8 @@ impl Broker {
             ends,
             broadcasts: _,
             full_queues: _,
+            waiters: _,
+            flapping: _,
             queue_rules,
             queue_rules_changed: _,
             links: _,

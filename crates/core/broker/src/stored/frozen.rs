@@ -93,6 +93,8 @@ impl Broker {
             ends,
             broadcasts,
             full_queues,
+            waiters,
+            flapping,
             queue_rules: _,
             queue_rules_changed: _,
             links: _,
@@ -103,7 +105,15 @@ impl Broker {
         let Store { messages, retained, delayed: _, budget, samples: _, publish_keys, tenant_quotas: _ } =
             store;
         let Acl { access: _, text_hash: _, access_changed: _, recheck_from } = acl;
-        let Counts { counters, faults: _, work_left: _, filter_steps: _, copies: _, at_quotas: _ } = counts;
+        let Counts {
+            counters,
+            faults: _,
+            work_left: _,
+            filter_steps: _,
+            copies: _,
+            checked_copies: _,
+            at_quotas: _,
+        } = counts;
         let ClusterState {
             seed,
             cluster_version,
@@ -135,6 +145,8 @@ impl Broker {
             system: Box::new(system.clone()),
             recheck_from: *recheck_from,
             full_queues: full_queues.iter().collect(),
+            waiter_sweep: waiters.sweep,
+            flapping: flapping.clone(),
             budget: budget.clone(),
             calendar: calendar.clone(),
             broadcasts: broadcasts.clone(),
@@ -264,6 +276,7 @@ pub(crate) fn session_part(slot: SessionSlot, session: &Session) -> SessionPart 
         grants,
         had_grants,
         habits,
+        wait,
         deferred,
         inbound,
         outbound,
@@ -322,6 +335,7 @@ pub(crate) fn session_part(slot: SessionSlot, session: &Session) -> SessionPart 
         backlog: queue.backlog().cloned().map(Box::new),
         login: *login,
         grants: grants.as_ref().map(|grants| grants.list.clone()).unwrap_or_default(),
+        wait: wait.clone(),
         deferred: *deferred,
         freeing_answers: *freeing_answers,
         unfreed_ids: outbound.unfreed_ids(),

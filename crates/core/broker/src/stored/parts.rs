@@ -25,12 +25,14 @@ use crate::receivers::session::replays::Replay;
 use crate::receivers::session::will::SessionWill;
 use crate::receivers::stream::used_positions::UsedPositions;
 use crate::receivers::subscriptions::crowds::MissedByCrowds;
+use crate::receivers::waiters::WaiterSweep;
 use crate::stored::rows::Row;
 use crate::stores::acl::AccessState;
 use crate::stores::budget::BudgetState;
 use crate::stores::cluster::command_stream::CommandStream;
 use crate::stores::cluster::sites::SiteState;
 use crate::stores::counts::EventCounters;
+use crate::stores::flapping::FlappingClients;
 use crate::stores::publish_keys::{KeyCounts, UsedKey};
 use crate::stores::registry::admission::Login;
 use crate::stores::registry::rows::RegistryRow;
@@ -50,6 +52,7 @@ use crate::values::settings::Settings;
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::UndeliveredCounts;
+use crate::values::waiting::Wait;
 
 /// The whole state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,6 +127,10 @@ pub struct StateHeader {
     pub recheck_from: Option<GroupId>,
     /// The full queues that make the broker reject new publishes instead of dropping messages, in ascending order.
     pub full_queues: Vec<(QueueName, FullQueue)>,
+    /// How far background work has come in checking the publishers that wait for room.
+    pub waiter_sweep: WaiterSweep,
+    /// The clients whose wills have passed the limit of a queue.
+    pub flapping: FlappingClients,
     /// How much disk space queued messages may use and do use, with the capacity that each node has reported.
     pub budget: BudgetState,
     /// The clock corrections that convert the timestamps of log entries to wall-clock dates.
@@ -239,6 +246,8 @@ pub struct SessionPart {
     /// The packet identifier of the client's oldest PUBLISH that must be retried because a subscriber's queue is full, if any. The client's
     /// later messages wait for it, to keep their order.
     pub deferred: Option<PacketId>,
+    /// What the connection's messages wait for, from cluster version 9 on.
+    pub wait: Option<Box<Wait>>,
     /// How far the session has got in each stream that it follows. If its queue drops messages, it rereads the stream from there.
     pub cursors: Vec<Cursor>,
     /// After a restore or a failover to a standby site, the client may still hold these packet identifiers from QoS 2 deliveries of the old

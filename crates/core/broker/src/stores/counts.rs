@@ -19,6 +19,8 @@ pub(crate) struct Counts {
     /// How many deliveries to subscribers the current log entry has made or scheduled. A command with many messages stops when this reaches
     /// a limit, so that one entry cannot take too long.
     pub(crate) copies: u64,
+    /// How many receivers the checks for room have looked at. It bounds the work for waiting publishers in one log entry.
+    pub(crate) checked_copies: u64,
     pub(crate) at_quotas: AtQuotas,
 }
 

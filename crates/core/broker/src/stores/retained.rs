@@ -194,13 +194,24 @@ impl RetainedMessages {
         number
     }
 
+    /// Whether the limits would let this message be retained if no other were.
+    pub(crate) fn could_hold(&self, topic: &Topic, size: u32, user: u64, settings: &Settings) -> bool {
+        let fits = |messages: u64, bytes: u64| messages > 0 && u64::from(size) <= bytes;
+        self.tenants.account_of(topic).is_none_or(|account| fits(account.quota.messages, account.quota.bytes))
+            && fits(settings.maximum_retained_messages.into(), settings.maximum_retained_bytes)
+            && (user == ANONYMOUS
+                || fits(settings.maximum_user_retained_messages.into(), settings.maximum_user_retained_bytes))
+    }
+
     /// Returns the limit that retaining this message would exceed, or `None` if it fits. Replacing a message with one that is no larger is
-    /// always allowed, unless the old one was another user's and the new publisher is at its per-user limit.
+    /// always allowed, unless the old one was another user's and the new publisher is at its per-user limit. Room for `others` has to stay
+    /// free.
     pub(crate) fn exceeded_limit(
         &self,
         topic: &Topic,
         size: u32,
         user: u64,
+        others: Amount,
         settings: &Settings,
     ) -> Option<Limit> {
         if is_system(topic.as_bytes(), b'/') {
@@ -210,8 +221,8 @@ impl RetainedMessages {
         let fits =
             |replaced: Option<&RetainedMessage>, (count, bytes): (u64, u64), (max, max_bytes): (u32, u64)| {
                 let replaced = replaced.map(|old| u64::from(old.size));
-                let count_fits = replaced.is_some() || count < u64::from(max);
-                let bytes_fit = bytes - replaced.unwrap_or(0) + size <= max_bytes;
+                let count_fits = replaced.is_some() || count + others.messages < u64::from(max);
+                let bytes_fit = bytes - replaced.unwrap_or(0) + size + others.bytes <= max_bytes;
                 count_fits && (bytes_fit || replaced.is_some_and(|replaced| size <= replaced))
             };
         let old = self.get(topic);

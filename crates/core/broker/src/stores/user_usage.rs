@@ -43,6 +43,7 @@ impl UserUsage {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Users {
     by_user: BTreeMap<u64, UserUsage>,
+    queued: Amount,
 }
 
 impl Users {
@@ -50,11 +51,17 @@ impl Users {
         self.by_user.get(&user).copied().unwrap_or_default()
     }
 
+    /// The queued messages of all users.
+    pub(crate) fn queued(&self) -> Amount {
+        self.queued
+    }
+
     /// Updates a user's totals: subtracts `before` and adds `after`.
     pub(crate) fn update(&mut self, user: u64, before: UserUsage, after: UserUsage) {
         if user == ANONYMOUS || before == after {
             return;
         }
+        self.queued.replace_part(before.queued, after.queued);
         let usage = self.by_user.entry(user).or_default();
         usage.sessions = usage.sessions + after.sessions - before.sessions;
         usage.connections = usage.connections + after.connections - before.connections;

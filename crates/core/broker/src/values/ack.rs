@@ -44,6 +44,11 @@ pub enum AckKind {
     /// Not an MQTT packet: the node reports the client's [answer window](crate::WindowLimits::answer_window), in place of a packet
     /// identifier. 65,535 removes it.
     AnswerWindow,
+    /// Not an MQTT packet: the client has had deliveries open for all of its node's `write_timeout`, though it has acknowledged some. Only
+    /// sessions that end with their connection are reported. The packet identifier is unused.
+    Behind,
+    /// Not an MQTT packet: like `Behind`, but the client has acknowledged nothing in that time.
+    Silent,
 }
 
 impl AckKind {
@@ -58,7 +63,9 @@ impl AckKind {
             | Self::Overdue
             | Self::CloseWindow
             | Self::Batch
-            | Self::AnswerWindow => false,
+            | Self::AnswerWindow
+            | Self::Behind
+            | Self::Silent => false,
         }
     }
 }
@@ -105,6 +112,8 @@ impl Ack {
             | AckKind::Overdue
             | AckKind::Batch
             | AckKind::AnswerWindow
+            | AckKind::Behind
+            | AckKind::Silent
             | AckKind::CloseWindow => None,
         }
     }

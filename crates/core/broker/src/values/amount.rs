@@ -11,6 +11,10 @@ pub(crate) struct Amount {
 }
 
 impl Amount {
+    pub(crate) fn of_equal_messages(messages: u64, size: u32) -> Self {
+        Self { messages, bytes: messages.saturating_mul(size.into()) }
+    }
+
     pub(crate) fn weight(self) -> u64 {
         weight(self.messages, self.bytes)
     }

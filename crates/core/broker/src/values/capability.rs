@@ -217,6 +217,9 @@ capabilities! {
     /// Nothing drops unless a rule says so: streams and the retained store always make publishers wait, links and work queues do unless
     /// they have a rule of their own, and `refuse` is `keep`. The upgrade migrates the settings and rules (`commands/migration.rs`).
     9 KeepsByDefault,
+    /// A publisher of any MQTT version waits in line for room, and is called when there is some. Wills and other stored messages pass the
+    /// limits. No user takes the last of the budget, and room is kept for streams. A clean session that stops others is closed.
+    9 WaitingLine,
 }
 
 impl Capability {

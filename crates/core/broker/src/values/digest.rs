@@ -49,6 +49,8 @@ pub(crate) enum DigestKind {
     Delayed,
     LinkNote,
     Sites,
+    Wait,
+    Flapping,
 }
 
 impl DigestKind {
@@ -86,6 +88,8 @@ impl DigestKind {
             Self::Delayed => 30,
             Self::LinkNote => 31,
             Self::Sites => 32,
+            Self::Wait => 33,
+            Self::Flapping => 34,
         }
     }
 }

@@ -26,6 +26,7 @@ use crate::values::receiver::{Receiver, SessionSlot};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::LogIndex;
 use crate::values::undelivered::Undelivered;
+use crate::values::waiting::Credit;
 
 /// An action that a node must perform outside the replicated state after applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -154,11 +155,10 @@ pub enum ServerPacket {
         /// Whether this is a QoS 0 message that is not live: it comes from the queue or from a replay.
         is_replayed: bool,
     },
-    /// Answer to a QoS 1 PUBLISH. For an MQTT 3.x client, [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted
-    /// although a queue is full: the client gets a plain PUBACK, and the node stops reading its socket for a while.
+    /// Answer to a QoS 1 PUBLISH. Before cluster version 9, [`QuotaExceeded`](ReasonCode::QuotaExceeded) for an MQTT 3.x client means that
+    /// the message was accepted although a queue with the rule `refuse` is full.
     PubAck(PacketId, ReasonCode),
-    /// Answer to a QoS 2 PUBLISH. As in `PubAck`, `QuotaExceeded` for an MQTT 3.x client means that the message was accepted but the client
-    /// must be slowed down.
+    /// Answer to a QoS 2 PUBLISH, with the reason codes of `PubAck`.
     PubRec(PacketId, ReasonCode),
     /// Answer to the client's PUBREC, sent once the PUBREC is committed.
     PubRel(PacketId, ReasonCode),
@@ -183,8 +183,12 @@ pub enum ServerPacket {
     /// Internal: the send window is [closed](crate::values::ack::AckKind::CloseWindow), and the last delivery of the kind that it holds back
     /// is complete.
     WindowEmpty,
-    /// Internal: a subscriber's queue is full, and MQTT 3.x has no way to reject a PUBLISH. So the publisher's connection sends no answer,
-    /// and proposes the PUBLISH again later.
+    /// Internal: there is no room for this PUBLISH, or for an earlier one. The connection sends no answer, and keeps the command until it
+    /// gets [`Room`](Self::Room).
+    Held(Box<Publish>),
+    /// Internal: it is the connection's turn to propose waiting messages.
+    Room(Credit),
+    /// Internal: like [`Held`](Self::Held), before cluster version 9 and for MQTT 3.x alone. No `Room` follows, so the connection has to try.
     Deferred {
         /// The command to propose again.
         publish: Box<Publish>,
@@ -246,6 +250,12 @@ pub enum CloseReason {
     QuotaExceeded(Limit),
     /// The client takes jobs from a work queue, has reached its limit of unacknowledged jobs, and has let them all time out: 0x83.
     JobsUnanswered,
+    /// An MQTT 3.x client has published a message that is too large for this limit even if nothing else is stored.
+    NeverFits(Limit),
+    /// The client's session ends with its connection, and its queue has kept publishers waiting at this limit: 0x97.
+    BlocksPublishers(Limit),
+    /// The client keeps losing its connection, and its wills go to a queue that is above this limit. It may connect after a pause: 0x97.
+    WillsPileUp(Limit),
     /// A command of this connection made `apply` panic and was skipped: 0x83.
     Poisoned,
     /// The client broke a rule that only the replicated state can check, such as a PUBACK for a QoS 2 message: 0x82.

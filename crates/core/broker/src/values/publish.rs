@@ -8,6 +8,7 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::receiver::SessionSlot;
+use crate::values::waiting::LineTurn;
 
 /// The result of the checks (token claims, quotas) that the publisher's node runs before proposing a PUBLISH. `apply` checks the ACL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -55,6 +56,24 @@ pub struct PublishMarks {
     pub is_resent_by_alias: bool,
     /// The idempotency key is a user property of the message, so the log does not store it a second time.
     pub has_key_in_properties: bool,
+    /// How the message stands to those of its connection that wait for room. This and the following marks need cluster version 9.
+    pub turn: LineTurn,
+    /// Its Message Expiry Interval has passed while it waited. So it is only acknowledged.
+    pub has_expired: bool,
+    /// A newer retained value of its client has passed it while it waited. So it is delivered, but not retained.
+    pub is_outdated: bool,
+    /// Its client would rather be refused than wait for room.
+    pub is_refused_when_full: bool,
+}
+
+impl Publish {
+    /// Copies the command out of the buffer that it was read from, which a message that waits would otherwise keep in memory.
+    #[must_use]
+    pub fn detach(self) -> Self {
+        let message = self.message.detach();
+        let key = self.key.map(|key| Box::new(key.detach()));
+        Self { message, key, ..self }
+    }
 }
 
 /// The result of a publish request with an idempotency key ([`PublishOnce`](crate::commands::publish_once::PublishOnce)), such as one over

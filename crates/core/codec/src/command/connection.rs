@@ -13,6 +13,7 @@
 //!   Unsubscribe  serial slot packet-id(2) count filter*
 //!   SetGrants    serial slot grants
 //!   PublishSuperseded  serial login message
+//!   AwaitRoom    serial slot stalled(1) [outline]
 //! ```
 
 use alloc::boxed::Box;
@@ -20,9 +21,9 @@ use alloc::vec::Vec;
 use core::num::{NonZeroU16, NonZeroU32};
 
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, Connect, ConnectionId, Disconnect, FilterRequest, IDEMPOTENCY_KEY, LogIndex,
-    Login, Origin, Principal, Publish, PublishMarks, PublishSuperseded, PublishVerdict, SessionSlot,
-    SetGrants, Subscribe, Unsubscribe, Will,
+    Ack, AckKind, Acknowledge, AwaitRoom, Connect, ConnectionId, Disconnect, FilterRequest, IDEMPOTENCY_KEY,
+    LineTurn, LogIndex, Login, Origin, Principal, Publish, PublishMarks, PublishSuperseded, PublishVerdict,
+    SessionSlot, SetGrants, Subscribe, Unsubscribe, Will,
 };
 use quartet_packet::{PacketId, QoS, ReasonCode, Version};
 
@@ -32,6 +33,7 @@ use crate::message::{message, put_message};
 use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
 use crate::subscription::{filter, pack_options, unpack_options};
+use crate::waiting::{outline, put_outline};
 use crate::writer::Writer;
 
 /// Flag of the `Disconnect` command: a Session Expiry Interval follows the flags.
@@ -205,10 +207,24 @@ pub(super) fn disconnect(origin: Origin, reader: &mut Reader) -> Result<Disconne
 const DUP: u8 = 1;
 const RESENT_BY_ALIAS: u8 = 2;
 const KEY_IN_PROPERTIES: u8 = 4;
+/// The others come with cluster version 9. Two bits have the `LineTurn`.
+const TURN_FIRST: u8 = 8;
+const TURN_NEXT: u8 = 16;
+const TURN_ASIDE: u8 = TURN_FIRST | TURN_NEXT;
+const EXPIRED: u8 = 32;
+const OUTDATED: u8 = 64;
+const REFUSED_WHEN_FULL: u8 = 128;
 
 pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
     let Publish { connection, session, packet_id, message, verdict, dup, key, marks } = command;
-    let PublishMarks { is_resent_by_alias, has_key_in_properties } = *marks;
+    let PublishMarks {
+        is_resent_by_alias,
+        has_key_in_properties,
+        turn,
+        has_expired,
+        is_outdated,
+        is_refused_when_full,
+    } = *marks;
     put_head(out, kind::PUBLISH, *connection, *session);
     out.optional_packet_id(*packet_id);
     match verdict {
@@ -220,7 +236,16 @@ pub(super) fn put_publish(out: &mut Writer<'_>, command: &Publish) {
     put_message(out, message);
     let flags = (u8::from(*dup) * DUP)
         | (u8::from(is_resent_by_alias) * RESENT_BY_ALIAS)
-        | (u8::from(has_key_in_properties) * KEY_IN_PROPERTIES);
+        | (u8::from(has_key_in_properties) * KEY_IN_PROPERTIES)
+        | match turn {
+            LineTurn::None => 0,
+            LineTurn::First => TURN_FIRST,
+            LineTurn::Next => TURN_NEXT,
+            LineTurn::Aside => TURN_ASIDE,
+        }
+        | (u8::from(has_expired) * EXPIRED)
+        | (u8::from(is_outdated) * OUTDATED)
+        | (u8::from(is_refused_when_full) * REFUSED_WHEN_FULL);
     if flags != 0 || key.is_some() {
         out.u8(flags);
     }
@@ -244,12 +269,18 @@ pub(super) fn publish(origin: Origin, reader: &mut Reader) -> Result<Publish, Ma
         return Err(reader.malformed("a packet identifier at qos 0, or none above it"));
     }
     let flags = reader.trailing(Reader::u8)?.unwrap_or(0);
-    if flags & !(DUP | RESENT_BY_ALIAS | KEY_IN_PROPERTIES) != 0 {
-        return Err(reader.malformed("an unknown flag of a PUBLISH"));
-    }
     let marks = PublishMarks {
         is_resent_by_alias: flags & RESENT_BY_ALIAS != 0,
         has_key_in_properties: flags & KEY_IN_PROPERTIES != 0,
+        turn: match flags & TURN_ASIDE {
+            0 => LineTurn::None,
+            TURN_FIRST => LineTurn::First,
+            TURN_NEXT => LineTurn::Next,
+            _ => LineTurn::Aside,
+        },
+        has_expired: flags & EXPIRED != 0,
+        is_outdated: flags & OUTDATED != 0,
+        is_refused_when_full: flags & REFUSED_WHEN_FULL != 0,
     };
     let key = match marks.has_key_in_properties {
         true => message.properties.last_user_property(IDEMPOTENCY_KEY),
@@ -257,6 +288,24 @@ pub(super) fn publish(origin: Origin, reader: &mut Reader) -> Result<Publish, Ma
     };
     let (dup, key) = (flags & DUP != 0, key.map(Box::new));
     Ok(Publish { connection, session, packet_id, message, verdict, dup, key, marks })
+}
+
+pub(super) fn put_await_room(out: &mut Writer<'_>, command: &AwaitRoom) {
+    let AwaitRoom { connection, session, next, is_stalled } = command;
+    put_head(out, kind::AWAIT_ROOM, *connection, *session);
+    out.bool(*is_stalled);
+    if let Some(next) = next {
+        put_outline(out, next);
+    }
+}
+
+pub(super) fn await_room(origin: Origin, reader: &mut Reader) -> Result<AwaitRoom, Malformed> {
+    Ok(AwaitRoom {
+        connection: connection(origin, reader)?,
+        session: slot(reader)?,
+        is_stalled: reader.bool()?,
+        next: reader.trailing(outline)?,
+    })
 }
 
 pub(super) fn put_acknowledge(out: &mut Writer<'_>, command: &Acknowledge) {
@@ -324,6 +373,8 @@ pub(super) fn acknowledge(origin: Origin, reader: &mut Reader) -> Result<Acknowl
             33 => AckKind::CloseWindow,
             34 => AckKind::Batch,
             35 => AckKind::AnswerWindow,
+            36 => AckKind::Behind,
+            37 => AckKind::Silent,
             _ => return Err(reader.malformed("unknown acknowledgement flags")),
         };
         let mut packet_id = reader.packet_id()?;
@@ -356,6 +407,8 @@ fn ack_kind(kind: AckKind) -> u8 {
         AckKind::CloseWindow => 33,
         AckKind::Batch => 34,
         AckKind::AnswerWindow => 35,
+        AckKind::Behind => 36,
+        AckKind::Silent => 37,
     }
 }
 

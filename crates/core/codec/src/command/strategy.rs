@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 use quartet_broker::{
     Ack, AckKind, Acknowledge, AdvanceTime, Boot, ClusterCommand, Configure, Connect, ConnectionCommand,
-    ConnectionId, Disconnect, EndSession, FilterRequest, LoadAccess, LogIndex, Message,
+    ConnectionId, Disconnect, EndSession, FilterRequest, LineTurn, LoadAccess, LogIndex, Message,
     NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
     PublishMarks, PublishSystem, PublishVerdict, RemoveRetained, ReportDisk, ReportNode, SETTINGS,
     SessionSlot, Settings, Subscribe, Unsubscribe, Upgrade, VoteDigest, Will,
@@ -128,7 +128,15 @@ fn publish() -> impl Strategy<Value = ConnectionCommand> {
                 verdict,
                 dup: session.0 % 2 == 0,
                 key: None,
-                marks: PublishMarks { is_resent_by_alias: session.0 % 3 == 0, has_key_in_properties: false },
+                marks: PublishMarks {
+                    is_resent_by_alias: session.0 % 3 == 0,
+                    has_key_in_properties: false,
+                    turn: [LineTurn::None, LineTurn::First, LineTurn::Next, LineTurn::Aside]
+                        [session.0 as usize % 4],
+                    has_expired: session.0 % 5 == 0,
+                    is_outdated: session.0 % 7 == 0,
+                    is_refused_when_full: session.0 % 11 == 0,
+                },
             })
         },
     )
@@ -146,6 +154,8 @@ fn ack() -> impl Strategy<Value = Ack> {
         Just(AckKind::Batch),
         Just(AckKind::AnswerWindow),
         Just(AckKind::CloseWindow),
+        Just(AckKind::Behind),
+        Just(AckKind::Silent),
         Just(AckKind::Withheld)
     ];
     let reason = prop_oneof![4 => Just(ReasonCode::Success), 1 => reason()];

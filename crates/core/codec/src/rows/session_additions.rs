@@ -18,6 +18,7 @@ use crate::grants::{grants, put_grants};
 use crate::link::{partition, put_partition};
 use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
+use crate::waiting::{put_wait, wait};
 use crate::writer::Writer;
 
 /// Tag of the field with one `KnownMessage` for each inbound QoS 2 packet identifier that awaits PUBREL, in the order of `unreleased`.
@@ -50,6 +51,7 @@ const WINDOW_CLOSED: u8 = 22;
 const HABITS: u8 = 23;
 const WINDOW_CLOSED_TO_JOBS: u8 = 24;
 const ANSWER_WINDOW: u8 = 25;
+const WAIT: u8 = 26;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -150,6 +152,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(MISSED_BEFORE);
         out.u64(session.missed_before);
     }
+    if let Some(wait) = &session.wait {
+        out.u8(WAIT);
+        put_wait(out, wait);
+    }
     bytes
 }
 
@@ -173,6 +179,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             MAXIMUM_PACKET_SIZE => session.maximum_packet_size = Some(reader.u32()?),
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
+            WAIT => session.wait = Some(Box::new(wait(reader)?)),
             CURSOR => session.cursors.push(cursor(reader)?),
             UNFREED_IDS => session.unfreed_ids = (reader.u16()?, reader.list(2, Reader::packet_id)?),
             LOGIN => session.login = login(reader)?,

@@ -2,10 +2,10 @@
 
 use alloc::boxed::Box;
 
-use quartet_broker::{Capability, Publish, ServerPacket};
-use quartet_packet::PacketId;
+use quartet_broker::{Capability, LineTurn, Publish, ServerPacket};
+use quartet_packet::{PacketId, QoS};
 
-use super::{Change, Handshakes, Step, inbound_key, key};
+use super::{Change, Handshakes, History, Step, inbound_key, key};
 use crate::answer_window::AnswerWindow;
 use crate::reader_window::ReaderWindow;
 use crate::{Connection, MonotonicTime};
@@ -23,6 +23,25 @@ impl Connection {
             && let Some(row) = self.handshakes.inbound.get_mut(&inbound_key(id, publish.message.qos))
         {
             row.mark = mark;
+        }
+    }
+
+    /// Whether this message is proposed for the second time, after it has waited for room.
+    #[must_use]
+    pub fn was_proposed_before(&self, publish: &Publish) -> bool {
+        publish.marks.turn != LineTurn::None
+            && self.handshakes.history(publish.packet_id, publish.message.qos) == History::Returned
+    }
+
+    /// Takes back a PUBLISH that gets no answer of its own, because it repeats a waiting message.
+    pub(crate) fn forget_resend(&mut self, id: PacketId, qos: QoS) {
+        if qos == QoS::AtLeastOnce {
+            self.handshakes.write_puback(id, &mut self.faults);
+        } else if let Some(row) = self.handshakes.inbound.get_mut(&inbound_key(id, qos)) {
+            row.unanswered = row.unanswered.saturating_sub(1);
+        }
+        if let Some(window) = &mut self.answer_window {
+            window.note_final_ack_written();
         }
     }
 
@@ -78,6 +97,7 @@ impl Connection {
             row.mark = mark;
         }
         self.backed_up.wrote_request();
+        self.lag.note_request_written(now);
         self.freed_ids.follow(now, change);
         if self.follows_reader
             && change
@@ -100,6 +120,8 @@ impl Connection {
     pub(crate) fn note_acknowledgement(&mut self, now: MonotonicTime, id: PacketId, is_end: bool) {
         let (change, mark) = self.handshakes.read_acknowledgement(now, id, is_end);
         self.backed_up.read_acknowledgement();
+        self.note_client_heard(now, self.backed_up.awaits_acknowledgement());
+        self.end_stall();
         self.freed_ids.follow(now, change);
         if let Some(window) = &mut self.reader_window {
             window.note_acknowledgement(now, change);

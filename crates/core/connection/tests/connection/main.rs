@@ -24,4 +24,5 @@ mod superseded;
 mod system;
 mod tenants;
 mod traffic;
+mod waiting;
 mod wind_down;

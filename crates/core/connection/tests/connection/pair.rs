@@ -136,7 +136,9 @@ impl Pair {
 
     fn give(&mut self) {
         let mut outputs = Vec::new();
-        let room = Connection::permit_size(self.buffer.len()) + Connection::maximum_overdraft();
+        let room = Connection::permit_size(self.buffer.len())
+            + self.connection.bytes_of_turn()
+            + Connection::maximum_overdraft();
         let input = Input::Bytes { buffer: &mut self.buffer, applied: APPLIED };
         self.connection.handle(self.now, input, &mut outputs);
         let proposed: usize = outputs.iter().map(weight).sum();

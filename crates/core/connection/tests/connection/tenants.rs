@@ -21,7 +21,12 @@ fn acme(number: u32) -> Tenancy {
     let (name, quotas, note) = ("acme".into(), Default::default(), "".into());
     let tenant =
         Arc::new(Tenant { id, name, state: TenantState::Enabled, quotas, note, added: Timestamp(0) });
-    Tenancy { tenant, id_mask: Broker::new(7, Settings::default()).id_mask(id), rate: Arc::default() }
+    Tenancy {
+        tenant,
+        id_mask: Broker::new(7, Settings::default()).id_mask(id),
+        rate: Arc::default(),
+        held: Arc::default(),
+    }
 }
 
 /// Sends CONNECT, and delivers a successful CONNACK if the connection has proposed it.

@@ -52,6 +52,7 @@ fn message_bytes(command: &ConnectionCommand) -> usize {
             connect.will.as_ref().map_or(0, |will| will.message.size() as usize)
         }
         ConnectionCommand::Acknowledge(_)
+        | ConnectionCommand::AwaitRoom(_)
         | ConnectionCommand::Disconnect(_)
         | ConnectionCommand::SetGrants(_)
         | ConnectionCommand::Subscribe(_)

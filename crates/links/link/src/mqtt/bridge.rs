@@ -374,6 +374,8 @@ impl Bridge {
             | ServerPacket::Replaying
             | ServerPacket::AwaitsRetained(_)
             | ServerPacket::WindowEmpty
+            | ServerPacket::Held(_)
+            | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(..)
             | ServerPacket::Linked(..)

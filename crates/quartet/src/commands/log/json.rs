@@ -53,6 +53,8 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
                     AckKind::Batch => "batch",
                     AckKind::AnswerWindow => "answer-window",
                     AckKind::CloseWindow => "close-window",
+                    AckKind::Behind => "behind",
+                    AckKind::Silent => "silent",
                 };
                 json!({ "kind": kind, "packet_id": ack.packet_id.get(), "reason": ack.reason.value() })
             });
@@ -74,6 +76,9 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
                 json!({ "source": format!("{:?}", step.source), "sink": format!("{:?}", step.sink), "topics": topics })
             });
             json!({ "kind": "relay", "steps": steps.collect::<Vec<_>>() })
+        }
+        ConnectionCommand::AwaitRoom(asked) => {
+            json!({ "kind": "await-room", "topic": asked.next.as_ref().map(|next| next.topic.as_str()), "stalled": asked.is_stalled })
         }
         ConnectionCommand::PublishSuperseded(publish) => {
             json!({ "kind": "publish-superseded", "topic": publish.message.topic.as_str() })
@@ -208,6 +213,8 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::Published(outcome) => json!({ "kind": "published", "outcome": format!("{outcome:?}") }),
         ServerPacket::KeyNote(note) => json!({ "kind": "key-note", "note": format!("{note:?}") }),
         ServerPacket::Routed => json!({ "kind": "routed" }),
+        ServerPacket::Held(publish) => json!({ "kind": "held", "packet_id": id(publish.packet_id) }),
+        ServerPacket::Room(credit) => json!({ "kind": "room", "messages": credit.messages }),
         ServerPacket::Deferred { publish, .. } => {
             json!({ "kind": "deferred", "packet_id": id(publish.packet_id) })
         }

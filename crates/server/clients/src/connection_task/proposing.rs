@@ -42,9 +42,13 @@ impl Task {
 
     /// Checks a command whose packet has been traced, and hands it to the Raft log.
     pub(super) fn submit(&mut self, mut command: ConnectionCommand, permit: Option<&mut ProposalPermit>) {
+        let mut is_new = true;
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);
-            self.count_proposed(publish);
+            is_new = !self.connection.was_proposed_before(publish);
+            if is_new {
+                self.count_proposed(publish);
+            }
         }
         if let ConnectionCommand::PublishSuperseded(publish) = &command {
             if !self.authorize_qos0(&publish.message) {
@@ -52,7 +56,9 @@ impl Task {
             }
             self.count_topic(&publish.message);
         }
-        self.remember_command(&command);
+        if is_new {
+            self.remember_command(&command);
+        }
         self.keep_order(&command);
         if let ConnectionCommand::Subscribe(subscribe) = &mut command {
             self.judge_workers(subscribe);

@@ -124,7 +124,9 @@ impl Task {
     /// for it.
     fn try_take_permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
         let bytes = match self.connection.reading() {
-            Reading::Buffered => Connection::permit_size(self.incoming.buffer.len()),
+            Reading::Buffered => {
+                Connection::permit_size(self.incoming.buffer.len()) + self.connection.bytes_of_turn()
+            }
             Reading::Open | Reading::Ahead | Reading::Paused | Reading::Closed => {
                 Connection::permit_size(self.incoming.buffer.len() + self.incoming.read_size)
             }
@@ -161,7 +163,10 @@ impl Task {
         // index (invariant 8).
         let applied = self.context.replica.applied();
         let buffered_before = self.incoming.buffer.len();
-        match self.read_into_buffer(transport, self.incoming.read_size, source) {
+        // What follows a waiting message may have to stay in the buffer, which no account covers.
+        let is_held = self.connection.held().is_some() && !self.incoming.uploading.is_large();
+        let most = if is_held { SMALLEST_READ } else { self.incoming.read_size };
+        match self.read_into_buffer(transport, most, source) {
             ReadOutcome::Nothing => return false,
             ReadOutcome::Closed => self.input(Input::PeerClosed),
             // No MQTT data yet. WebSocket pings may come from a proxy, so they do not show that the client is alive.
@@ -285,6 +290,8 @@ impl Task {
     pub(super) fn free_idle_buffers(&mut self) {
         if self.incoming.buffer.is_empty() {
             self.incoming.buffer = BytesMut::new();
+        } else if self.connection.leaves_publish_unread() && self.incoming.buffer.len() <= LARGEST_READ {
+            self.incoming.buffer = self.incoming.buffer[..].into();
         }
         if self.outputs.capacity() <= FIRST_CAPACITY {
             self.outputs.shrink_to_fit();

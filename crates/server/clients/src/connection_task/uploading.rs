@@ -56,6 +56,8 @@ impl Task {
         let framed = transport.unfinished();
         let here = self.incoming.buffer.len() + framed;
         let size = match announced_size(&self.incoming.buffer) {
+            // Only a WebSocket frame brings much of a packet that stays unread.
+            _ if self.connection.leaves_publish_unread() => here,
             Some(size) if size > self.incoming.buffer.len() => size,
             // The packet's length is hidden in an incomplete WebSocket frame, so assume the maximum.
             _ if framed > SMALL => self.largest_packet(),

@@ -105,6 +105,9 @@ impl Task {
             self.connection.excuse_silence(self.context.instant(now), excuse);
             self.outgoing.large_packets.take_if(|packets| packets.is_done());
         }
+        if self.connection.leaves_publish_unread() && transport.has_heard_close() {
+            self.connection.skip_unread_publishes();
+        }
         if self.alarm.is_some_and(|alarm| now >= alarm) {
             self.alarm = None;
             self.input_at(now, Input::Timer { drained });

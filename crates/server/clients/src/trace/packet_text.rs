@@ -41,6 +41,8 @@ pub fn of_command(command: &ConnectionCommand) -> String {
                     AckKind::Overdue => "(PUBCOMP overdue)",
                     AckKind::Batch => "(size of its batches)",
                     AckKind::AnswerWindow => "(window that lets its results keep pace)",
+                    AckKind::Behind => "(the client is behind with its acknowledgements)",
+                    AckKind::Silent => "(the client acknowledges nothing)",
                     AckKind::CloseWindow => "(the node stops: no new deliveries)",
                 };
                 let refusal = if ack.reason.is_error() && !kind.starts_with('(') {
@@ -61,6 +63,10 @@ pub fn of_command(command: &ConnectionCommand) -> String {
             });
             format!("← SUBSCRIBE{} {}", id(Some(subscribe.packet_id)), filters.collect::<Vec<_>>().join(", "))
         }
+        ConnectionCommand::AwaitRoom(asked) => match &asked.next {
+            Some(next) => format!("· asks for room for a message to {:?}", next.topic.as_str()),
+            None => "· no more messages wait".to_owned(),
+        },
         ConnectionCommand::PublishSuperseded(publish) => of_qos0(&publish.message),
         ConnectionCommand::SetGrants(_) => "· the cluster gets the topics that its token allows".to_owned(),
         ConnectionCommand::Relay(relay) => format!("· the link relays {} messages", relay.steps.len()),
@@ -147,7 +153,8 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         }
         ServerPacket::KeyNote(KeyRefusal::NoRoom) => "· there is no room for its idempotency key".to_owned(),
         ServerPacket::Routed => "· its QoS 0 message is routed".to_owned(),
-        ServerPacket::Deferred { .. } => "· a PUBLISH waits for room in a full queue".to_owned(),
+        ServerPacket::Held(_) | ServerPacket::Deferred { .. } => "· a PUBLISH waits for room".to_owned(),
+        ServerPacket::Room(_) => "· there is room for waiting messages".to_owned(),
         ServerPacket::FreeId(of) => {
             format!("{}, in case the lost cluster has used it", answer("PUBREL", of, &ReasonCode::Success))
         }

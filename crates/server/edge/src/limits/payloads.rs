@@ -68,6 +68,11 @@ pub struct Charge {
 struct Request<'a>(&'a PayloadAccount, (usize, u64));
 
 impl PayloadAccount {
+    /// The most bytes of messages that wait for room: another eighth of the mark. Connections keep that account themselves.
+    pub fn limit_of_held(&self) -> u64 {
+        self.eighth as u64
+    }
+
     /// Creates the account for a node whose `limits.memory_mark` is `mark` bytes.
     pub fn new(mark: u64) -> Arc<Self> {
         let (held, readers, waiting) = Default::default();

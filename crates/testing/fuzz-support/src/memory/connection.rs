@@ -120,6 +120,7 @@ pub fn answers_to(command: &ConnectionCommand) -> Vec<ServerPacket> {
         ConnectionCommand::Connect(_)
         | ConnectionCommand::Disconnect(_)
         | ConnectionCommand::Relay(_)
+        | ConnectionCommand::AwaitRoom(_)
         | ConnectionCommand::PublishSuperseded(_)
         | ConnectionCommand::SetGrants(_) => Vec::new(),
     }

@@ -459,6 +459,8 @@ impl ModelState {
             | ServerPacket::Replaying
             | ServerPacket::AwaitsRetained(_)
             | ServerPacket::WindowEmpty
+            | ServerPacket::Held(_)
+            | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::Linked(_)
             | ServerPacket::Published(_)

@@ -1,5 +1,7 @@
 //! How older cluster versions recognise duplicate QoS 2 messages.
 
+mod deferral;
+
 use core::num::NonZeroU64;
 
 use quartet_packet::PacketId;

@@ -199,10 +199,12 @@ impl FanOutRun<'_> {
         }
         let was_checked =
             self.admitted.is_some_and(|admitted| admitted.exempt.map(QueueName::Session) != Some(name));
-        // This queue must not drop messages, but wills, events and the like have no publisher that could be rejected instead. So they may
-        // use some extra space above the queue's limit.
-        let load = QueueLoad { takes_reserve: self.qos > QoS::AtMostOnce, ..self.load() };
-        (!was_checked).then(|| self.broker.queues().queue_limit(name, load, 0, self.effects)).flatten()
+        if was_checked {
+            return None;
+        }
+        let takes_reserve = self.qos > QoS::AtMostOnce && !self.broker.cluster.has(Capability::WaitingLine);
+        let load = QueueLoad { takes_reserve, ..self.load() }.with_leeway(self.leeway);
+        self.broker.queues().queue_limit(name, load, 0, self.effects)
     }
 
     /// Whether a message that is sent at once may still have to wait, since its link can move it to a side queue.
@@ -284,11 +286,10 @@ impl FanOutRun<'_> {
     /// The queue space that the message needs.
     pub(super) fn load(&self) -> QueueLoad {
         QueueLoad {
-            count: 1,
-            size: self.size,
             takes_reserve: self.takes_reserve,
             is_stored: self.sharing.has_holder(),
             is_charged: self.is_charged,
+            ..QueueLoad::new(1, self.size)
         }
     }
 
@@ -384,7 +385,9 @@ impl FanOutRun<'_> {
         let short = self.broker.cluster.proposal_cursors.short_of_disk();
         let limit = self.broker.queues().retained_limit(&topic, self.size, user, self.effects);
         let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
-        if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
+        if !self.is_always_retained
+            && let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve))
+        {
             self.broker.counts.counters.retained_refused += 1;
             self.broker.count_limit_reached(limit, &topic);
             // The new value cannot be retained, but subscribers have received it. So remove the old value, which is now stale.

@@ -20,7 +20,7 @@ use crate::values::topic_signature::TopicSignature;
 
 /// The receivers of a message.
 #[derive(Default)]
-pub(super) struct Matched {
+pub(in crate::gate) struct Matched {
     /// The copies for sessions that have neither ended nor expired, sorted by slot.
     pub(super) sessions: SmallVec<(SessionSlot, MessageCopy, CopyKind), 1>,
     /// The shared subscriptions, sorted by id.

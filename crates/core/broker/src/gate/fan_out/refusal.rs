@@ -50,6 +50,10 @@ impl FanOut {
         {
             return QueueAdmission::Free;
         }
+        if broker.cluster.has(Capability::WaitingLine) && broker.has_ample_room(self.size) {
+            self.admitted = Some(Admitted { exempt: None });
+            return QueueAdmission::Free;
+        }
         let can_be_refused = publisher
             .and_then(|slot| broker.receivers.sessions.get(slot))
             .is_none_or(|session| session.version.is_v5());
@@ -84,6 +88,24 @@ impl FanOut {
         Self { admitted: (self.qos > QoS::AtMostOnce).then_some(Admitted { exempt: None }), ..self }
     }
 
+    /// Lets the message into each queue that drops nothing, and into the retained store, however full they are.
+    pub(crate) fn pass_all_limits(&mut self) {
+        self.admitted = Some(Admitted { exempt: None });
+        self.is_always_retained = true;
+    }
+
+    /// Finds a queue that drops nothing and has no room for the message, with its limit. This may evict from other queues.
+    pub(crate) fn find_full_queue(
+        &self,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) -> Option<(QueueName, Limit)> {
+        if broker.has_ample_room(self.size) {
+            return None;
+        }
+        self.full_queue(None, true, broker, effects)
+    }
+
     /// Returns the exceeded limit, if a subscriber of `topic` has an overfull queue that must not drop messages (policy `Keep`). New
     /// delayed messages for the topic are rejected meanwhile, because once they are due they are queued regardless of the limit.
     pub(crate) fn exceeded_keep_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
@@ -110,8 +132,7 @@ impl FanOut {
         })
     }
 
-    /// Returns the exceeded limit if an MQTT 3.x `publisher` has to wait, because a receiver's queue is full and must not drop messages
-    /// (policy `Keep`).
+    /// Before cluster version 9: returns the exceeded limit if an MQTT 3.x `publisher` has to wait for a queue with the policy `Keep`.
     /// Its own queue may be a quarter over the limit first, since its acknowledgements can be behind the messages that wait.
     pub(crate) fn blocking_limit(
         mut self,
@@ -166,7 +187,7 @@ impl FanOut {
         for (slot, _) in &self.matched.streams {
             let name = QueueName::Session(*slot);
             if may_push_back(broker, name)
-                && let Some(limit) = broker.queues().queue_limit(name, self.load(1), 0, effects)
+                && let Some(limit) = self.limit_at(name, 1, 0, broker, effects)
             {
                 return Some((name, limit));
             }
@@ -175,11 +196,12 @@ impl FanOut {
         // far will queue.
         let mut others = BTreeMap::new();
         for copies in self.matched.sessions.chunk_by(|(one, ..), (other, ..)| one == other) {
-            let Some((slot, ..)) =
-                copies.first().filter(|(slot, ..)| may_push_back(broker, QueueName::Session(*slot)))
-            else {
+            let Some((slot, ..)) = copies.first() else { continue };
+            if self.is_sent_at_once(*slot, length(copies.len()), broker)
+                || !may_push_back(broker, QueueName::Session(*slot))
+            {
                 continue;
-            };
+            }
             let is_link = broker.receivers.sessions.get(*slot).is_some_and(|session| session.link.is_some());
             let keeps = broker.ledger().limits(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
             // Count only the copies that must not be dropped: those at QoS 1 or 2, and all copies for a link with the policy `Keep`,
@@ -204,8 +226,7 @@ impl FanOut {
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait => true,
                 ConsumerChoice::SendQos0(_) | ConsumerChoice::Nobody => false,
             };
-            let limit =
-                has_to_wait.then(|| broker.queues().queue_limit(name, self.load(1), 0, effects))??;
+            let limit = has_to_wait.then(|| self.limit_at(name, 1, 0, broker, effects))??;
             self.pushes_back(name, limit, 1, broker).then_some((name, limit))
         })
     }
@@ -241,9 +262,30 @@ impl FanOut {
             return None;
         }
         let others = others.entry(session.user).or_default();
-        let limit = broker.queues().queue_limit(QueueName::Session(slot), self.load(count), *others, effects);
+        let limit = self.limit_at(QueueName::Session(slot), count, *others, broker, effects);
         *others += if limit.is_none() { count } else { 0 };
         limit
+    }
+
+    /// Whether so many copies for a session need no room in its queue. That is true for most receivers, and quick to see.
+    fn is_sent_at_once(&self, slot: SessionSlot, copies: u64, broker: &Broker) -> bool {
+        let Some(session) = broker.receivers.sessions.get(slot) else { return false };
+        session.outbound.count_that_would_wait(copies, self.size) == 0
+            && broker.cluster.live(session).is_some()
+    }
+
+    /// The limit at which a queue has no room for `count` copies, or none beside the messages that have waited longer.
+    fn limit_at(
+        &self,
+        name: QueueName,
+        count: u64,
+        others: u64,
+        broker: &mut Broker,
+        effects: &mut Effects,
+    ) -> Option<Limit> {
+        let load = self.load(count).with_leeway(self.standing.leeway);
+        let limit = broker.queues().queue_limit(name, load, others, effects);
+        limit.or_else(|| broker.ledger().limit_behind_others(name, load, self.standing))
     }
 
     fn load(&self, count: u64) -> QueueLoad {

@@ -14,6 +14,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
+use crate::values::waiting::Leeway;
 
 /// A fan-out is spread over several log entries if it has at least this many receivers for each unit of `work_per_entry`. By default that
 /// is 32,768 receivers, which take tens of milliseconds.
@@ -105,6 +106,8 @@ impl Broker {
             size,
             system: false,
             takes_reserve: false,
+            leeway: Leeway::None,
+            is_always_retained: false,
             admitted: is_admitted.then_some(Admitted { exempt: None }),
             link_time: None,
             moved: None,

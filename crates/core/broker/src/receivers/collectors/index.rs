@@ -6,6 +6,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::receivers::collectors::Collector;
+use crate::receivers::stream::BoundedStreams;
 use crate::values::amount::Amount;
 use crate::values::backlog::BacklogId;
 use crate::values::collections::index::replace;
@@ -23,6 +24,7 @@ pub(crate) struct CollectorSums {
     pub(crate) behind: u64,
     /// The work queues whose dead letters await an acknowledgement.
     pub(crate) with_letters: u64,
+    pub(crate) bounded_streams: BoundedStreams,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,7 +51,12 @@ pub(super) struct CollectorIndex {
 impl CollectorSums {
     pub(super) fn of(collector: &Collector) -> Self {
         let on_disk = collector.size_on_disk();
-        let Collector::Queue(queue) = collector else { return Self { on_disk, ..Self::default() } };
+        let queue = match collector {
+            Collector::Queue(queue) => queue,
+            Collector::Stream(stream) => {
+                return Self { on_disk, bounded_streams: BoundedStreams::of(stream), ..Self::default() };
+            }
+        };
         Self {
             on_disk,
             in_memory: queue.in_memory(),
@@ -57,11 +64,13 @@ impl CollectorSums {
             queues: 1,
             behind: queue.progress.is_behind.into(),
             with_letters: (!queue.letters.jobs.is_empty()).into(),
+            bounded_streams: BoundedStreams::default(),
         }
     }
 
     pub(super) fn with_change(mut self, before: Self, after: Self) -> Self {
-        let Self { on_disk, in_memory, jobs, queues, behind, with_letters } = after;
+        let Self { on_disk, in_memory, jobs, queues, behind, with_letters, bounded_streams } = after;
+        self.bounded_streams = self.bounded_streams.with_change(before.bounded_streams, bounded_streams);
         self.on_disk.replace_part(before.on_disk, on_disk);
         self.in_memory.replace_part(before.in_memory, in_memory);
         self.jobs = self.jobs + jobs - before.jobs;

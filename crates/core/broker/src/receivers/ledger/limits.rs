@@ -3,6 +3,7 @@
 use quartet_packet::Utf8String;
 
 use crate::receivers::ledger::Ledger;
+use crate::receivers::ledger::shares::KeptFree;
 use crate::receivers::queue::rules::{QueueLimits, QueueRule, QueueRules};
 use crate::stores::delayed::{DelayedBy, MAX_DELAYED};
 use crate::stores::user_usage::ANONYMOUS;
@@ -14,8 +15,8 @@ use crate::values::receiver::{
     QueueName, ReceiverKind, RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id,
 };
 use crate::values::settings::{WhenLinkQueueFull, WhenQueueFull};
-use crate::values::tenant::TenantId;
 use crate::values::timestamp::NEVER;
+use crate::values::waiting::Leeway;
 
 /// A receiver may grow only while the free disk budget is at least its size divided by this number. So no single receiver can use up the
 /// whole budget.
@@ -26,18 +27,42 @@ pub const LEFT_FOR_OTHERS: u64 = 8;
 pub(crate) struct QueueLoad {
     pub(crate) count: u64,
     pub(crate) size: u32,
-    /// Whether the messages may exceed a limit by a quarter. This reserve is for a publisher that cannot be rejected, and covers what it
-    /// sent before it was slowed down.
+    /// Whether the messages may exceed a limit by a quarter. That is for a move into a side queue, for the replacement of a delayed
+    /// message, and for the rules before cluster version 9.
     pub(crate) takes_reserve: bool,
     /// Whether another queue already holds the message, so that its bytes are already charged to the disk budget.
     pub(crate) is_stored: bool,
     /// Whether another queue of the tenant holds the message within the tenant's quota.
     pub(crate) is_charged: bool,
+    /// Whether only the budget and the tenant's quota apply ([`Leeway::UpToBudget`]).
+    pub(crate) skips_queue_limits: bool,
 }
 
 impl QueueLoad {
     pub(crate) fn new(count: u64, size: u32) -> Self {
-        Self { count, size, takes_reserve: false, is_stored: false, is_charged: false }
+        Self {
+            count,
+            size,
+            takes_reserve: false,
+            is_stored: false,
+            is_charged: false,
+            skips_queue_limits: false,
+        }
+    }
+
+    pub(crate) fn with_leeway(self, leeway: Leeway) -> Self {
+        match leeway {
+            Leeway::None => self,
+            Leeway::OneMessage => Self { count: self.count.saturating_sub(1), ..self },
+            Leeway::UpToBudget => Self { skips_queue_limits: true, ..self },
+        }
+    }
+
+    /// These messages and `more`, as if all had their average size.
+    pub(crate) fn plus(self, more: Amount) -> Self {
+        let count = self.count.saturating_add(more.messages);
+        let size = self.bytes().saturating_add(more.bytes).div_ceil(count.max(1));
+        Self { count, size: u32::try_from(size).unwrap_or(u32::MAX), ..self }
     }
 
     fn bytes(self) -> u64 {
@@ -195,6 +220,25 @@ impl Ledger<'_> {
         [(own.messages, own.bytes), user, tenant, budget].into_iter().all(fits)
     }
 
+    /// Whether a user's limit leaves room for a delayed message of this size.
+    pub(crate) fn could_delay(&self, user: &str, size: u32) -> bool {
+        u64::from(size) <= self.delayed_limits(user).bytes
+    }
+
+    /// Whether no queue has a limit, and the budget has room for any message of this size, whatever is kept free of it.
+    #[inline]
+    pub(crate) fn is_far_from_limits(&self, size: u32) -> bool {
+        let settings = self.settings;
+        if !self.receivers.queue_rules.is_empty()
+            || settings.maximum_queued_messages.min(settings.maximum_user_queued_messages) < u32::MAX
+            || settings.maximum_queued_bytes.min(settings.maximum_user_queued_bytes) < u64::MAX
+        {
+            return false;
+        }
+        let usage = self.budget_usage();
+        usage.budget.is_none_or(|budget| usage.used + u64::from(size) < budget / 4)
+    }
+
     /// The first limit that adding `load` to a receiver would exceed, or `None` if it fits. `others` is the number of messages that other
     /// sessions of the same user are about to get.
     pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
@@ -205,10 +249,15 @@ impl Ledger<'_> {
             Some(session) if self.settings.wait_for_room && session.kind() == ReceiverKind::Stream => {
                 return self.excess_of_stream(name, load, limits.bytes);
             }
+            _ if load.skips_queue_limits => None,
             Some(session) => {
-                // Each pending replay of retained or stream messages counts as one queued message.
-                let waiting =
-                    Amount { messages: size.messages + length(session.outbound.replays().len()), ..size };
+                // Older cluster versions count each pending replay of retained or stream messages as one queued message.
+                let replays = if self.cluster.has(Capability::WaitingLine) {
+                    0
+                } else {
+                    session.outbound.replays().len()
+                };
+                let waiting = Amount { messages: size.messages + length(replays), ..size };
                 load.over(Limit::SessionQueue, waiting, max).or_else(|| {
                     let usage = (session.user != ANONYMOUS)
                         .then(|| self.receivers.sessions.indexes().users().of(session.user))?;
@@ -227,7 +276,7 @@ impl Ledger<'_> {
             // already admitted once.
             None => load.over(Limit::SharedQueue, queue.size(), max),
         };
-        own.or_else(|| self.over_quota_or_budget(self.tenant_of(name), load, size.weight() / LEFT_FOR_OTHERS))
+        own.or_else(|| self.over_share_of_queue(name, size, load))
     }
 
     /// Whether any limit keeps out another message of the receiver's average size.
@@ -244,8 +293,10 @@ impl Ledger<'_> {
         if stored.saturating_add(weight(load.count, load.bytes())) > maximum {
             return None;
         }
-        let headroom = if maximum == u64::MAX { stored / LEFT_FOR_OTHERS } else { 0 };
-        self.over_quota_or_budget(self.tenant_of(name), load, headroom)
+        if maximum == u64::MAX {
+            return self.over_quota_or_budget(self.tenant_of(name), load, stored / LEFT_FOR_OTHERS);
+        }
+        self.over_quota_or_budget_with(self.tenant_of(name), load, 0, KeptFree::default())
     }
 
     /// The first limit that a new delayed message of `size` bytes would exceed, or `None` if it fits. `replaced` is the size of the delayed
@@ -280,18 +331,6 @@ impl Ledger<'_> {
         load.over(Limit::UserQueue, own, (limits.messages, limits.bytes))
             .or_else(|| load.over(Limit::UserQueue, rows, (max_rows, u64::MAX)))
             .or_else(|| self.over_quota_or_budget(owner.tenant, load, headroom))
-    }
-
-    /// By how much `load` would exceed the tenant's quota or, if it fits there, the disk budget. `headroom` bytes must stay free.
-    fn over_quota_or_budget(
-        &self,
-        tenant: Option<TenantId>,
-        load: QueueLoad,
-        headroom: u64,
-    ) -> Option<Excess> {
-        let Some(tenant) = tenant else { return self.over_budget(load, headroom) };
-        self.over_quota(tenant, load, headroom)
-            .or_else(|| self.over_budget(load, self.tenant_headroom(tenant).max(headroom)))
     }
 
     /// By how much `load` would exceed the disk budget, of which `headroom` bytes must stay free. `None` if it fits.

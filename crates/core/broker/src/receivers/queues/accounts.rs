@@ -64,6 +64,15 @@ impl Queues<'_> {
         }
     }
 
+    /// Counts a message that has expired while it waited for room. It counts as one undelivered copy without a receiver.
+    pub(crate) fn count_expired_before_routing(&mut self) {
+        self.counts.counters.expired += 1;
+        if let Some(accounts) = self.accounts() {
+            accounts.matched += 1;
+            accounts.undelivered.add(Undelivered::Expired, 1);
+        }
+    }
+
     /// Records that `count` messages will never be delivered to `receiver`.
     pub(crate) fn count_undelivered(
         &mut self,

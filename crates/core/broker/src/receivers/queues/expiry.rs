@@ -9,6 +9,7 @@ use quartet_packet::Topic;
 use crate::receivers::all::Receivers;
 use crate::receivers::queues::Queues;
 use crate::stores::cluster::ClusterState;
+use crate::values::amount::Amount;
 use crate::values::backlog::Backlog;
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
@@ -85,7 +86,13 @@ impl Queues<'_> {
         user: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let limit = self.store.retained.exceeded_limit(topic, size, user, &self.cluster.settings)?;
+        let limit = self.store.retained.exceeded_limit(
+            topic,
+            size,
+            user,
+            Amount::default(),
+            &self.cluster.settings,
+        )?;
         if !self.cluster.has(Capability::EarlyExpiry) {
             return Some(limit);
         }
@@ -94,7 +101,7 @@ impl Queues<'_> {
         let mut budget = self.counts.work_left.max(1);
         self.expire_retained(&mut budget, effects);
         self.counts.work_left = self.counts.work_left.min(budget);
-        self.store.retained.exceeded_limit(topic, size, user, &self.cluster.settings)
+        self.store.retained.exceeded_limit(topic, size, user, Amount::default(), &self.cluster.settings)
     }
 
     /// Drops the range of on-disk messages that expired first in a queue. Returns whether anything was dropped.

@@ -586,6 +586,8 @@ impl World {
             | ServerPacket::PubComp(..)
             | ServerPacket::UnsubAck(..)
             | ServerPacket::Routed
+            | ServerPacket::Held(_)
+            | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(_)
             | ServerPacket::SavedPublished(_)

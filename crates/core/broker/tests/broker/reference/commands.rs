@@ -88,7 +88,8 @@ pub(crate) fn publish_as(
         verdict: PublishVerdict::Admit,
         dup: false,
         key: Some(Box::new(text(&spec.number.to_string()))),
-        marks: Default::default(),
+        // The model learns of a limit by the refusal. A message that waits passes the same checks.
+        marks: PublishMarks { is_refused_when_full: true, ..Default::default() },
     })
     .into()
 }

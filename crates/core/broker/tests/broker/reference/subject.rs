@@ -176,6 +176,8 @@ impl Subject {
             | ServerPacket::PubComp(..)
             | ServerPacket::UnsubAck(..)
             | ServerPacket::Routed
+            | ServerPacket::Held(_)
+            | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(_)
             | ServerPacket::SavedPublished(_) => return None,

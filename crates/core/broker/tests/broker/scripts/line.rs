@@ -7,11 +7,16 @@
 //! ```text
 //! alice CONNECT [node=B] [clean] [expiry=60|never] [receive_maximum=2] [read_at=-1] [principal=x] [v3] [maximum_packet_size=20]
 //!               [will=w/alice [will_text=gone] [will_qos=2] [delay=30] [will_expiry=10] [will_retain]]
+//! alice CONNECT waits                         her messages wait for room, as with `v3`; otherwise she has `when-full` = `refuse`
 //! acme/plc CONNECT tenant=acme                connects in a tenant, given by name or id; names include the tenant's prefix
 //! alice DISCONNECT [expiry=0] [will]
 //! alice LOST                                  the socket closes without a DISCONNECT
 //! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87] [key=k] [pad=100] [properties=type:a+utf8:1+name:value]
 //!                                             `pad` appends zero bytes, which the output omits
+//! alice PUBLISH t "hi" first|next|aside [expired] [outdated]
+//!                                             alice's node proposes a message that has waited
+//! alice AWAIT t "hi" [stalled]                alice's node asks for room for this message; `alice AWAIT nothing` ends her wait
+//! alice SILENT                                alice's node reports that she acknowledges nothing; `BEHIND`, that she never catches up
 //! alice PUBACK 1 [2 3 …] [reason=0x80]        one command; likewise PUBREC, PUBREL, PUBCOMP, DISCARD, WITHHELD and LEFTOUT
 //! alice SUBSCRIBE a @1, b/# @2 no_local as_published handling=1 [identifier=5] [refuse=0x8F]
 //!                                             `@` sets the QoS of one filter, and `qos=` the QoS of all filters

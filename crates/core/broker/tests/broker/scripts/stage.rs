@@ -31,6 +31,8 @@ pub(crate) struct Stage {
     slots: BTreeMap<ConnectionId, SessionSlot>,
     /// The connections that hold live QoS 0 back. Only changes are printed.
     awaiting_retained: BTreeSet<ConnectionId>,
+    /// The connections whose messages wait for room. The others have asked for refusals.
+    patient: BTreeSet<ConnectionId>,
     serials: u64,
     /// The commands that each node has proposed, per start of its process and in sequence order. Scripts can send them again with `resend`
     /// or `replay`.
@@ -63,6 +65,7 @@ impl Stage {
             connections: BTreeMap::new(),
             slots: BTreeMap::new(),
             awaiting_retained: BTreeSet::new(),
+            patient: BTreeSet::new(),
             serials: 0,
             proposed: BTreeMap::new(),
             store: BTreeMap::new(),

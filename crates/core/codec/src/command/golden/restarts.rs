@@ -128,7 +128,7 @@ fn key_among_the_properties_is_only_a_flag() {
             verdict: PublishVerdict::Admit,
             dup: false,
             key: key.map(|key| text(key).into()),
-            marks: PublishMarks { is_resent_by_alias: false, has_key_in_properties: key.is_some() },
+            marks: PublishMarks { has_key_in_properties: key.is_some(), ..PublishMarks::default() },
         })
     };
     appends(publish(None), publish(Some("k")), b"\x04");

@@ -51,6 +51,8 @@ impl HandshakeClock {
                         | AckKind::Overdue
                         | AckKind::Batch
                         | AckKind::AnswerWindow
+                        | AckKind::Behind
+                        | AckKind::Silent
                         | AckKind::CloseWindow
                         | AckKind::Replayed => {}
                     }
@@ -65,6 +67,8 @@ impl HandshakeClock {
         match packet {
             ServerPacket::PubAck(id, _) => self.end(HandshakeStep::PublishPuback, *id, times),
             ServerPacket::PubRec(id, _) => self.end(HandshakeStep::PublishPubrec, *id, times),
+            // A wait for room says nothing of how fast the log is.
+            ServerPacket::Held(_) | ServerPacket::Deferred { .. } => self.timed = None,
             ServerPacket::PubComp(id, _) => self.end(HandshakeStep::PubrelPubcomp, *id, times),
             ServerPacket::Publish { packet_id: Some(id), qos, .. } => {
                 let exactly_once = *qos == QoS::ExactlyOnce;

@@ -36,7 +36,10 @@ impl PublishPace {
     /// Notes a packet that is sent to the client.
     pub(super) fn sent(&mut self, packet: &ServerPacket, now: MonotonicTime) {
         let is_last = match packet {
-            ServerPacket::PubAck(..) | ServerPacket::PubComp(..) => true,
+            ServerPacket::PubAck(..)
+            | ServerPacket::PubComp(..)
+            | ServerPacket::Held(_)
+            | ServerPacket::Deferred { .. } => true,
             ServerPacket::PubRec(_, reason) => reason.is_error(),
             // The client may wait for the response to its message.
             ServerPacket::Publish { .. } | ServerPacket::PubRel(..) => false,

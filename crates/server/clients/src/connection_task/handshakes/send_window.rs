@@ -146,6 +146,7 @@ impl SendWindow {
                     urgency = Urgency::Urgent;
                     self.limits.answer_window = Some(ack.reported_number().into());
                 }
+                AckKind::Behind | AckKind::Silent => {}
                 AckKind::CloseWindow => self.is_always_urgent = true,
             }
         }

@@ -33,7 +33,10 @@ fn code(disconnect_reason: DisconnectReason) -> CloseCode {
             | CloseReason::QuotaExceeded(_) => CloseCode::Policy,
             // A later CONNECT was applied first. If this client is still there, it should try again.
             CloseReason::Superseded => CloseCode::Again,
-            CloseReason::JobsUnanswered => CloseCode::Policy,
+            CloseReason::JobsUnanswered
+            | CloseReason::NeverFits(_)
+            | CloseReason::BlocksPublishers(_)
+            | CloseReason::WillsPileUp(_) => CloseCode::Policy,
             CloseReason::Poisoned => CloseCode::Error,
             CloseReason::ProtocolError => CloseCode::Protocol,
         },

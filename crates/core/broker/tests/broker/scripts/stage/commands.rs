@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, BacklogMeasure, Boot, BudgetBasis, ChangeLink, ClusterCommand,
-    Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession, FilterRequest,
-    LinkChange, LinkNote, LoadAccess, LogIndex, Message, NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown,
-    NodeGauges, NodeId, NodeUp, Origin, Partition, Principal, Publish, PublishKey, PublishMarks, PublishOnce,
-    PublishSuperseded, PublishSystem, PublishVerdict, PublishedBy, QueueRule, RaiseBudget, Refill,
-    RefillPart, RefillRequest, Relay, RelaySink, RelaySource, RelayStep, RemoveRetained, ReportDisk,
-    ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot, SetQueueRule, SettingKind, Subscribe,
-    TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will,
+    Ack, AckKind, Acknowledge, AdvanceTime, AwaitRoom, BacklogMeasure, Boot, BudgetBasis, ChangeLink,
+    ClusterCommand, Command, Configure, Connect, ConnectionCommand, ConnectionId, Disconnect, EndSession,
+    FilterRequest, LineTurn, LinkChange, LinkNote, LoadAccess, LogIndex, Message, MessageOutline,
+    NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Partition, Principal,
+    Publish, PublishKey, PublishMarks, PublishOnce, PublishSuperseded, PublishSystem, PublishVerdict,
+    PublishedBy, QueueRule, RaiseBudget, Refill, RefillPart, RefillRequest, Relay, RelaySink, RelaySource,
+    RelayStep, RemoveRetained, ReportDisk, ReportNode, ReportRoom, RuleHolder, SETTINGS, SessionSlot,
+    SetQueueRule, SettingKind, Subscribe, TakeLink, Timestamp, Unsubscribe, Upgrade, VoteDigest,
+    WhenQueueFull, Will,
 };
 use quartet_packet::{
     PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
@@ -216,7 +217,22 @@ impl Stage {
                     marks: PublishMarks {
                         is_resent_by_alias: line.has("by_alias"),
                         has_key_in_properties: false,
+                        turn: turn(line),
+                        has_expired: line.has("expired"),
+                        is_outdated: line.has("outdated"),
+                        is_refused_when_full: !self.patient.contains(&connection),
                     },
+                })
+                .into())
+            }
+            "AWAIT" => {
+                let next =
+                    if line.has("nothing") { None } else { Some(MessageOutline::of(&message(line)?, false)) };
+                Ok(ConnectionCommand::AwaitRoom(AwaitRoom {
+                    connection,
+                    session,
+                    next,
+                    is_stalled: line.has("stalled"),
                 })
                 .into())
             }
@@ -263,12 +279,17 @@ impl Stage {
                     "BATCH" => AckKind::Batch,
                     "ANSWERWINDOW" => AckKind::AnswerWindow,
                     "CLOSEWINDOW" => AckKind::CloseWindow,
+                    "BEHIND" => AckKind::Behind,
+                    "SILENT" => AckKind::Silent,
                     _ => return Err(format!("no packet {verb}")),
                 };
                 let reason = line.option("reason")?.map_or(Ok(ReasonCode::Success), reason)?;
-                // These two name no message, and get a dummy packet identifier.
+                // These name no message, and get a dummy packet identifier.
                 let none = ["1".to_owned()];
-                let ids = if matches!(kind, AckKind::Replayed | AckKind::CloseWindow) {
+                let ids = if matches!(
+                    kind,
+                    AckKind::Replayed | AckKind::CloseWindow | AckKind::Behind | AckKind::Silent
+                ) {
                     &none[..]
                 } else {
                     &line.words[2..]
@@ -381,6 +402,9 @@ impl Stage {
 
     fn connect(&mut self, client: &str, line: &Line) -> Outcome<Command> {
         let connection = self.new_connection(client, line)?;
+        if line.has("waits") || line.has("v3") {
+            self.patient.insert(connection);
+        }
         let read_before = match line.text("read_at") {
             Some(back) => number(back.trim_start_matches('-'))?,
             None => 0,
@@ -617,4 +641,9 @@ fn small<T: TryFrom<u64>>(number: u64) -> Outcome<T> {
 fn grants(line: &Line) -> Outcome<quartet_acl::AccessList> {
     let Some(filters) = line.text("token") else { return Ok(Default::default()) };
     quartet_acl::AccessList::granting([], filters.split(',')).map_err(|problems| problems[0].to_string())
+}
+
+fn turn(line: &Line) -> LineTurn {
+    let turns = [("first", LineTurn::First), ("next", LineTurn::Next), ("aside", LineTurn::Aside)];
+    turns.into_iter().find(|(word, _)| line.has(word)).map_or(LineTurn::None, |(_, turn)| turn)
 }

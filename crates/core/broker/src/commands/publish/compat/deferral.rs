@@ -1,4 +1,4 @@
-//! Makes the PUBLISH of an MQTT 3.x client wait, unacknowledged, while there is no room for it.
+//! Before cluster version 9: makes the PUBLISH of an MQTT 3.x client wait, unacknowledged, while there is no room for it.
 //!
 //! MQTT 3.x cannot reject a message. So the client gets no answer, and its connection proposes the message again. Until that succeeds, the
 //! client's later messages are deferred too, which keeps their order. What is full may be a queue that must not drop messages (policy
@@ -18,13 +18,22 @@ use crate::values::limit::Limit;
 use crate::values::publish::{KeyRefusal, Publish};
 
 impl Publish {
-    /// Returns true if this PUBLISH has to wait. The session records the first one that waits, until there is room for it.
-    pub(super) fn defer_if_no_room(
-        &self,
+    /// Returns the PUBLISH if it may go on. Otherwise it has gone back to its connection.
+    pub(in crate::commands::publish) fn defer_by_old_rules(
+        self,
         keyed: Option<Keyed>,
         broker: &mut Broker,
         effects: &mut Effects,
-    ) -> bool {
+    ) -> Option<Self> {
+        if !self.defer_if_no_room(keyed, broker, effects) {
+            return Some(self);
+        }
+        self.return_to_connection(broker, effects);
+        None
+    }
+
+    /// Returns true if this PUBLISH has to wait. The session records the first one that waits, until there is room for it.
+    fn defer_if_no_room(&self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> bool {
         let Some(packet_id) = self.packet_id else { return false };
         let Some(session) = broker.receivers.sessions.get(self.session) else { return false };
         if session.version.is_v5() {
@@ -52,14 +61,11 @@ impl Publish {
     }
 
     /// Returns a deferred PUBLISH to its connection, which proposes it again.
-    pub(super) fn return_to_connection(self, broker: &Broker, effects: &mut Effects) {
+    pub(in crate::commands::publish) fn return_to_connection(self, broker: &Broker, effects: &mut Effects) {
         let session = broker.receivers.sessions.get(self.session);
         let is_first = session.is_some_and(|session| session.deferred == self.packet_id);
-        effects.send(self.connection, || {
-            let message = self.message.detach();
-            let key = self.key.map(|key| Box::new(key.detach()));
-            ServerPacket::Deferred { publish: Box::new(Self { message, key, ..self }), is_first }
-        });
+        effects
+            .send(self.connection, || ServerPacket::Deferred { publish: Box::new(self.detach()), is_first });
     }
 
     /// Returns whether a new message may go on. Others may be evicted for it. If a limit stops it, that is counted. `own_waiting` is the

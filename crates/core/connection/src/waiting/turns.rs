@@ -1,0 +1,219 @@
+//! Proposes a connection's waiting messages when it is their turn, and tells the state what waits next.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot};
+
+use super::{Line, LineStep, TRY_INTERVAL};
+use crate::read_budget::COMMAND_COST;
+use crate::{Connection, MonotonicTime, Output};
+
+/// The most bytes of one turn, unless its first message has more. It is what a connection may have in the node's fair queue.
+const MAX_TURN_BYTES: u64 = 256 << 10;
+
+/// The most messages of one turn.
+const MAX_TURN_SIZE: u16 = 1024;
+
+/// A client that waits, and has left its deliveries unacknowledged for so long, is reported as stalled. It may be waiting for its own
+/// answer, and the state then lets its messages pass (`commands/waiting/circles.rs` there).
+const STALLED_AFTER: Duration = Duration::from_secs(2);
+
+/// The credit of a turn that is only for messages which need no room.
+const NO_ROOM: Credit = Credit { messages: 0, bytes: 0 };
+
+impl Line {
+    fn has_something_to_propose(&self) -> bool {
+        self.messages.find_passing().is_some()
+            || self.messages.len() > 0 && matches!(self.step, LineStep::MustAsk | LineStep::Called(_))
+    }
+
+    /// How many messages the next turn has.
+    fn count_turn(&self, now: MonotonicTime, credit: Credit, turn_size: u16) -> usize {
+        let mut left = Credit { messages: credit.messages.min(turn_size.into()), ..credit };
+        let mut bytes = 0;
+        let mut count = 0;
+        for held in self.messages.iter().take(MAX_TURN_SIZE.into()) {
+            bytes += held.size();
+            let needs_room = held.needs_room(now);
+            let has_credit = !needs_room || left.messages > 0 && held.size() <= left.bytes;
+            if count > 0 && (!has_credit || bytes > MAX_TURN_BYTES) {
+                break;
+            }
+            if needs_room {
+                left.messages = left.messages.saturating_sub(1);
+                left.bytes = left.bytes.saturating_sub(held.size());
+            }
+            count += 1;
+        }
+        count
+    }
+}
+
+impl Connection {
+    /// Whether waiting messages can be proposed now. That needs a permit, so it happens with the next [`Input::Bytes`](crate::Input::Bytes).
+    #[inline]
+    pub(crate) fn has_turn(&self) -> bool {
+        self.waiting.line.as_ref().is_some_and(|line| {
+            self.waiting.on_their_way == 0 && line.has_something_to_propose() && !self.in_flight.is_full()
+        })
+    }
+
+    /// The bytes that the next [`Input::Bytes`](crate::Input::Bytes) may propose of messages that wait. Add them to its permit.
+    #[must_use]
+    pub fn bytes_of_turn(&self) -> usize {
+        let Some(line) = self.waiting.line.as_ref().filter(|_| self.has_turn()) else { return 0 };
+        let count = match line.step {
+            LineStep::Called(credit) => line.count_turn(MonotonicTime(0), credit, self.waiting.turn_size),
+            LineStep::Open | LineStep::MustAsk | LineStep::AwaitsCall | LineStep::TriesAt(_) => 0,
+        };
+        let bytes: u64 = line.messages.iter().take(count).map(|held| held.size()).sum();
+        usize::try_from(bytes).unwrap_or(usize::MAX).saturating_add(count * COMMAND_COST)
+    }
+
+    /// Proposes what the line may propose now.
+    #[cold]
+    pub(crate) fn advance_line(
+        &mut self,
+        now: MonotonicTime,
+        session: SessionSlot,
+        outputs: &mut Vec<Output>,
+    ) {
+        let calls_waiters = self.calls_waiters();
+        let Some(line) = &mut self.waiting.line else { return };
+        if line.step == LineStep::MustAsk
+            && let Some(first) = line.messages.first()
+        {
+            if first.needs_room(now) {
+                line.step = LineStep::AwaitsCall;
+                let next = Some(first.outline());
+                return self.ask_for_room(session, next, outputs);
+            }
+            line.step = LineStep::Called(NO_ROOM);
+        }
+        match line.step {
+            LineStep::Called(_) if !calls_waiters && self.facts.is_short_of_disk => {
+                line.step = LineStep::TriesAt(now.plus(TRY_INTERVAL));
+            }
+            LineStep::Called(credit) => self.propose_turn(now, session, credit, outputs),
+            LineStep::Open | LineStep::MustAsk | LineStep::AwaitsCall | LineStep::TriesAt(_) => {
+                let Some((place, _)) = line.messages.find_passing() else { return };
+                let Some(held) = line.messages.remove(place) else { return };
+                line.return_place = place;
+                self.propose_message(session, held.into_command(now, Some(LineTurn::Aside)), outputs);
+            }
+        }
+    }
+
+    fn propose_turn(
+        &mut self,
+        now: MonotonicTime,
+        session: SessionSlot,
+        credit: Credit,
+        outputs: &mut Vec<Output>,
+    ) {
+        let calls_waiters = self.calls_waiters();
+        let turn_size = self.waiting.turn_size;
+        let Some(line) = &self.waiting.line else { return };
+        let count = line.count_turn(now, credit, turn_size).min(self.in_flight.answers_left());
+        if count >= turn_size.into() {
+            self.waiting.turn_size = turn_size.saturating_mul(2).min(MAX_TURN_SIZE);
+        }
+        for place in 0..count {
+            let Some(held) = self.waiting.line.as_mut().and_then(|line| line.messages.remove(0)) else {
+                break;
+            };
+            let turn = if place == 0 { LineTurn::First } else { LineTurn::Next };
+            self.propose_message(session, held.into_command(now, calls_waiters.then_some(turn)), outputs);
+        }
+
+        let Some(line) = &mut self.waiting.line else { return };
+        line.is_first_on_its_way = true;
+        if credit == Credit::ANY {
+            line.stalled_messages = line.stalled_messages.saturating_sub(count);
+        }
+        let next = line.messages.first();
+        line.step = match next {
+            None => LineStep::Open,
+            Some(_) if !calls_waiters => LineStep::Called(Credit::ANY),
+            Some(_) => LineStep::AwaitsCall,
+        };
+        if calls_waiters {
+            let next = next.map(|held| held.outline());
+            self.ask_for_room(session, next, outputs);
+        }
+    }
+
+    pub(super) fn ask_for_room(
+        &mut self,
+        session: SessionSlot,
+        next: Option<MessageOutline>,
+        outputs: &mut Vec<Output>,
+    ) {
+        let is_stalled = self.waiting.line.as_ref().is_some_and(|line| line.stalled_messages > 0);
+        let command = AwaitRoom { connection: self.id, session, next, is_stalled };
+        self.propose(session, ConnectionCommand::AwaitRoom(command), outputs);
+    }
+
+    /// Records that the client has acknowledged a delivery, and so does not wait for its own answers.
+    pub(crate) fn end_stall(&mut self) {
+        self.waiting.may_stall = true;
+        let Some(line) = &mut self.waiting.line else { return };
+        if core::mem::take(&mut line.stalled_messages) > 0
+            && line.step == LineStep::AwaitsCall
+            && line.messages.len() > 0
+        {
+            line.step = LineStep::MustAsk;
+        }
+    }
+
+    /// When the client counts as stalled. Only the messages that wait then may pass, and no more until it acknowledges something. So a
+    /// client that never does cannot grow its own queue without end.
+    fn stalls_at(&self, line: &Line) -> Option<MonotonicTime> {
+        let silent_since = self.lag.silent_since()?;
+        (self.waiting.may_stall && line.messages.len() > 0)
+            .then(|| silent_since.max(line.moved_at).plus(STALLED_AFTER))
+    }
+
+    /// When the line next has something to do by itself.
+    #[inline]
+    pub(crate) fn deadline_of_line(&self) -> Option<MonotonicTime> {
+        let line = self.waiting.line.as_ref()?;
+        let of_step = match line.step {
+            LineStep::TriesAt(at) => Some(at),
+            LineStep::AwaitsCall => {
+                let expiry = line.messages.first().and_then(|first| first.expires_at());
+                expiry.into_iter().chain(self.stalls_at(line)).min()
+            }
+            LineStep::Open | LineStep::MustAsk | LineStep::Called(_) => None,
+        };
+        of_step.into_iter().chain(line.bound.next_look()).min()
+    }
+
+    pub(crate) fn wake_line(&mut self, now: MonotonicTime, outputs: &mut Vec<Output>) {
+        let Some(line) = &self.waiting.line else { return };
+        let has_stalled = self.stalls_at(line).is_some_and(|at| at <= now);
+        let Some(line) = &mut self.waiting.line else { return };
+        match line.step {
+            LineStep::TriesAt(at) if at <= now => {
+                line.step = LineStep::Called(Credit::ANY);
+                self.waiting.turn_size = 1;
+                line.bound.look_again();
+            }
+            LineStep::AwaitsCall if line.messages.first().is_some_and(|first| !first.needs_room(now)) => {
+                line.step = LineStep::Called(NO_ROOM);
+            }
+            LineStep::AwaitsCall if has_stalled => {
+                line.stalled_messages = line.messages.len();
+                self.waiting.may_stall = false;
+                line.step = LineStep::MustAsk;
+            }
+            LineStep::Open
+            | LineStep::MustAsk
+            | LineStep::AwaitsCall
+            | LineStep::TriesAt(_)
+            | LineStep::Called(_) => {}
+        }
+        self.wake_bound(now, outputs);
+    }
+}
