@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use quartet_broker::{Capability, NEWEST_CLUSTER_VERSION};
-
 /// A feature that a message can exercise: how it is published, how it is delivered, or what happens while it waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
@@ -78,10 +76,7 @@ impl Pairs {
     pub(crate) fn missing(&self) -> Vec<(Feature, Feature)> {
         let pairs = ALL.into_iter().flat_map(|one| ALL.map(|other| (one, other)));
         // The variants up to `Http` are alternative ways to publish a message, so the coverage check does not require them in combination.
-        // Nor can a message be published before an upgrade in a way that only this upgrade brings.
-        let is_new = !Capability::SupersededPublishes.is_in(NEWEST_CLUSTER_VERSION - 1);
         pairs
-            .filter(|pair| !(is_new && *pair == (Superseded, Upgrade)))
             .filter(|(one, other)| {
                 one < other && *other > Http && self.0[*one as usize][*other as usize] == 0
             })

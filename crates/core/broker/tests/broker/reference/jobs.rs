@@ -44,8 +44,6 @@ pub(crate) struct Job {
     /// Whether an operator has retried the job after it failed. A retried job keeps its original ordering key, even if the queue now
     /// derives keys differently.
     is_retried: bool,
-    /// Whether the job is a will that arrived after a change of the keys and before cluster version 8. It may pass for an older job.
-    pub(crate) may_seem_old: bool,
     /// Whether a subscriber has acknowledged the dead letter that was published when the job failed. The broker may then delete the job.
     pub(crate) is_letter_acked: bool,
 }
@@ -89,8 +87,7 @@ impl Model {
         let mut earlier =
             self.debts[..at].iter().filter(|other| other.owner == debt.owner && !other.job.is_listed);
         let is_old = |debt: &Debt| debt.job.key != self.key_changes;
-        debt.owner == Owner::Queue("a")
-            && earlier.any(|other| is_old(other) || other.job.may_seem_old || is_old(debt))
+        debt.owner == Owner::Queue("a") && earlier.any(|other| is_old(other) || is_old(debt))
     }
 
     /// Whether the worker may have started a job, so that a timeout may count as a failed attempt. That is the case if the worker has

@@ -130,10 +130,7 @@ impl Model {
         self.cover(spec.number, by);
         let v3_user = user.filter(|user| self.sessions[*user].is_v3);
         v3_user.into_iter().for_each(|_| self.cover(spec.number, Feature::Mqtt311));
-        let mut debts = self.debts_for(spec);
-        if by == Feature::Will && self.key_changes > 0 && self.cluster_version < 8 {
-            debts.iter_mut().for_each(|debt| debt.job.may_seem_old = true);
-        }
+        let debts = self.debts_for(spec);
         if debts.iter().any(|debt| self.ages.contains_key(&debt.owner)) {
             self.cover(spec.number, Feature::Age);
         }

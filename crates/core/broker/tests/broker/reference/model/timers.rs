@@ -62,8 +62,7 @@ impl Model {
         } else {
             let may_refuse = is_full
                 || spec.retain
-                || self.debts_for(spec).iter().any(|debt| self.may_be_full(debt.owner))
-                || self.cluster_version < 8 && self.has_full_subscriber(spec);
+                || self.debts_for(spec).iter().any(|debt| self.may_be_full(debt.owner));
             require(is_accepted || may_refuse, "a delayed message is refused only at a limit", spec)?;
             require(!is_accepted || !self.must_refuse(&new), "delayed messages have a quota", spec)?;
         }
@@ -72,15 +71,6 @@ impl Model {
             self.debts.extend(new);
         }
         Ok(())
-    }
-
-    /// Whether a subscriber's queue may be full. Before cluster version 8, that refuses a delayed message even at a QoS 0 subscription.
-    fn has_full_subscriber(&self, spec: MessageSpec) -> bool {
-        (0..CLIENTS).any(|client| {
-            self.sessions[client].subs.contains(&Sub::Plain(&spec.topic[..1]))
-                && self.may_receive(client, spec.topic)
-                && self.may_be_full(Owner::Session(client))
-        })
     }
 
     /// Checks that no delayed message is overdue. Call this only after the leader's pending commands have been applied.

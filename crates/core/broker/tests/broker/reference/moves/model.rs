@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quartet_broker::{NEWEST_CLUSTER_VERSION, QueueRule, WhenQueueFull};
+use quartet_broker::{QueueRule, WhenQueueFull};
 
 use crate::reference::commands::NUMBERS;
 use crate::reference::model::{MESSAGE_EXPIRY, MessageSpec, Outcome, require};
@@ -76,14 +76,11 @@ pub(super) struct Known {
     /// Whether the link's definition left it out when it was published, or a plan has counted it since.
     pub(super) may_be_left_out: bool,
     is_retried: bool,
-    /// Whether it has had its expiry since before the upgrade.
-    is_old: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Model {
     pub(super) now: u64,
-    pub(super) is_upgraded: bool,
     pub(super) messages: BTreeMap<usize, Known>,
     /// Tells the tenants of one name apart. `None` while there is none.
     pub(super) generations: [Option<u32>; 2],
@@ -99,8 +96,8 @@ pub(super) struct Model {
 }
 
 impl Model {
-    pub(super) fn new(budget: u64, cluster_version: u16) -> Self {
-        Self { now: 1, budget, is_upgraded: cluster_version == NEWEST_CLUSTER_VERSION, ..Self::default() }
+    pub(super) fn new(budget: u64) -> Self {
+        Self { now: 1, budget, ..Self::default() }
     }
 
     pub(super) fn meet(&mut self, event: Event) {
@@ -126,7 +123,6 @@ impl Model {
             expires_at: lives.into_iter().flatten().min().map(|seconds| self.now + seconds),
             may_be_left_out: self.is_left_out(spec.number),
             is_retried: false,
-            is_old: !self.is_upgraded,
         };
         self.messages.insert(spec.number, known);
     }
@@ -140,10 +136,7 @@ impl Model {
         after: BTreeMap<usize, Held>,
     ) -> Outcome {
         self.follow(act, is_accepted, &after)?;
-        let mut outcome = Ok(());
-        if self.is_upgraded {
-            outcome = self.check(act, is_accepted, used, &after);
-        }
+        let outcome = self.check(act, is_accepted, used, &after);
         self.held = after;
         outcome
     }
@@ -154,12 +147,10 @@ impl Model {
             Act::SetAside(number) => {
                 let known = self.messages.get_mut(&number).expect("a message");
                 known.expires_at = self.rule_of_letters.age.map(|age| self.now + u64::from(age));
-                known.is_old = !self.is_upgraded;
             }
             Act::Retry(number) => {
                 let known = self.messages.get_mut(&number).expect("a message");
                 known.is_retried = true;
-                known.is_old |= !self.is_upgraded;
                 self.meet(Event::Retried);
             }
             Act::Deliver(number) if !after.contains_key(&number) && !self.messages[&number].is_retried => {
@@ -167,7 +158,7 @@ impl Model {
                 // A move that finds its message expired looks like a delivery.
                 let may_have_expired = [last, number].iter().any(|one| self.has_expired(*one));
                 require(
-                    last < number || may_have_expired || !self.is_upgraded,
+                    last < number || may_have_expired,
                     "a tenant's messages keep their order",
                     (last, number),
                 )?;
@@ -194,11 +185,7 @@ impl Model {
         }
         for (number, held) in after {
             let known = self.messages[number];
-            require(
-                known.is_old || held.expires_at == known.expires_at,
-                "a message keeps its expiry",
-                (known, held),
-            )?;
+            require(held.expires_at == known.expires_at, "a message keeps its expiry", (known, held))?;
         }
         match act {
             Act::Publish(number) => self.check_arrival(number, is_accepted, used, after),
@@ -216,9 +203,7 @@ impl Model {
     }
 
     fn has_expired(&self, number: usize) -> bool {
-        self.messages
-            .get(&number)
-            .is_some_and(|known| known.is_old || known.expires_at.is_some_and(|at| at <= self.now))
+        self.messages.get(&number).is_some_and(|known| known.expires_at.is_some_and(|at| at <= self.now))
     }
 
     fn allow_removal(&mut self, number: usize, held: Held, act: Act, used: u64) -> bool {

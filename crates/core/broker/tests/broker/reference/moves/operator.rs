@@ -26,8 +26,7 @@ impl World {
                 let leaves_out = self.pick(&[None, None, Some(2), Some(3)]);
                 self.define(leaves_out)
             }
-            // The last release forgets the limits of dead letters that do not exist yet.
-            14 if self.model.is_upgraded || self.view(Place::DeadLetters).is_some() => self.rename(),
+            14 => self.rename(),
             15 | 16 => {
                 let is_paused = self.dice.below(3) == 0;
                 self.set_paused(is_paused)
@@ -126,11 +125,7 @@ impl World {
         let retried = letters
             .iter()
             .filter(|number| self.model.held.get(number).is_none_or(|held| !held.is_dead_letter()));
-        require(
-            *planned.start() <= retried.count() as u64 || !self.model.is_upgraded,
-            "a certain loss happens",
-            plan,
-        )
+        require(*planned.start() <= retried.count() as u64, "a certain loss happens", plan)
     }
 
     fn skip(&mut self, tenant: usize) -> Outcome {

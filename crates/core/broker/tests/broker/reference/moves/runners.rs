@@ -148,7 +148,7 @@ impl World {
     }
 
     fn deliver(&mut self, next: &Next) -> Outcome {
-        let is_allowed = !self.must_stay(next.number) || !self.model.is_upgraded;
+        let is_allowed = !self.must_stay(next.number);
         require(is_allowed, "no message reaches the successor of its tenant", next.number)?;
         if self.direction == Direction::Out {
             return self.acknowledge(next.peer, next.packet_id, Act::Deliver(next.number));
@@ -157,7 +157,7 @@ impl World {
         let is_taken =
             self.relay(next, self.step_to(next, RelaySink::Subscribers), Act::Deliver(next.number))?;
         let is_gone = is_taken && !self.model.held.contains_key(&next.number);
-        let may_evict = self.broker().settings().backlog_budget < u64::MAX || !self.model.is_upgraded;
+        let may_evict = self.broker().settings().backlog_budget < u64::MAX;
         let is_dropped = is_gone && self.broker().counters().overflowed > dropped;
         require(
             !is_dropped || may_evict,

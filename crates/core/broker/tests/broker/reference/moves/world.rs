@@ -49,7 +49,7 @@ impl World {
         broker.set_mutants(mutants);
         let mut world = Self {
             subject: Subject::new(broker),
-            model: Model::new(budget, cluster_version),
+            model: Model::new(budget),
             name: "hook",
             direction,
             has_own_places: direction == Direction::Within || dice.below(3) > 0,
@@ -211,10 +211,8 @@ impl World {
 
     pub(super) fn upgrade(&mut self) -> Outcome {
         self.run(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }))?;
-        self.model.is_upgraded = true;
         self.model.meet(Event::Upgrade);
-        // The model has forgiven the last release its faults, and so cannot vouch for what its runners have concluded.
-        self.fail_over()
+        Ok(())
     }
 
     /// Whether the link must keep this message from a successor.
