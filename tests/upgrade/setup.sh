@@ -37,6 +37,15 @@ link_rocksdb_as_at_present() {
   sed -i "/^\[dependencies\]/a $(grep '^librocksdb-sys =' "$clone/Cargo.toml")" "$source/crates/raft-log/Cargo.toml"
 }
 
+# An older openraft accepts the present version of its helper crates, but does not compile with them.
+lock_present_versions_but_own_openraft() {
+  {
+    awk -v RS= -v ORS='\n\n' '!/name = "openraft/' "$clone/Cargo.lock"
+    awk -v RS= -v ORS='\n\n' '/name = "openraft/' "$source/Cargo.lock"
+  } >"$source/Cargo.lock.new"
+  mv "$source/Cargo.lock.new" "$source/Cargo.lock"
+}
+
 build() {
   find_commit
   echo "building release $version, to upgrade from: once" >&2
@@ -45,10 +54,14 @@ build() {
   trap 'rm -rf "$source"' EXIT
   # Older releases have no .gitattributes, so Git for Windows would give them CRLF.
   git -C "$clone" -c core.autocrlf=false archive "$commit" | tar -xm -C "$source"
-  local unshared='quartet|openraft'
-  ! grep -qxF "$(grep '^openraft =' "$clone/Cargo.toml")" "$source/Cargo.toml" || unshared=quartet
   # Dependencies are shared only in the same version, and under the same profile.
-  cp "$clone/Cargo.lock" "$source"
+  local unshared=quartet
+  if grep -qxF "$(grep '^openraft =' "$clone/Cargo.toml")" "$source/Cargo.toml"; then
+    cp "$clone/Cargo.lock" "$source"
+  else
+    unshared='quartet|openraft'
+    lock_present_versions_but_own_openraft
+  fi
   sed -i '/^\[profile\.\(dev\|test\)[].]/,/^$/d' "$source/Cargo.toml"
   sed -n '/^\[profile\.dev[].]/,/^$/p' "$clone/Cargo.toml" | grep -vE "^($unshared)" >>"$source/Cargo.toml"
   # This feature only saves memory. With it, hyper, tonic and openraft would be compiled a second time.
