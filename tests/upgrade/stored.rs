@@ -1,8 +1,12 @@
 //! Tests that this release can open, without loss, a data directory and a backup written by each earlier release.
 //!
 //! ```text
-//!   clients and operators ─► checkpoint ─► more of the same ─► backup ─► kill -9 ─► stored/VERSION.tar.gz
+//!   clients and operators ─► checkpoint ─► more of the same ─► SIGSTOP ─► copy of the disk ─► SIGCONT ─► backup
+//!                                          └─── the tail ───┘
 //! ```
+//!
+//! `stored/VERSION.tar.gz` has the copy, which is what `kill -9` would leave, the backup, and the digest that the release itself computes
+//! at the end of the tail. The backup comes last, because making it writes a checkpoint, which leaves no tail to replay.
 //!
 //! With `QUARTET_RECORD=1`, each data-directory test first records its archive again, using the binary that `setup.sh VERSION` builds. The
 //! data is opened at a different address from the recorded one, as if the node had moved.
@@ -16,14 +20,14 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use quartet_tests::{
     AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, eventually, frame,
-    package, quartet, story,
+    package, quartet, quartet_binary, story,
 };
 use serde_json::Value;
 
 use super::handshakes::Handshakes;
 use super::{
-    FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, stored_since_0_6,
-    stored_since_0_7, upgrade,
+    NEWEST, cluster_version, packets, release, start, stored_since_0_4, stored_since_0_6, stored_since_0_7,
+    stored_tails, upgrade,
 };
 
 /// Labels for the two halves of the recorded state: one is in the checkpoint, and the other only in the log after it (the tail).
@@ -35,8 +39,14 @@ const SETTINGS: [(&str, &str); 4] = [
     ("maximum_sessions", "4321"),
     ("maximum_subscriptions", "77"),
     ("maximum_inflight", "99"),
-    ("when_queue_full", "refuse"),
+    ("maximum_users", "1234"),
 ];
+
+/// A checkpoint is due after this many KiB of log. The longest tail is shorter.
+const CHECKPOINT_AFTER: usize = 240;
+
+/// The file in an archive with the last line of the release's own `log replay --json`: the state at the end of the tail.
+const REPLAYED: &str = "replayed.json";
 
 fn rules(part: &str) -> String {
     format!("default allow\ndeny everyone publish secret/{part}\n")
@@ -48,7 +58,10 @@ fn all_handshakes() -> impl Iterator<Item = Handshakes> {
 
 /// Prepares a single-node cluster without starting it.
 fn prepare() -> Result<Cluster> {
-    let toml = format!("{}{FORGETFUL}", packets::NARROW);
+    let toml = format!(
+        "{}[storage]\ncheckpoint_after = \"{CHECKPOINT_AFTER} KiB\"\nlog_kept = \"0 KiB\"\n",
+        packets::NARROW
+    );
     Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })
 }
 
@@ -63,13 +76,56 @@ async fn checkpoint(cluster: &Cluster) -> Result<f64> {
     let mut passed = cluster.metric(0, "quartet_checkpoint_index").await?;
     // Wait for two checkpoints, because the first may have started before this call.
     for id in 1..=2 {
-        filler.publish("nobody", vec![0; 65 << 10], 1, id).await?;
+        filler.publish("nobody", vec![0; (CHECKPOINT_AFTER + 1) << 10], 1, id).await?;
         passed = eventually("a checkpoint is made", SOON, || async {
             Ok(Some(cluster.metric(0, "quartet_checkpoint_index").await?).filter(|index| *index > passed))
         })
         .await?;
     }
     Ok(passed)
+}
+
+/// Runs `program log WORDS --json` on the node's disk, and returns the lines.
+async fn read_log(program: &Path, cluster: &Cluster, words: &[&str]) -> Result<Vec<Value>> {
+    let mut command = tokio::process::Command::new(program);
+    command.arg("log").args(words).arg("--json").arg("--data-dir").arg(cluster.data_directory(0));
+    let output = command.output().await?;
+    ensure!(output.status.success(), "log {words:?}: {output:?}");
+    Ok(serde_json::Deserializer::from_slice(&output.stdout).into_iter().collect::<Result<_, _>>()?)
+}
+
+/// Returns the state that `program` computes from the node's disk for the entry `index`.
+async fn replay_until(program: &Path, cluster: &Cluster, index: &str) -> Result<Value> {
+    read_log(program, cluster, &["replay", "--until", index]).await?.pop().context("no state is printed")
+}
+
+/// Checks that a replay of the unpacked tail ends in the state that the recording release had.
+async fn check_digest(cluster: &Cluster) -> Result<()> {
+    let file = fs::read(cluster.node_directory(0).join(REPLAYED));
+    let recorded: Value =
+        serde_json::from_slice(&file.context("the archive has no digest: record it again")?)?;
+    let digest = recorded["digest"].as_str().context("no digest is recorded")?;
+    let replayed = replay_until(&quartet_binary()?, cluster, &recorded["index"].to_string()).await?;
+    ensure!(
+        replayed["digest"] == digest,
+        "the tail ended in\n{recorded}\nbut its replay ends in\n{replayed}"
+    );
+    Ok(())
+}
+
+/// Returns the index of the entry with the tail's first message.
+async fn first_message_of_tail(cluster: &Cluster) -> Result<f64> {
+    let log = read_log(&quartet_binary()?, cluster, &["dump"]).await?;
+    let first = log.iter().find(|line| line["kind"] == "publish" && line["topic"] == "kept/tail");
+    first.and_then(|line| line["index"].as_f64()).context("the archive has no tail: its log lacks kept/tail")
+}
+
+/// Checks that the running node has applied the entry `index` itself, and has not found its result in a checkpoint.
+async fn check_replayed(cluster: &Cluster, index: f64) -> Result<()> {
+    let applied = cluster.metric(0, "quartet_raft_applied_index").await?;
+    let loaded = applied - cluster.metric(0, "quartet_entries_applied_total").await?;
+    ensure!(loaded < index, "the archive has no tail: entry {index} is in its checkpoint, at {loaded}");
+    Ok(())
 }
 
 struct Release {
@@ -127,16 +183,26 @@ impl Release {
                 index = Some(checkpoint(&cluster).await?);
             }
         }
-        ensure!(index == Some(cluster.metric(0, "quartet_checkpoint_index").await?), "the log has no tail");
+        connected.extend(stored_tails::leave(self.cluster_version, address, &run).await?);
+        let last = cluster.metric(0, "quartet_raft_applied_index").await?;
+
         let mut archive =
             tar::Builder::new(GzEncoder::new(File::create(self.archive())?, Compression::best()));
         archive.mode(tar::HeaderMode::Deterministic);
+        cluster.pause(0).await?;
+        append(&mut archive, &directory, Path::new("data"))?;
+        cluster.go_on(0)?;
+        ensure!(index == Some(cluster.metric(0, "quartet_checkpoint_index").await?), "the log has no tail");
+        // Release 0.1.0 has neither `log replay` nor backups.
         if self.cluster_version >= 2 {
+            let state = replay_until(&program, &cluster, &last.to_string()).await?;
+            fs::write(directory.join(REPLAYED), state.to_string())?;
+            archive.append_path_with_name(directory.join(REPLAYED), REPLAYED)?;
+            // What the test expects of a replay must be what the release itself does without a crash.
+            stored_tails::take(self.cluster_version, address).await?;
             run("backup create backup").await?;
             archive.append_path_with_name(directory.join("backup"), "backup")?;
         }
-        cluster.kill(0)?;
-        append(&mut archive, &directory, Path::new("data"))?;
         archive.into_inner()?.finish()?;
         Ok(())
     }
@@ -155,10 +221,20 @@ impl Release {
         Ok(cluster)
     }
 
-    /// Starts the node, and checks that it still has the old cluster version and the recorded state.
-    async fn open(&self, cluster: &mut Cluster) -> Result<()> {
+    /// Starts the node on the unpacked disk, and checks that it replays the tail as the recording release applied it.
+    async fn replay_tail(&self, cluster: &mut Cluster) -> Result<()> {
+        let first = first_message_of_tail(cluster).await?;
+        if self.cluster_version >= 2 {
+            check_digest(cluster).await?;
+        }
         cluster.restart(0)?;
         cluster.serves().await?;
+        check_replayed(cluster, first).await?;
+        stored_tails::take(self.cluster_version, cluster.address(0)).await
+    }
+
+    /// Checks that the node is healthy, and still has the old cluster version and the recorded state.
+    async fn check_opened(&self, cluster: &Cluster) -> Result<()> {
         cluster.healthy().await?;
         ensure!(
             cluster_version(cluster).await? == [self.cluster_version],
@@ -231,14 +307,15 @@ impl Release {
                 self.record().await?;
             }
             let mut cluster = self.unpack()?;
-            self.open(&mut cluster).await?;
+            self.replay_tail(&mut cluster).await?;
+            self.check_opened(&cluster).await?;
             for handshakes in all_handshakes() {
                 handshakes.finish(cluster.address(0), self.cluster_version).await?;
             }
             let nowhere = format!("mqtt://{}:1", cluster.address(0).ip());
             let link = ["link", "add", "late", "--filter", "late", "--to", &nowhere];
             if self.cluster_version < 3 {
-                let refused = cluster.run(0, &["settings", "set", "when_queue_full=refuse"]).await?;
+                let refused = cluster.run(0, &["settings", "set", "maximum_users=1234"]).await?;
                 let refused = refused.expect_code(1)?;
                 ensure!(refused.stderr.contains("quartet cluster upgrade"), "nobody says why: {refused:?}");
                 let refused = cluster.run(0, &link).await?.expect_code(1)?;
@@ -267,7 +344,9 @@ impl Release {
             let [file, config] = ["backup", "quartet.toml"]
                 .map(|name| cluster.node_directory(0).join(name).display().to_string());
             quartet(["backup", "restore", &file, "--config", &config]).await?.expect_code(0)?;
-            self.open(&mut cluster).await?;
+            cluster.restart(0)?;
+            cluster.serves().await?;
+            self.check_opened(&cluster).await?;
             self.upgrade_and_restart(&mut cluster).await?;
             for mut handshakes in all_handshakes() {
                 handshakes.is_restored = self.cluster_version >= 5;
@@ -300,6 +379,7 @@ const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
 const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
 const SIXTH: Release = Release { version: "0.6.0", cluster_version: 6 };
 const SEVENTH: Release = Release { version: "0.7.0", cluster_version: 7 };
+const EIGHTH: Release = Release { version: "0.8.0", cluster_version: 8 };
 
 /// Release 0.1.0 could not make backups, so only its data directory is tested.
 #[test]
@@ -365,4 +445,14 @@ fn the_data_of_0_7_0_opens() -> Result<()> {
 #[test]
 fn the_backup_of_0_7_0_opens() -> Result<()> {
     SEVENTH.backup_opens()
+}
+
+#[test]
+fn the_data_of_0_8_0_opens() -> Result<()> {
+    EIGHTH.data_opens()
+}
+
+#[test]
+fn the_backup_of_0_8_0_opens() -> Result<()> {
+    EIGHTH.backup_opens()
 }
