@@ -50,6 +50,10 @@ class Run:
     def accepted_difference(self):
         return ACCEPTED.get((self.habit, self.qos))
 
+    @property
+    def fills_the_budget(self):
+        return "/full_budget_" in self.habit
+
     def perform(self, port, root, patience):
         """Returns None if the habit got what it expects, else all that it has printed."""
         given = {"PORT": port, "VERSION": self.version, "QOS": self.qos, "ROOT": root, "PATIENCE": patience}

@@ -39,7 +39,16 @@ def arguments():
 
 def failures_on(server, runs, options):
     """Returns the last line of each run that has failed."""
+    failures = {}
+    if ordinary := [run for run in runs if not run.fills_the_budget]:
+        failures |= failures_after_a_start(server, ordinary, options, options.jobs, budget=None)
+    # A full budget would stop the publishers of other runs.
+    if filling := [run for run in runs if run.fills_the_budget]:
+        failures |= failures_after_a_start(server, filling, options, jobs=1, budget=servers.SMALL_BUDGET)
+    return failures
 
+
+def failures_after_a_start(server, runs, options, jobs, budget):
     def perform(number, run):
         began = time.monotonic()
         return run, run.perform(server.ports[0], f"habit{number}", patience), time.monotonic() - began
@@ -48,8 +57,8 @@ def failures_on(server, runs, options):
     patience = options.patience if is_quartet else min(options.patience, PATIENCE_WITH_MOSQUITTO)
     failures, began = {}, time.monotonic()
     print(f"\n{server.name} {server.version()}: {len(runs)} runs of {len({run.habit for run in runs})} habits", flush=True)
-    pool = concurrent.futures.ThreadPoolExecutor(options.jobs)
-    with servers.serving(server):
+    pool = concurrent.futures.ThreadPoolExecutor(jobs)
+    with servers.serving(server, budget):
         try:
             for done in concurrent.futures.as_completed([pool.submit(perform, *each) for each in enumerate(runs * options.repeat)]):
                 run, said, seconds = done.result()

@@ -15,6 +15,9 @@ import brokers  # noqa: E402
 
 WEBSOCKET = 6200
 
+# Bytes, for the habits that fill the budget.
+SMALL_BUDGET = 1 << 20
+
 
 @contextlib.contextmanager
 def port_block():
@@ -36,9 +39,9 @@ def port_block():
 
 
 @contextlib.contextmanager
-def serving(server):
+def serving(server, budget):
     with port_block() as port:
-        server.ports = [port]
+        server.ports, server.budget = [port], budget
         with server.running(None):
             try:
                 yield server
@@ -57,10 +60,14 @@ class Quartet(brokers.Quartet):
 
     def wait_for(self, host, port):
         super().wait_for(host, port)
-        wait = [self.program, "cluster", "wait", "--dir", self.directory / "cluster", "--timeout", f"{brokers.START_TIMEOUT}s"]
-        waited = subprocess.run(wait, capture_output=True, text=True, check=False)
-        if waited.returncode:
-            raise brokers.BenchError(f"the cluster is not healthy: {waited.stdout}{waited.stderr}")
+        self.operate("cluster", "wait", "--timeout", f"{brokers.START_TIMEOUT}s")
+        if self.budget:
+            self.operate("settings", "set", f"backlog_budget={self.budget}B")
+
+    def operate(self, *words):
+        done = subprocess.run([self.program, *words, "--dir", self.directory / "cluster"], capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise brokers.BenchError(f"`quartet {' '.join(words)}` has failed: {done.stdout}{done.stderr}")
 
     def end(self):
         # The nodes are not in the process group of `quartet dev`.
@@ -78,7 +85,8 @@ class Mosquitto(brokers.Mosquitto):
             protocol websockets
             socket_domain ipv4
             allow_anonymous true
-            max_queued_messages 0"""
+            max_queued_messages 0
+            max_queued_bytes {self.budget or 0}"""
         self.spawn(self.program, "-c", self.write("mosquitto.conf", config))
 
     def end(self):

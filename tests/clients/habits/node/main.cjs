@@ -1,7 +1,7 @@
 // The habits of MQTT.js. Without a name it lists them.
 const { HABITS, Unexpected } = require('./habit.cjs')
 
-for (const subject of ['connecting', 'publishing', 'subscribing']) require(`./${subject}.cjs`)
+for (const subject of ['connecting', 'publishing', 'subscribing', 'full_budget']) require(`./${subject}.cjs`)
 
 if (process.argv.length === 2) {
   for (const [name, { versions, qos, expects }] of HABITS) console.log([name, versions, qos, expects].join('\t'))

@@ -5,7 +5,7 @@ import sys
 
 from habit import HABITS, Unexpected
 
-for subject in "connecting", "retained", "wills", "sessions", "requests", "readers", "bulk":
+for subject in "connecting", "retained", "wills", "sessions", "requests", "readers", "bulk", "full_budget":
     importlib.import_module(subject)
 
 if len(sys.argv) == 1:
