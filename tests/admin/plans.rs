@@ -67,7 +67,7 @@ const CASES: [Case; 42] = [
     ("removeTenant", "DELETE tenants/acme?", "null", Some(("removed", 1, true))),
     ("changeTenant", "PATCH tenants/acme?", r#"{"stored_bytes": "1B"}"#, Some(("over-budget", 1, true))),
     ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"messages": "4", "when_full": "drop-oldest"}"#, Some(("over-limit", 6, true))),
-    ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest", "when_link_queue_full": "drop-oldest"}"#, Some(("over-limit", 8, true))),
+    ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest"}"#, Some(("over-limit", 4, true))),
     ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),
     ("addUser", "POST users?", r#"{"name": "new"}"#, None),
     ("enableUser", "POST users/shop/enable?", "null", None),

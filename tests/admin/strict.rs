@@ -29,7 +29,7 @@ fn switch_has_a_plan_and_a_file_may_make_an_exception() -> Result<()> {
         plant
             .tries("settings set strict=true --dry-run")
             .await?
-            .says(&["when_queue_full", "offer_topic_aliases"])?;
+            .says(&["when_publish_denied", "offer_topic_aliases"])?;
         ensure!(!is_strict().await?);
         apply(&plant, "settings.strict = true", "", 0).await?;
         ensure!(is_strict().await?);
@@ -231,7 +231,7 @@ fn doctor_and_status_name_what_is_off_and_keep_their_exit_codes() -> Result<()> 
             anyhow::Ok(Vec::from_iter(notes.filter_map(|note| Some(note["what"].as_str()?.to_owned()))))
         };
         let mendable =
-            ["when_queue_full", "offer_topic_aliases", "strict", "ACL", "backups"].map(String::from);
+            ["when_publish_denied", "offer_topic_aliases", "strict", "ACL", "backups"].map(String::from);
         let before = notes().await?;
         ensure!(mendable.iter().all(|what| before.contains(what)), "{before:?}");
         ensure!(!plant.run("status").await?.contains("users but no ACL"));

@@ -249,8 +249,8 @@ fn link_queue_obeys_its_limit_and_survives_a_restart_while_the_database_is_down(
     on_stage(async |mut stage| {
         let mut server = start(&stage).await?;
         server.kill().await?;
-        stage.run("settings set maximum_queued_messages=60 when_link_queue_full=drop-newest").await?;
         stage.add_failing("rows", &flags(&stage, 5432), "Connection refused").await?;
+        stage.run("backlog limit --link rows --messages 60 --when-full drop-newest").await?;
         let mut client = stage.client().await?;
         for number in 1..=70 {
             client.publish("plant/large", vec![number; 500_000], 2, 1).await?;

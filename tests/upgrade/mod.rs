@@ -15,6 +15,7 @@ mod faults_of_0_4;
 mod handshakes;
 mod heavy_load;
 mod keys;
+mod migration;
 mod packets;
 mod queues;
 mod skipped_release;

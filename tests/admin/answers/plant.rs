@@ -41,7 +41,10 @@ pub(super) struct Plant {
 
 impl Plant {
     pub(super) async fn start(nodes: Option<PathBuf>, commands: PathBuf) -> Result<Self> {
-        let toml = "[http.api]\ntokens = \"tokens\"\n[sys]\ninterval = \"0s\"\n".to_owned();
+        // The rule is named, because the same answers must come from releases with different defaults.
+        let toml = "[http.api]\ntokens = \"tokens\"\n[sys]\ninterval = \"0s\"\n\
+                    [settings]\nwhen_queue_full = \"drop-newest\"\n"
+            .to_owned();
         let mut cluster =
             Cluster::prepare(&ClusterOptions { nodes: 2, joining: 1, toml, ..ClusterOptions::default() })?;
         fs::write(cluster.directory().join("acl"), "default allow\ndeny everyone all secret/#\n")?;

@@ -8,6 +8,7 @@ pub(crate) mod listing;
 pub(crate) mod look_ahead;
 pub(crate) mod queue;
 pub(crate) mod reader_rights;
+pub(crate) mod shared_limits;
 pub(crate) mod statistics;
 pub(crate) mod tenant_usage;
 pub(crate) mod tenants;

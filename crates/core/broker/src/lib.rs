@@ -116,6 +116,7 @@ pub use inspect::listing::{Page, SessionSummary};
 pub use inspect::look_ahead::QueuedAhead;
 pub use inspect::queue::QueuePage;
 pub use inspect::reader_rights::ReaderRights;
+pub use inspect::shared_limits::SharedLimitCounts;
 pub use inspect::statistics::Statistics;
 pub use inspect::tenant_usage::TenantUse;
 pub use inspect::tenants::filter_for_all_tenants;

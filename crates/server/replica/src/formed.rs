@@ -18,6 +18,7 @@ use crate::config::Config;
 use crate::counters::Counters;
 use crate::disk::backup::notes::LeftOut;
 use crate::disk::checkpoint::Checkpoints;
+use crate::members::recent_drops::RecentDrops;
 use crate::peers::channels::Peers;
 use crate::peers::qos0::QoS0Sender;
 use crate::peers::qos0::receive::QoS0Receiver;
@@ -64,6 +65,9 @@ pub(crate) struct Formed {
     pub(crate) left_out: LeftOut,
     /// Set once this node has found a cluster that replaces its own, and is about to join it.
     pub(crate) has_met_successor: AtomicBool,
+    pub(crate) recent_drops: Mutex<RecentDrops>,
+    /// Why the leader's last attempt to raise the cluster version has failed, so that the log says it once.
+    pub(crate) upgrade_warning: Mutex<String>,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
 }

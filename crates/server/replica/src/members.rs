@@ -30,6 +30,7 @@ pub(crate) mod leader_gone;
 pub(crate) mod membership_view;
 pub(crate) mod others_led;
 pub(crate) mod reach;
+pub(crate) mod recent_drops;
 pub(crate) mod restored;
 pub(crate) mod seeds;
 pub(crate) mod switch_over;

@@ -497,10 +497,11 @@ impl Replica {
     /// release that does not know it. Only the leader can do this.
     ///
     /// # Errors
-    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] naming the members that do not support the version.
-    pub async fn upgrade(&self) -> Result<UpgradeOutcome, Error> {
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] naming the members that do not support the version, or, unless
+    /// `is_forced`, the limits that have dropped messages lately.
+    pub async fn upgrade(&self, is_forced: bool) -> Result<UpgradeOutcome, Error> {
         let formed = self.formed()?;
-        upgrade::at_once(&formed).await
+        upgrade::at_once(&formed, is_forced).await
     }
 
     fn formed(&self) -> Result<Arc<Formed>, Error> {

@@ -282,6 +282,8 @@ async fn start(
         date_at_start,
         left_out,
         has_met_successor,
+        recent_drops: Default::default(),
+        upgrade_warning: Default::default(),
         changes,
     });
     tokio::spawn(fence::watch_for_rival_clusters(formed.clone(), gates.clone()));

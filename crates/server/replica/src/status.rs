@@ -173,6 +173,8 @@ pub struct Status {
     pub cluster_version: (u16, u16),
     /// On the leader, if every member knows a newer cluster version: the time until it is put in force.
     pub upgrade_in: Option<Duration>,
+    /// On the leader, if a newer cluster version is due but waits for an operator: why, and what to do.
+    pub upgrade_held: Option<String>,
     /// The nodes that are short of disk. While there is one, commands that would make the state grow are refused.
     pub short_of_disk: Vec<NodeId>,
     /// The number of rules in the ACL; `None` without a list, when everything is allowed.

@@ -106,7 +106,7 @@ pub(crate) fn run() {
     }
     if is_upgraded {
         scenario.cluster.until_all_serve();
-        scenario.cluster.ask(|| Upgrade {});
+        scenario.cluster.ask(|| Upgrade { force: false });
     }
     scenario.cluster.judge();
 }

@@ -111,6 +111,8 @@ impl Cluster {
             Some(_) => broker_of_last_release(&options.settings),
             None => fresh_broker(&options.settings),
         };
+        // A new cluster has none of the retired choices that may have been drawn.
+        options.settings = broker.settings().clone();
         broker.set_mutants(options.member.mutants);
         let has_link = planted.map_or(seed.is_multiple_of(3), PlantedBug::needs_link);
         if has_link {

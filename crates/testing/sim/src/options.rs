@@ -358,7 +358,7 @@ impl RunOptions {
         if overflows {
             weights.operator_limits = own.between(1, 6);
         }
-        if settings.when_queue_full == WhenQueueFull::Keep {
+        if overflows && settings.when_queue_full == WhenQueueFull::Keep {
             for plan in
                 clients.iter_mut().filter(|plan| plan.lasting() && !plan.is_consumer() && own.chance(50))
             {

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use quartet_broker::{Broker, ClusterCommand, NEWEST_CLUSTER_VERSION, NodeId, Upgrade};
+use quartet_broker::{Broker, ClusterCommand, NEWEST_CLUSTER_VERSION, NodeId, Settings, Upgrade};
 use quartet_replica_core::Input;
 
 use crate::cluster::Cluster;
@@ -89,6 +89,11 @@ impl RunOptions {
         if own.chance(usize::from(UPGRADES)) {
             self.upgrades_from = Some(own.below(DEFAULT_STEPS as usize / 2) as u64);
             self.member.upgrade_after = Duration::from_millis(*own.pick(&[0, 0, 200]).unwrap_or(&0));
+            let defaults = Settings::defaults_at(LAST_RELEASE);
+            self.settings.wait_for_room = defaults.wait_for_room;
+            if !self.overflows {
+                self.settings.when_queue_full = defaults.when_queue_full;
+            }
             self.settings = self.settings.clone().for_formation(LAST_RELEASE);
         }
     }

@@ -253,7 +253,8 @@ fn short_disk_stops_the_line_before_anything_is_written() {
     }
 
     let mut connect = client(Version::V5);
-    connect.user_properties = UserProperties::new([(text("when-full"), text("refuse"))]).expect("a short pair");
+    connect.user_properties =
+        UserProperties::new([(text("when-full"), text("refuse"))]).expect("a short pair");
     let mut pair = Pair::connected(Version::V5, Config::default(), connect);
     pair.connection.set_facts(short);
     pair.send(saying(2, 1, "a"));

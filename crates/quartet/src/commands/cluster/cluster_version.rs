@@ -18,6 +18,8 @@ pub(super) struct ClusterVersion {
     silent: Vec<String>,
     /// Milliseconds until the leader activates the `newest` cluster version, if that is scheduled.
     within: Option<u64>,
+    /// Why the leader does not activate it by itself.
+    held: Option<String>,
 }
 
 /// The newest cluster version that a node supports. Release 0.1.0 supports version 1, but does not report it.
@@ -41,12 +43,13 @@ impl ClusterVersion {
             old: old.collect(),
             silent: silent.map(|member| format!("{} does not answer", member.name)).collect(),
             within: answers().find_map(|status| status.upgrade_in_milliseconds),
+            held: answers().find_map(|status| status.upgrade_held.clone()),
         })
     }
 
     /// The `behaviour:` line of `quartet cluster status`: the active cluster version, and what delays a newer one.
     pub(super) fn sentence(&self) -> String {
-        let Self { in_force, newest, old, silent, within } = self;
+        let Self { in_force, newest, old, silent, within, held } = self;
         let release = u16::try_from(*in_force).ok().and_then(release_with);
         let since =
             release.map_or_else(String::new, |release| format!(" (nodes need release {release} or newer)"));
@@ -67,7 +70,10 @@ impl ClusterVersion {
                  once: quartet cluster upgrade)",
                 words::span(*left)
             ),
-            None => format!("behaviour: {in_force}; {newest} follows"),
+            None => match held {
+                Some(why) => format!("behaviour: {in_force}; {newest} waits: {why}"),
+                None => format!("behaviour: {in_force}; {newest} follows"),
+            },
         }
     }
 }

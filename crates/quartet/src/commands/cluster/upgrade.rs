@@ -17,7 +17,10 @@ use crate::commands::target::Target;
 /// After that, no node can be downgraded to the previous release. `quartet cluster status` shows the cluster
 /// version as "behaviour".
 ///
-/// Exit codes: 0 the new cluster version is in force; 1 refused, and the error names the nodes that run an older release.
+/// The upgrade to behaviour 9 migrates settings and queue rules, and this command names each change.
+///
+/// Exit codes: 0 the new cluster version is in force; 1 refused, and the error names the nodes that run an older release,
+/// or the limit that has dropped messages.
 ///
 /// Examples:
 ///   quartet cluster upgrade
@@ -25,6 +28,10 @@ use crate::commands::target::Target;
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
+    /// Upgrade to behaviour 9 although the disk budget, a quota or a retained limit has dropped messages within a day.
+    /// Publishers then wait at that limit
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -42,8 +49,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             old.join(", ")
         );
     }
-    let reply = ask_leader(&target, Upgrade {}).await?;
+    let reply = ask_leader(&target, Upgrade { force: arguments.force }).await?;
     let already = if reply.changed { "" } else { " already" };
     writeln!(anstream::stdout(), "behaviour {} is in force{already}", reply.cluster_version)?;
+    for change in &reply.migrated {
+        writeln!(anstream::stdout(), "  {change}")?;
+    }
     Ok(ExitCode::SUCCESS)
 }

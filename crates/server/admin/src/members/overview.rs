@@ -31,6 +31,7 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         sentence: health.sentence(),
         cluster_version: known().map(|status| status.cluster_version.max(1)).max(),
         upgrade_in_milliseconds: known().find_map(|status| status.upgrade_in_milliseconds),
+        upgrade_held: known().find_map(|status| status.upgrade_held.clone()),
         access_rules: known().find_map(|status| status.access_rules),
         idempotency_keys: known().filter(|status| status.serving).find_map(|status| status.idempotency_keys),
         digests: verdict(members).unwrap_or_default(),

@@ -14,7 +14,7 @@ operations! {
     NewMember => MembersChanged: call("AddMember", Harmless).at_leader()
         .audited(|it| Some(("cluster add", it.name.clone())));
     Upgrade => Upgraded: call("Upgrade", Harmless).at_leader()
-        .audited(|_| Some(("cluster upgrade", String::new())));
+        .audited(|it| Some(("cluster upgrade", if it.force { "--force".to_owned() } else { String::new() })));
 }
 
 /// Add a node to the cluster. The node must be running with an empty data directory, waiting to join
@@ -82,7 +82,11 @@ pub struct MembersChanged {
 
 /// Upgrade to the newest cluster version that every member knows
 #[derive(Clone, PartialEq, Message)]
-pub struct Upgrade {}
+pub struct Upgrade {
+    /// Also if the budget, a quota or a retained limit has dropped messages within a day
+    #[prost(bool, tag = 8)]
+    pub force: bool,
+}
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Upgraded {
@@ -91,4 +95,7 @@ pub struct Upgraded {
     pub cluster_version: u32,
     #[prost(bool, tag = 3)]
     pub changed: bool,
+    /// A sentence for each setting and rule that the upgrade has migrated
+    #[prost(string, repeated, tag = 4)]
+    pub migrated: Vec<String>,
 }

@@ -107,6 +107,10 @@ pub struct Node {
     #[prost(uint64, optional, tag = 29)]
     #[serde(skip)]
     pub upgrade_in_milliseconds: Option<u64>,
+    /// On the leader, in place of that time: why the newer cluster version waits for an operator
+    #[prost(string, optional, tag = 49)]
+    #[serde(skip)]
+    pub upgrade_held: Option<String>,
     /// PUBLISH packets of this process
     #[prost(uint64, tag = 30)]
     #[serde(skip)]
@@ -352,6 +356,9 @@ pub struct Nodes {
     pub cluster_version: Option<u32>,
     /// The time until a newer cluster version is put in force
     pub upgrade_in_milliseconds: Option<u64>,
+    /// Why a newer cluster version waits for `quartet cluster upgrade --force`. Left out while none does
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade_held: Option<String>,
     pub access_rules: Option<u32>,
     /// Left out while there are none
     #[serde(default, skip_serializing_if = "Option::is_none")]

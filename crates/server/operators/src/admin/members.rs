@@ -48,10 +48,12 @@ impl Perform<TransferLeader> for Service {
 }
 
 impl Perform<Upgrade> for Service {
-    async fn perform(&self, _: Upgrade) -> Result<Upgraded, Status> {
-        let UpgradeOutcome { cluster_version, changed } =
-            self.replica().upgrade().await.map_err(not_changed)?;
-        Ok(Upgraded { cluster_version: cluster_version.into(), changed })
+    async fn perform(&self, request: Upgrade) -> Result<Upgraded, Status> {
+        // A change of the settings that is under way would overwrite those that the upgrade migrates.
+        let _alone = self.changes.lock().await;
+        let UpgradeOutcome { cluster_version, changed, migrated } =
+            self.replica().upgrade(request.force).await.map_err(not_changed)?;
+        Ok(Upgraded { cluster_version: cluster_version.into(), changed, migrated })
     }
 }
 

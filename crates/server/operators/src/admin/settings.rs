@@ -112,23 +112,27 @@ pub(super) async fn change(
 }
 
 async fn commit(replica: &Replica, before: &Settings, wanted: &Settings) -> Result<(), Status> {
-    if ![before, wanted].contains(&&read(replica).await) {
-        return Err(refused(
-            "another operator has changed the settings at the same time; look at them, and try again",
-        ));
-    }
-    timeout(MAXIMUM_WAIT, propose(replica, wanted)).await.map_err(|_| {
+    timeout(MAXIMUM_WAIT, propose(replica, before, wanted)).await.map_err(|_| {
         refused(format!(
             "the change was not committed within {} s and may still come: see quartet cluster status, then quartet settings",
             MAXIMUM_WAIT.as_secs()
         ))
-    })
+    })?
 }
 
-/// Proposes the settings until they are applied here.
-async fn propose(replica: &Replica, wanted: &Settings) {
+/// Proposes the settings until they are applied here. Fails if others are applied, which this change would overwrite.
+async fn propose(replica: &Replica, before: &Settings, wanted: &Settings) -> Result<(), Status> {
     let mut proposed: Option<Instant> = None;
-    while read(replica).await != *wanted {
+    loop {
+        let now = read(replica).await;
+        if now == *wanted {
+            return Ok(());
+        }
+        if now != *before {
+            return Err(refused(
+                "another operator or an upgrade has changed the settings at the same time; look at them, and try again",
+            ));
+        }
         if proposed.is_none_or(|at| at.elapsed() >= PROPOSE_AGAIN) {
             let command = Configure::new(wanted.clone(), replica.inspect(Broker::cluster_version).await);
             replica.propose_cluster(&ClusterCommand::Configure(command));

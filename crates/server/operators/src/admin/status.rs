@@ -129,7 +129,11 @@ pub(super) fn node(handle: &Handle, cluster_id: String) -> Node {
         short_of_disk: status.short_of_disk.iter().map(|node| node.0).collect(),
         cluster_version: status.cluster_version.0.into(),
         newest_cluster_version: status.cluster_version.1.into(),
-        upgrade_in_milliseconds: status.upgrade_in.map(milliseconds),
+        upgrade_in_milliseconds: status
+            .upgrade_in
+            .filter(|_| status.upgrade_held.is_none())
+            .map(milliseconds),
+        upgrade_held: status.upgrade_held.clone(),
         messages_received: traffic.publishes_received,
         messages_sent: traffic.publishes_sent,
         received_per_second,

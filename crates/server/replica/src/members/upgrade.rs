@@ -11,6 +11,7 @@ use quartet_replica_core::next_cluster_version;
 use crate::Error;
 use crate::formed::Formed;
 use crate::members::membership_view::MembershipView;
+use crate::members::recent_drops;
 use crate::peers::hello::ask;
 use crate::peers::release::Release;
 
@@ -18,12 +19,14 @@ use crate::peers::release::Release;
 const COMMIT: Duration = Duration::from_secs(10);
 
 /// The result of an upgrade to the newest cluster version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeOutcome {
     /// The cluster version in force.
     pub cluster_version: u16,
     /// Whether this call raised the cluster version.
     pub changed: bool,
+    /// A sentence for each setting and rule that this call has migrated.
+    pub migrated: Vec<String>,
 }
 
 /// A member's name and release. The release is `None` if the member does not answer.
@@ -40,21 +43,27 @@ fn next(in_force: u16, members: &[MemberRelease]) -> Option<(u16, Vec<&MemberRel
 
 /// Attempts the upgrade, and logs the result. Returns whether the upgrade is done.
 pub(crate) async fn when_due(formed: &Formed) -> bool {
-    let tried = at_once(formed).await;
+    let tried = at_once(formed, false).await;
     match &tried {
         Ok(UpgradeOutcome { cluster_version, .. }) => {
             tracing::info!("cluster version {cluster_version} is in force")
         }
-        Err(error) => tracing::warn!("the cluster version is not raised yet: {error}"),
+        Err(error) => {
+            let warning = error.to_string();
+            if std::mem::replace(&mut *formed.upgrade_warning.lock(), warning.clone()) != warning {
+                tracing::warn!("the cluster version is not raised yet: {warning}");
+            }
+        }
     }
     tried.is_ok()
 }
 
-/// Asks each member now, and puts the newest cluster version that all know in force. Only the leader can do this.
+/// Asks each member now, and puts the newest cluster version that all know in force. Only the leader can do this. With `is_forced`,
+/// recent drops do not hold it back.
 ///
 /// # Errors
-/// [`Error::NotLeader`]; [`Error::Members`] if some members prevent the upgrade, or if it is not committed in time.
-pub(crate) async fn at_once(formed: &Formed) -> Result<UpgradeOutcome, Error> {
+/// [`Error::NotLeader`]; [`Error::Members`] if some members or recent drops prevent the upgrade, or if it is not committed in time.
+pub(crate) async fn at_once(formed: &Formed, is_forced: bool) -> Result<UpgradeOutcome, Error> {
     // No member may be added in the meantime.
     let _alone = formed.changes.lock().await;
     let view = MembershipView::settled(formed).await?;
@@ -73,17 +82,27 @@ pub(crate) async fn at_once(formed: &Formed) -> Result<UpgradeOutcome, Error> {
     let members: Vec<MemberRelease> = join_all(asked).await;
     let in_force = formed.view.roster.read().cluster_version();
     let Some((cluster_version, hindering)) = next(in_force, &members) else {
-        return Ok(UpgradeOutcome { cluster_version: in_force, changed: false });
+        return Ok(UpgradeOutcome { cluster_version: in_force, changed: false, migrated: Vec::new() });
     };
     if !hindering.is_empty() {
         return Err(hindered(cluster_version, &hindering));
+    }
+    if !is_forced && let Some(why) = recent_drops::look(formed, cluster_version) {
+        let what = format!("behaviour {cluster_version} waits, because {why}");
+        return Err(Error::Members { what, remedy: recent_drops::REMEDY });
+    }
+    let migration = formed.applier.read(|applier| applier.broker.migration_to(cluster_version));
+    let migrated = Vec::from_iter(migration.iter().flat_map(|it| &it.changes).map(ToString::to_string));
+    // Logged first, because the upgrade may be committed although this node does not learn of it.
+    for change in &migrated {
+        tracing::info!("from behaviour {cluster_version} on, {change}");
     }
     let proposed = tokio::time::timeout(COMMIT, propose(formed, cluster_version)).await;
     proposed.map_err(|_| Error::Members {
         what: format!("behaviour {cluster_version} is not committed within {} s", COMMIT.as_secs()),
         remedy: "look at quartet cluster status, and try again",
     })??;
-    Ok(UpgradeOutcome { cluster_version, changed: true })
+    Ok(UpgradeOutcome { cluster_version, changed: true, migrated })
 }
 
 fn hindered(cluster_version: u16, hindering: &[&MemberRelease]) -> Error {

@@ -379,7 +379,7 @@ async fn new_cluster_starts_at_the_newest_version_and_halts_on_an_unknown_upgrad
         cluster.node(0).replica.status().cluster_version,
         (NEWEST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION)
     );
-    let again = cluster.node(0).replica.upgrade().await.unwrap();
+    let again = cluster.node(0).replica.upgrade(false).await.unwrap();
     assert_eq!((again.cluster_version, again.changed), (NEWEST_CLUSTER_VERSION, false));
 
     // Propose an upgrade to an unknown version, as a leader with a later release would.

@@ -18,7 +18,7 @@ pub(crate) async fn run() {
     loop {
         let served = history::with(|history| Vec::from_iter(history.acknowledged_up_to.keys().copied()));
         for node in served {
-            if address(node).ask(Upgrade {}).await.is_ok() {
+            if address(node).ask(Upgrade { force: true }).await.is_ok() {
                 let open = history::with(|history| {
                     history.clients.iter().map(|client| client.in_flight).sum::<usize>()
                 });

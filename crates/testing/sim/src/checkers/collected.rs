@@ -59,7 +59,7 @@ impl Run<'_> {
             .messages
             .get(&id)
             .is_some_and(|record| record.message.qos == QoS::AtMostOnce);
-        options.overflows && options.settings.wait_for_room && (is_will(id) || is_qos0)
+        options.overflows && (is_will(id) || is_qos0)
     }
 
     fn reader(&self, role: Role, qos: QoS, got: &[&Collected]) -> Result<(), Finding> {
