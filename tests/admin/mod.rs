@@ -23,4 +23,5 @@ mod reload;
 mod settings;
 mod strict;
 mod trace;
+mod waiting;
 mod why;

@@ -291,14 +291,14 @@ tests:
           - exp_labels: {severity: warning, job: q}
             exp_annotations:
               summary: The room for waiting messages in the cluster q lasts 2h 0m 0s at the present rate.
-              description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+              description: Then publishers wait, or messages are dropped. `quartet backlog show` says whose queues use it.
       - alertname: QuartetPublishersRefused
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, job: q}
             exp_annotations:
-              summary: A full queue in the cluster q keeps its messages, and new ones are refused.
-              description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.
+              summary: The cluster q refuses messages for lack of room.
+              description: Their publishers do not wait, or they can never fit. `quartet backlog show` has the full queues.
       - alertname: QuartetBacklogDamaged
         eval_time: 13m
         exp_alerts:
@@ -306,6 +306,30 @@ tests:
             exp_annotations:
               summary: b has a damaged file of waiting messages, and no peer has given it a good copy.
               description: Its receivers wait. Bring back the nodes that are missing, and check this disk.
+
+  - name: publishers wait for a slow reader, then stand, and then give up
+    interval: 15s
+    input_series:
+      - {series: 'quartet_held_longest_seconds{job="q", instance="a"}', values: "2x20 15+15x7 0x20"}
+      - {series: 'quartet_waiting_line_seconds{job="q", instance="b", rank="1", kind="session"}', values: "2x20 15+15x7"}
+      - {series: 'quartet_waits_given_up_total{job="q", instance="a"}', values: "0x28 1x20"}
+    alert_rule_test:
+      - {alertname: QuartetPublishersWait, eval_time: 6m, exp_alerts: []}
+      - {alertname: QuartetPublishersGiveUp, eval_time: 7m, exp_alerts: []}
+      - alertname: QuartetPublishersWait
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: q}
+            exp_annotations:
+              summary: A publisher in the cluster q has waited 2m 0s for room.
+              description: "`quartet status` says who waits for whom. Let that receiver catch up, or give it more room."
+      - alertname: QuartetPublishersGiveUp
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q}
+            exp_annotations:
+              summary: Publishers in the cluster q disconnect while their messages wait for room.
+              description: The log of their node names them, and `quartet backlog show` has the full queues.
 
   - name: a node stops serving
     interval: 15s

@@ -130,7 +130,7 @@ fn status_and_metrics_warn_before_the_backlog_budget_runs_out() -> Result<()> {
             &cluster,
             "status",
             1,
-            &["is used up", "publish attempts refused by full queues", "budget of all queues"],
+            &["is used up", "messages refused for lack of room", "budget of all queues"],
         )
         .await?;
         run(&cluster, "session delete arch\"ive", 0).await?;

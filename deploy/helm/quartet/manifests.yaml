@@ -525,7 +525,7 @@ spec:
         severity: warning
     - alert: QuartetBacklogRoomEnds
       annotations:
-        description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+        description: Then publishers wait, or messages are dropped. `quartet backlog show` says whose queues use it.
         summary: The room for waiting messages in the cluster {{ $labels.job }} lasts {{ $value | humanizeDuration }} at the present rate.
       expr: min by (job) (quartet_backlog_seconds_left) < 6 * 3600
       for: 2m
@@ -539,10 +539,24 @@ spec:
       for: 2m
       labels:
         severity: warning
+    - alert: QuartetPublishersWait
+      annotations:
+        description: '`quartet status` says who waits for whom. Let that receiver catch up, or give it more room.'
+        summary: A publisher in the cluster {{ $labels.job }} has waited {{ $value | humanizeDuration }} for room.
+      expr: max by (job) (quartet_held_longest_seconds or quartet_waiting_line_seconds) > 60
+      labels:
+        severity: critical
+    - alert: QuartetPublishersGiveUp
+      annotations:
+        description: The log of their node names them, and `quartet backlog show` has the full queues.
+        summary: Publishers in the cluster {{ $labels.job }} disconnect while their messages wait for room.
+      expr: sum by (job) (increase(quartet_waits_given_up_total[10m])) > 0
+      labels:
+        severity: warning
     - alert: QuartetPublishersRefused
       annotations:
-        description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.
-        summary: A full queue in the cluster {{ $labels.job }} keeps its messages, and new ones are refused.
+        description: Their publishers do not wait, or they can never fit. `quartet backlog show` has the full queues.
+        summary: The cluster {{ $labels.job }} refuses messages for lack of room.
       expr: increase(max by (job) (quartet_messages_refused_total)[10m:30s]) > 0
       labels:
         severity: warning

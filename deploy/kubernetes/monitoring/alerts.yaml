@@ -117,7 +117,7 @@ spec:
         severity: warning
       annotations:
         summary: The room for waiting messages in the cluster {{ $labels.job }} lasts {{ $value | humanizeDuration }} at the present rate.
-        description: Then publishers are refused, or messages dropped. `quartet backlog show` says whose queues use it.
+        description: Then publishers wait, or messages are dropped. `quartet backlog show` says whose queues use it.
     - alert: QuartetWorkQueueStalled
       expr: min by (job, work_queue) (quartet_work_queue_stalled_jobs) > 0
       for: 2m
@@ -126,13 +126,27 @@ spec:
       annotations:
         summary: The work queue {{ $labels.work_queue }} of the cluster {{ $labels.job }} makes no progress.
         description: '`quartet queue show {{ $labels.work_queue }}` names the key and the worker that holds it.'
+    - alert: QuartetPublishersWait
+      expr: max by (job) (quartet_held_longest_seconds or quartet_waiting_line_seconds) > 60
+      labels:
+        severity: critical
+      annotations:
+        summary: A publisher in the cluster {{ $labels.job }} has waited {{ $value | humanizeDuration }} for room.
+        description: '`quartet status` says who waits for whom. Let that receiver catch up, or give it more room.'
+    - alert: QuartetPublishersGiveUp
+      expr: sum by (job) (increase(quartet_waits_given_up_total[10m])) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: Publishers in the cluster {{ $labels.job }} disconnect while their messages wait for room.
+        description: The log of their node names them, and `quartet backlog show` has the full queues.
     - alert: QuartetPublishersRefused
       expr: increase(max by (job) (quartet_messages_refused_total)[10m:30s]) > 0
       labels:
         severity: warning
       annotations:
-        summary: A full queue in the cluster {{ $labels.job }} keeps its messages, and new ones are refused.
-        description: Let its receiver catch up, or give it more room. `quartet backlog show` says which it is.
+        summary: The cluster {{ $labels.job }} refuses messages for lack of room.
+        description: Their publishers do not wait, or they can never fit. `quartet backlog show` has the full queues.
     - alert: QuartetBacklogDamaged
       expr: quartet_backlog_damaged_files > 0
       for: 1m

@@ -40,6 +40,11 @@ fn many_sessions_are_searched_and_ranked() -> Result<()> {
 }
 
 #[test]
+fn waiting_publishers_are_shown_and_the_console_itself_is_refused() -> Result<()> {
+    run("waiting.cjs")
+}
+
+#[test]
 fn it_works_behind_nginx_and_a_single_sign_on() -> Result<()> {
     run("proxies.cjs")
 }

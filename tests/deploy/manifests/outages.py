@@ -24,6 +24,8 @@ CAUSES = {
     "QuartetFilesRefused": {"files_refused": "1"},
     "QuartetBacklogRoomEnds": {"backlog_seconds_left": "0"},
     "QuartetWorkQueueStalled": {"work_queue_stalled_jobs": "1"},
+    "QuartetPublishersWait": {"held_longest_seconds": "0+120"},
+    "QuartetPublishersGiveUp": {"waits_given_up_total": "0+1"},
     "QuartetPublishersRefused": {"messages_refused_total": "0+1"},
     "QuartetBacklogDamaged": {"backlog_damaged_files": "1"},
     "QuartetMessagesNotQueued": {"messages_overflowed_total": "0+1"},

@@ -3,6 +3,7 @@
 pub(crate) mod absence;
 pub(crate) mod dead_letters;
 pub(crate) mod filled_by_tenants;
+pub(crate) mod full_queues;
 pub(crate) mod links;
 pub(crate) mod listing;
 pub(crate) mod look_ahead;

@@ -31,6 +31,7 @@ pub mod tenants;
 pub mod tokens;
 pub mod traffic;
 pub mod users;
+pub mod waiting;
 pub mod why;
 pub mod work_queues;
 

@@ -41,6 +41,8 @@ pub enum Happened {
     FellBehind,
     /// The client published messages over HTTP. `RememberedEvent::times` counts the messages.
     PublishedOverHttp,
+    /// The connection ended while its messages had waited for room for a while.
+    LeftWhileWaiting,
 }
 
 /// One thing that has happened to a client, once or several times.

@@ -37,6 +37,7 @@ mod transport_setup;
 mod unanswered_connect;
 mod upgrading;
 mod uploading;
+mod waiting;
 mod writing;
 
 use std::net::SocketAddr;
@@ -44,7 +45,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{ConnectionId, LogIndex, SessionSlot};
-use quartet_connection::{Config, Connection, Input, Output};
+use quartet_connection::{Config, Connection, DisconnectReason, Input, MonotonicTime, Output};
 use quartet_edge::limits::connects::AddressSlot;
 use quartet_edge::limits::half_open::HalfOpenSocket;
 use quartet_edge::listener::{OpenListener, Protocol};
@@ -164,6 +165,8 @@ struct Task {
     timing: HandshakeTiming,
     topic_sampler: TopicSampler,
     open_subscribes: OpenSubscribes,
+    /// The time under which the node's list of waits has this connection.
+    waits_since: Option<MonotonicTime>,
 }
 
 /// Removes the connection's mailbox and detaches its session, however the task ends, even by a panic.
@@ -227,6 +230,7 @@ impl Task {
             timing: HandshakeTiming::default(),
             topic_sampler: TopicSampler::default(),
             open_subscribes: OpenSubscribes::default(),
+            waits_since: None,
         };
         task.carry_out(None);
         Box::new(task)
@@ -244,6 +248,12 @@ impl Task {
             self.context.connect_limiter.ended_in_order(client_id.as_bytes(), std::time::Instant::now());
         }
         self.place = None;
+        self.end_wait();
+        if let Some(DisconnectReason::Closed(reason)) = self.connection.disconnect_reason()
+            && let Some(client_id) = self.connection.client_id()
+        {
+            self.context.waits.count_closed(client_id, reason);
+        }
         self.context.metrics.closed(self.arrival.protocol, self.connection.disconnect_reason());
         self.context.rejections.ended(self.connection.disconnect_reason());
         self.trace(|| {

@@ -26,6 +26,7 @@ use crate::reloadable::ReloadableConfig;
 use crate::tenant_rates::TenantRates;
 use crate::topic_tree::TopicTree;
 use crate::trace::Traces;
+use crate::waits::Waits;
 use quartet_authentication::Authentication;
 use quartet_configuration::for_node::NodeConfig;
 use quartet_edge::limits::Limits;
@@ -73,6 +74,8 @@ pub struct ClientContext {
     pub tenant_rates: TenantRates,
     /// The account of the messages that wait for room on this node.
     pub held_messages: Arc<HeldAccount>,
+    /// The clients whose messages those are, for operators.
+    pub waits: Waits,
     /// The traffic by topic, for operators.
     pub(crate) topics: Mutex<TopicTree>,
     /// Recent disconnects and refusals, for operators.
@@ -136,6 +139,7 @@ impl ClientContext {
             rejections: Rejections::default(),
             tenant_rates: TenantRates::default(),
             held_messages: Arc::new(HeldAccount::new(memory.payloads.limit_of_held())),
+            waits: Waits::default(),
             topics: Mutex::default(),
             client_events: Mutex::new(ClientEventMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),

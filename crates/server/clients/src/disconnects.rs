@@ -89,6 +89,7 @@ enum Reason {
     Complaint(ReasonCode),
     PeerClosed,
     Broken(ReasonCode),
+    WaitedTooLong,
     Closed(CloseReason),
     Refused(ConnectRefusal),
     Stopped(StopReason),
@@ -258,6 +259,7 @@ fn classify(disconnect_reason: DisconnectReason, has_connected: bool) -> Option<
         DisconnectReason::Disconnected(_) => return None,
         DisconnectReason::PeerClosed if !has_connected => return None,
         DisconnectReason::PeerClosed => (Reason::PeerClosed, Level::Info),
+        DisconnectReason::Broken(Error::WaitedUnheard) => (Reason::WaitedTooLong, Level::Warning),
         DisconnectReason::Broken(error) => {
             let usual = matches!(error, Error::KeepAliveTimeout | Error::ConnectTimeout | Error::Expired);
             (Reason::Broken(error.reason()), if usual { Level::Info } else { Level::Warning })

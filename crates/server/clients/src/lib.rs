@@ -39,3 +39,4 @@ mod signal;
 pub mod tenant_rates;
 pub(crate) mod topic_tree;
 pub mod trace;
+pub mod waits;

@@ -15,7 +15,7 @@ use super::label::Always;
 /// How many of the longest queues get their own metric series.
 pub const RANKED: usize = 5;
 
-type OfQueue = [(&'static str, String); 3];
+pub(super) type OfQueue = [(&'static str, String); 3];
 
 pub(super) fn register(registry: &mut Registry, backlog: &Backlog, files: &BacklogFiles) {
     let mut gauge =
@@ -41,14 +41,7 @@ pub(super) fn register(registry: &mut Registry, backlog: &Backlog, files: &Backl
     let mut ranked = |name: &str, help: &str, value: fn(&LongQueue) -> f64| {
         let family = Family::<OfQueue, Gauge<f64, AtomicU64>>::default();
         for (rank, queue) in (1..=RANKED).zip(&backlog.queues) {
-            // Use a link's name as a label value only if it needs no escaping.
-            let is_plain =
-                queue.name.chars().all(|letter| !letter.is_control() && !matches!(letter, '"' | '\\'));
-            let link = if queue.kind() == ReceiverKind::Link && is_plain {
-                queue.name.clone()
-            } else {
-                String::new()
-            };
+            let link = link_label(queue.kind(), &queue.name);
             let labels = [("rank", rank.to_string()), ("kind", name_of(queue.kind())), ("link", link)];
             family.get_or_create(&labels).set(value(queue));
         }
@@ -65,6 +58,12 @@ pub(super) fn register(registry: &mut Registry, backlog: &Backlog, files: &Backl
         "Time until each of the five longest queues is full at the current rate",
         |queue| seconds(queue.lasts_milliseconds),
     );
+}
+
+/// The name of a link, if it needs no escaping. Empty for any other queue.
+pub(super) fn link_label(kind: ReceiverKind, name: &str) -> String {
+    let is_plain = name.chars().all(|letter| !letter.is_control() && !matches!(letter, '"' | '\\'));
+    if kind == ReceiverKind::Link && is_plain { name.to_owned() } else { String::new() }
 }
 
 fn seconds(milliseconds: Option<u64>) -> f64 {

@@ -19,6 +19,7 @@ mod series;
 pub mod tenants;
 mod times;
 mod traffic;
+pub mod waiting;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -188,6 +189,10 @@ enum EndReason {
     Administrative,
     ConnectMemory,
     LoginNotChecked,
+    NeverFits,
+    BlocksPublishers,
+    WaitedTooLong,
+    WillsPileUp,
 }
 
 /// Why this node dropped a message.
@@ -289,7 +294,11 @@ impl From<DisconnectReason> for EndReason {
             DisconnectReason::Broken(Error::Authentication(
                 ReasonCode::ServerBusy | ReasonCode::ServerUnavailable,
             )) => Self::LoginNotChecked,
+            DisconnectReason::Broken(Error::WaitedUnheard) => Self::WaitedTooLong,
             DisconnectReason::Broken(_) => Self::ClientError,
+            DisconnectReason::Closed(CloseReason::NeverFits(_)) => Self::NeverFits,
+            DisconnectReason::Closed(CloseReason::BlocksPublishers(_)) => Self::BlocksPublishers,
+            DisconnectReason::Closed(CloseReason::WillsPileUp(_)) => Self::WillsPileUp,
             DisconnectReason::Closed(CloseReason::SessionTakenOver) => Self::TakenOver,
             DisconnectReason::Closed(CloseReason::AdministrativeAction | CloseReason::Revoked(_)) => {
                 Self::Administrative
@@ -331,6 +340,8 @@ pub struct Reports<'a> {
     pub backlog: &'a quartet_admin::backlog::Backlog,
     /// Statistics of the files that hold the on-disk parts of queues on this node.
     pub files: &'a quartet_replica::BacklogFiles,
+    /// The clients of this node that wait for room.
+    pub waits: waiting::WaitReport<'a>,
 }
 
 impl Metrics {
@@ -422,7 +433,7 @@ impl Metrics {
 
     /// All metrics of this node in the Prometheus text format (OpenMetrics). `uptime` is the time since the start.
     pub fn text(&self, status: &Status, reports: Reports<'_>, uptime: Duration) -> String {
-        let Reports { links, collectors, tenants, backlog, files } = reports;
+        let Reports { links, collectors, tenants, backlog, files, waits } = reports;
         let mut registry = Registry::with_prefix("quartet");
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "The release of this node", build);
@@ -431,6 +442,7 @@ impl Metrics {
         self.register(&mut registry);
         replica::register(&mut registry, status);
         backlog::register(&mut registry, backlog, files);
+        waiting::register(&mut registry, backlog, waits);
         links::register(&mut registry, links);
         collectors.register(&mut registry);
         tenants.register(&mut registry);

@@ -205,7 +205,7 @@ fn state(registry: &mut Registry, status: &Status) {
     let short = u64::from(!status.short_of_disk.is_empty());
     one(
         "short_of_disk",
-        "Whether messages at QoS 1 and 2 are refused because a node is short of disk space: 1 or 0",
+        "Whether messages at QoS 1 and 2 wait because a node is short of disk space: 1 or 0",
         short,
     );
     let counted = &state.counters;
@@ -219,7 +219,7 @@ fn state(registry: &mut Registry, status: &Status) {
     let refused = counted.newer.refused_for_full_queue;
     one(
         "messages_refused",
-        "Publish attempts refused by a full queue, including each retry of a waiting MQTT 3.x message",
+        "Messages refused for lack of room, because they can never fit or their publisher does not wait",
         refused,
     );
     one("messages_expired", "Queued messages dropped at their expiry", counted.expired);

@@ -9,6 +9,8 @@ const KEEP_ALIVE = 120;
 /** Milliseconds between two pings, and for each answer. */
 const PATIENCE = 15_000;
 const RETAIN_AS_PUBLISHED = 8;
+/** The user property of CONNECT with which a message that finds no room is refused, and does not wait. */
+const REFUSE_WHEN_FULL = ["when-full", "refuse"];
 
 /** A browser does not say why. */
 const NOT_OPENED =
@@ -112,7 +114,7 @@ export class MqttConnection {
     socket.binaryType = "arraybuffer";
     socket.onopen = () => {
       hasOpened = true;
-      connection.#send(CONNECT << 4, string("MQTT"), 5, 2, u16(KEEP_ALIVE), 0, string(""));
+      connection.#send(CONNECT << 4, string("MQTT"), 5, 2, u16(KEEP_ALIVE), writeProperties({ user: [REFUSE_WHEN_FULL] }), string(""));
     };
     socket.onmessage = ({ data }) => connection.#read(new Uint8Array(data));
     socket.onclose = lost;

@@ -27,7 +27,7 @@ mod reload;
 mod resources;
 mod retained;
 mod saved_messages;
-mod scan;
+pub(crate) mod scan;
 mod service;
 mod session;
 mod session_messages;
@@ -48,6 +48,7 @@ pub mod user_fields;
 mod users;
 pub mod verified;
 mod viewer;
+mod waits;
 pub(crate) mod why;
 mod work_queues;
 

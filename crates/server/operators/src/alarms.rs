@@ -18,6 +18,7 @@ mod recent;
 mod seeds;
 mod sites;
 mod tenants;
+mod waiting;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -80,9 +81,16 @@ impl Alarms {
             .partition(|found| notices::is_notice(found, status.cluster_version.0));
         alarms.extend(conditions::of(handle, status, backlog).into_iter().map(|alarm| alarm.on(&self.node)));
         alarms.extend(conditions::of_room(backlog));
-        let [urgent, early] = abandoned::of(handle, backlog);
-        alarms.extend(urgent);
-        notices.extend(early);
+        let mut queues = handle.backlog.queues_that_keep(&handle.replica);
+        for [urgent, other] in
+            [abandoned::of(handle, &queues, backlog.budget_bytes), waiting::of_lines(handle, &self.node)]
+        {
+            alarms.extend(urgent);
+            notices.extend(other);
+        }
+        let full = handle.backlog.full_queues(&handle.replica);
+        queues.retain(|queue| full.contains(&(queue.kind(), queue.name.clone())));
+        notices.extend(waiting::of_full_queues(&queues, &Vec::from_iter(alarms.iter().chain(&notices))));
         alarms.extend(conditions::of_losses(handle, true));
         notices.extend(conditions::of_losses(handle, false));
         notices.extend(tenants::not_isolated(handle, status));
@@ -115,6 +123,7 @@ impl Alarms {
         let mut recent = self.recent.lock();
         let serves = handle.context.serves();
         let mut readings = readings::of(handle, &self.node);
+        readings.extend(waiting::readings(handle, &self.node));
         readings.extend(
             self.stalls.lock().iter().map(|(alarm, position)| Reading::Position(alarm.clone(), *position)),
         );
@@ -122,9 +131,14 @@ impl Alarms {
     }
 }
 
-/// Periodically checks the counters, the work queues and the link secrets, until the future is dropped.
+/// Periodically checks the counters, the work queues, the waiting publishers and the link secrets, until the future is dropped.
 pub async fn watch(handle: Handle) {
-    tokio::join!(watch_counters(&handle), watch_queues(&handle), watch_secrets(&handle));
+    tokio::join!(
+        watch_counters(&handle),
+        watch_queues(&handle),
+        crate::waiting::watch(&handle),
+        watch_secrets(&handle)
+    );
 }
 
 async fn watch_secrets(handle: &Handle) {

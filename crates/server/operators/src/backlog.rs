@@ -11,11 +11,12 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quartet_admin::backlog::{Backlog, BudgetDisk, LongQueue, QueueLimits, ReceiverKind};
 use quartet_broker::{
-    Broker, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, QueueName, Receiver, WhenQueueFull,
+    Broker, FullQueueSearch, Holding, ITEM_BYTES, LEFT_FOR_OTHERS, Owner, QueueName, Receiver, WhenQueueFull,
     dead_letter_queue_name,
 };
 use quartet_replica::{MemberStatus, Replica, tick};
 
+use crate::waiting::{self, OldestLines};
 use forecast::{Trend, lasts};
 
 /// How many of the longest queues are tracked and shown.
@@ -23,6 +24,9 @@ pub(crate) const LONGEST: usize = 10;
 
 /// The interval at which the queue sizes are sampled.
 const LOOK: Duration = Duration::from_secs(1);
+
+/// The steps that the search for full queues takes in each interval. They examine 20,000 queues.
+const SEARCH_STEPS: usize = 40;
 
 /// Names are cut to this many characters in messages to operators. A client id may have 65,535 bytes.
 const LONGEST_NAME: usize = 100;
@@ -33,6 +37,10 @@ pub struct BacklogHistory {
     trends: Mutex<Trends>,
     /// The queues that an operator's last search has found. They are sampled too, so that the next report has their growth.
     searched: Mutex<Vec<QueueName>>,
+    /// The queues that are at their limits or nearest to them, however short they are. They are sampled too.
+    fullest: Mutex<Vec<QueueName>>,
+    /// The publishers that wait for room.
+    pub(crate) lines: OldestLines,
 }
 
 #[derive(Default)]
@@ -49,13 +57,20 @@ struct QueueTrends {
 
 impl Default for BacklogHistory {
     fn default() -> Self {
-        Self { began: Instant::now(), trends: Mutex::default(), searched: Mutex::default() }
+        Self {
+            began: Instant::now(),
+            trends: Mutex::default(),
+            searched: Mutex::default(),
+            fullest: Mutex::default(),
+            lines: OldestLines::default(),
+        }
     }
 }
 
 impl BacklogHistory {
     /// Periodically samples the queue sizes, until the future is dropped.
     pub async fn watch(self: Arc<Self>, replica: Replica) {
+        let mut search = FullQueueSearch::new(LONGEST);
         loop {
             tick(LOOK).await;
             // Discard the history while the node is not serving. A node that replays the log sees hours of growth in seconds, which would
@@ -64,7 +79,8 @@ impl BacklogHistory {
                 *self.trends.lock() = Trends::default();
                 continue;
             }
-            let searched = self.searched.lock().clone();
+            self.continue_search(&replica, &mut search).await;
+            let searched = [self.searched.lock().clone(), self.fullest.lock().clone()].concat();
             let (all, longest) = replica
                 .inspect(move |broker| (broker.ledger().budget_usage(), holdings(broker, &searched)))
                 .await;
@@ -81,6 +97,36 @@ impl BacklogHistory {
         }
     }
 
+    /// Takes some steps of the search for full queues, and begins it anew when it is complete.
+    async fn continue_search(&self, replica: &Replica, search: &mut FullQueueSearch) {
+        for _ in 0..SEARCH_STEPS {
+            replica.read(|broker| search.step(broker));
+            if let Some(found) = search.found() {
+                *self.fullest.lock() = found;
+                *search = FullQueueSearch::new(LONGEST);
+                return;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// The outlook of the longest queues and of the fullest, as far as their rule is `keep`.
+    pub(crate) fn queues_that_keep(&self, replica: &Replica) -> Vec<LongQueue> {
+        let fullest = self.fullest.lock().clone();
+        let (_, mut queues) = self.measure(replica, &[], &fullest);
+        queues.retain(|queue| queue.messages > 0 && queue.limits.when_full == WhenQueueFull::Keep.name());
+        queues
+    }
+
+    /// The kinds and names of the queues that are at a limit of their own, or of their user.
+    pub(crate) fn full_queues(&self, replica: &Replica) -> Vec<(ReceiverKind, String)> {
+        let fullest = self.fullest.lock().clone();
+        replica.read(|broker| {
+            let full = fullest.into_iter().filter(|name| broker.is_queue_at_its_limit(*name));
+            full.filter_map(|name| Some(key(&broker.ledger().holding(name)?.owner))).collect()
+        })
+    }
+
     /// Reports the current size and forecast of all queued messages, and lists up to `most` of the longest queues. It needs no search, and
     /// so lacks short queues that are being read.
     pub(crate) fn report(&self, replica: &Replica, members: &[MemberStatus], most: usize) -> Backlog {
@@ -88,7 +134,7 @@ impl BacklogHistory {
         listing(backlog, queues, most)
     }
 
-    /// Like `report`, with the queues that a search has found, and with all links. A link counts what its target has not acknowledged too,
+    /// Like `report`, with the queues that a search has found, the full ones, and all links. A link counts what its target has not acknowledged too,
     /// as in `quartet link show`: the messages of a failing link may all be in flight.
     pub(crate) fn full_report(
         &self,
@@ -98,7 +144,8 @@ impl BacklogHistory {
     ) -> Backlog {
         let links = Vec::from_iter(replica.links().into_iter().filter(|link| link.inflight > 0));
         searched.extend(links.iter().map(|link| QueueName::Session(link.slot)));
-        let (backlog, mut queues) = self.measure(replica, members, &searched);
+        let fullest = self.fullest.lock().clone();
+        let (backlog, mut queues) = self.measure(replica, members, &[&searched[..], &fullest].concat());
         *self.searched.lock() = searched;
         for queue in queues.iter_mut().filter(|queue| queue.kind() == ReceiverKind::Link) {
             if let Some(link) = links.iter().find(|link| link.name.as_str() == queue.name) {
@@ -107,7 +154,10 @@ impl BacklogHistory {
         }
         queues.retain(|queue| queue.messages > 0);
         queues.sort_by_key(|queue| Reverse(queue.bytes));
-        listing(backlog, queues, LONGEST)
+        let full = self.full_queues(replica);
+        let shorter = queues.split_off(queues.len().min(LONGEST));
+        queues.extend(shorter.into_iter().filter(|queue| full.contains(&(queue.kind(), queue.name.clone()))));
+        listing(backlog, queues, usize::MAX)
     }
 
     /// The totals, and the outlook of each of the [`holdings`].
@@ -126,6 +176,10 @@ impl BacklogHistory {
             });
             (all, holdings(broker, searched), Broker::statistics(broker).queued_messages, disk)
         });
+        let now = replica.time();
+        let waiting_lines =
+            self.lines.get().iter().map(|followed| waiting::line(&followed.line, now)).collect();
+        let waiting_publishers = replica.read(Broker::waiting_publisher_count);
         let trends = self.trends.lock();
         let budget = Budget {
             room: all.budget.map(|budget| budget.saturating_sub(all.used)),
@@ -147,6 +201,8 @@ impl BacklogHistory {
             lasts_milliseconds: end.map(milliseconds),
             queues: Vec::new(),
             others: Vec::new(),
+            waiting_publishers,
+            waiting_lines,
         };
         (backlog, queues)
     }

@@ -12,6 +12,7 @@ use crate::backlog::BacklogHistory;
 use crate::life::Life;
 use crate::probes::Probes;
 use crate::rates::RateHistory;
+use crate::waiting;
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
 use quartet_edge::tls::Certificates;
@@ -74,6 +75,7 @@ impl Handle {
                 tenants: &TenantReport::of(&self.replica, |tenant| self.context.tenant_rates.counts(tenant)),
                 backlog: &backlog,
                 files: &files,
+                waits: waiting::report(&self.context),
             },
             self.started.elapsed(),
         )

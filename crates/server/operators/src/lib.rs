@@ -12,3 +12,4 @@ pub(crate) mod rates;
 pub mod reload;
 mod stalls;
 pub mod sys_report;
+pub mod waiting;

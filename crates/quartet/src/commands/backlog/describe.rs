@@ -3,6 +3,7 @@
 use quartet_admin::backlog::{Backlog, QueueLimits};
 use quartet_admin::name_of;
 use quartet_operators::backlog::receiver;
+use quartet_operators::waiting::line_in_words;
 use quartet_units::words;
 
 use crate::commands::table::{Align, Cell, Table};
@@ -23,7 +24,18 @@ pub(crate) fn summary(backlog: &Backlog) -> Option<String> {
     ))
 }
 
-/// The output of `quartet backlog show`: totals, disk budget and growth, and a table of the longest queues.
+/// The line in `quartet status` about publishers that wait for room, if any do.
+pub(crate) fn oldest_wait(backlog: &Backlog) -> Option<String> {
+    let oldest = backlog.waiting_lines.first()?;
+    let others = match backlog.waiting_publishers.saturating_sub(oldest.publishers) {
+        0 => String::new(),
+        _ if backlog.waiting_lines.len() == 1 => String::new(),
+        others => format!("; {others} more for other room (quartet backlog show)"),
+    };
+    Some(format!("held: {}{others}", line_in_words(oldest)))
+}
+
+/// The output of `quartet backlog show`: totals, disk budget and growth, who waits for room, and a table of the longest queues.
 pub(super) fn details(backlog: &Backlog) -> String {
     let budget = match (backlog.budget_bytes.map(words::size), &backlog.budget_disk) {
         (None, _) => "none; see the settings backlog_disk_percent and backlog_budget. A share of the \
@@ -37,13 +49,16 @@ pub(super) fn details(backlog: &Backlog) -> String {
             disk.node
         ),
     };
-    let facts = format!(
+    let mut facts = format!(
         "waiting  {}, {} of them on disk only, the others in memory too\nused     {}\nbudget   {budget}\noutlook  {}\n",
         words::count(backlog.messages, "message"),
         backlog.messages_on_disk,
         words::size(backlog.used_bytes),
         outlook(backlog)
     );
+    for line in &backlog.waiting_lines {
+        facts += &format!("held     {}\n", line_in_words(line));
+    }
     if backlog.owners().is_empty() { facts } else { format!("{facts}\n{}", table(backlog)) }
 }
 
@@ -133,6 +148,8 @@ mod tests {
         };
         Backlog {
             others: Vec::new(),
+            waiting_publishers: 0,
+            waiting_lines: Vec::new(),
             used_bytes: 3 << 29,
             budget_bytes: Some(10 << 30),
             budget_disk: Some(BudgetDisk { node: "node-2".into(), room_bytes: 20 << 30, percent: 50 }),

@@ -15,8 +15,11 @@ use crate::commands::target::Target;
 /// A message for many receivers counts once for the budget, and in full for each queue. Rates are averaged
 /// over the last half minute, or over the last six minutes if messages come in bursts.
 ///
-/// The list has the ten longest queues of all kinds. A link's row includes what its target has not
-/// acknowledged yet. The growth of a short queue is measured from the first time that it is listed.
+/// Each line `held` names publishers that wait for the same room, for the ten oldest such waits.
+///
+/// The list has the ten longest queues of all kinds, and full queues however short they are. A link's row
+/// includes what its target has not acknowledged yet. The growth of a short queue is measured from the first
+/// time that it is listed.
 ///
 /// Exit codes: 0 shown; 1 no node answers.
 ///

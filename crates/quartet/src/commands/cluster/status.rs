@@ -90,6 +90,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         for line in backlog(&members)
             .and_then(describe::summary)
             .into_iter()
+            .chain(backlog(&members).and_then(describe::oldest_wait))
             .chain(access_list(&members))
             .chain(idempotency_keys(&members))
         {

@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use quartet_admin::sessions::{FindSession, Session, SessionState, Share, Step, Will};
 use quartet_broker::Undelivered;
+use quartet_operators::waiting::{line_in_words, wait_in_words};
 use quartet_units::words;
 use serde_json::json;
 
@@ -149,6 +150,7 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
     if let Some(limits) = &queue.limits {
         writeln!(text, "limits      {}", describe::limits(limits))?;
     }
+    waits(&mut text, session)?;
     let shares = session
         .subscriptions
         .iter()
@@ -177,6 +179,22 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
         writeln!(text, "{ended} ended on a later connection; `quartet why` says what that means")?;
     }
     Ok(text)
+}
+
+/// What the client waits for as a publisher, and who waits for it as a subscriber.
+fn waits(text: &mut String, session: &SessionState) -> std::fmt::Result {
+    if let Some(wait) = &session.wait {
+        write!(text, "held        {WARNING}{}{WARNING:#}", wait_in_words(wait))?;
+        if let Some(topic) = &wait.topic {
+            write!(text, "; the first is for {}", escaped_name(topic))?;
+        }
+        let is_unread = wait.held.is_some_and(|held| held.is_unread);
+        writeln!(text, "{}", if is_unread { "; its further packets are not read" } else { "" })?;
+    }
+    for line in &session.keeps_waiting {
+        writeln!(text, "holds up    {WARNING}{}{WARNING:#}", line_in_words(line))?;
+    }
+    Ok(())
 }
 
 fn subscriptions(text: &mut String, session: &SessionState) -> std::fmt::Result {
@@ -290,6 +308,8 @@ mod tests {
             guessed_packet_ids: false,
             stuck: false,
             qos2_window: None,
+            wait: None,
+            keeps_waiting: Vec::new(),
         }
     }
 

@@ -66,7 +66,7 @@ fn short_of_disk(nodes: &[&Node]) -> Option<Alarm> {
     let names: Vec<String> =
         newest.short_of_disk.iter().map(|node| super::name_of(&newest.members, *node)).collect();
     let cause = format!(
-        "short of disk: {}; messages at QoS 1 and 2, new sessions and new subscriptions are refused until there is room",
+        "short of disk: {}; until there is room, messages at QoS 1 and 2 wait, and new sessions and new subscriptions are refused",
         names.join(", ")
     );
     Some(Alarm::new(AlarmKind::ShortOfDisk, "", cause, "free or enlarge the disk (storage.disk_reserve)"))

@@ -13,12 +13,13 @@ pub const NOT_SERVING: &str = "not-serving";
 /// The kind of record for a node whose process has started again.
 pub const RESTARTED: &str = "restarted";
 
-/// The alarms that mean that messages or clients are lost or refused right now.
-const CRITICAL: [AlarmKind; 14] = [
+/// The alarms that mean that messages or clients are lost, refused or stopped right now.
+const CRITICAL: [AlarmKind; 15] = [
     AlarmKind::ShortOfDisk,
     AlarmKind::DiskHangs,
     AlarmKind::MessagesRefused,
     AlarmKind::MessagesDropped,
+    AlarmKind::PublishersWait,
     AlarmKind::MemoryMark,
     AlarmKind::ConnectionLimit,
     AlarmKind::ClientsRefused,

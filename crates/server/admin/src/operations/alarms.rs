@@ -145,6 +145,9 @@ pub enum AlarmKind {
     MembersLeftOut = 42,
     SessionAbandoned = 43,
     NoAcl = 44,
+    PublishersWait = 46,
+    QueueFull = 47,
+    ClientsClosed = 48,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -184,7 +187,7 @@ impl AlarmKind {
     pub fn summary(self) -> &'static str {
         match self {
             Self::Unknown => "an alarm that only a newer release knows",
-            Self::ShortOfDisk => "messages and new sessions are refused for lack of disk",
+            Self::ShortOfDisk => "messages wait and new sessions are refused for lack of disk",
             Self::DiskHangs => "the disk hangs",
             Self::MessagesRefused => "messages are refused",
             Self::MessagesDropped => "messages are dropped",
@@ -220,6 +223,9 @@ impl AlarmKind {
             Self::OtherCluster => "another cluster calls its member",
             Self::SeedsTooFew => "the seeds lack members",
             Self::SessionAbandoned => "an offline session stops its publishers, or soon will",
+            Self::PublishersWait => "publishers wait for room",
+            Self::QueueFull => "a queue is full",
+            Self::ClientsClosed => "clients are closed for lack of room",
             Self::NoAcl => "users may use all topics",
             Self::MembersLeftOut => "a restore has left out members",
             Self::PeerUnreachable => "calls to a peer fail",

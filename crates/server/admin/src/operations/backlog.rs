@@ -4,6 +4,7 @@
 use serde::Deserializer;
 
 use super::prelude::*;
+use super::waiting::WaitingLine;
 use crate::grammar;
 
 operations! {
@@ -45,13 +46,21 @@ pub struct Backlog {
     /// Until the budget stops the longest queue, at the present rate; 0: it does; null: no end is in sight
     #[prost(uint64, optional, tag = 7)]
     pub lasts_milliseconds: Option<u64>,
-    /// The longest first
+    /// The longest first. `GET /backlog` adds full queues, however short they are
     #[prost(message, repeated, tag = 8)]
     pub queues: Vec<LongQueue>,
     /// The streams and the users' delayed messages that are among the largest owners
     #[prost(message, repeated, tag = 9)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<LongQueue>,
+    /// The publishers that wait for room, if there are any
+    #[prost(uint64, tag = 10)]
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub waiting_publishers: u64,
+    /// What they wait for: at most ten lines, the oldest first
+    #[prost(message, repeated, tag = 11)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting_lines: Vec<WaitingLine>,
 }
 
 impl Backlog {

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::prelude::*;
 use super::sessions::Step;
+use super::waiting::HeldMessages;
 use crate::described::Message as MessageJson;
 
 operations! {
@@ -174,6 +175,9 @@ pub struct ConnectionReportHere {
 pub struct ConnectionReport {
     pub times: ConnectionTimes,
     pub handshakes: Vec<ReportedHandshake>,
+    /// Present while the client's messages wait for room
+    #[serde(default)]
+    pub held: Option<HeldMessages>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

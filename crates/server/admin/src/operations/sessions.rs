@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::access::Decision;
 use super::backlog::QueueLimits;
 use super::prelude::*;
+use super::waiting::{PublisherWait, WaitingLine};
 use crate::grammar;
 
 operations! {
@@ -223,6 +224,14 @@ pub struct SessionState {
     #[prost(uint32, optional, tag = 17)]
     #[serde(default)]
     pub qos2_window: Option<u32>,
+    /// Present while messages that the client has published wait for room
+    #[prost(message, optional, tag = 19)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<PublisherWait>,
+    /// The publishers that wait for its queue, or for a shared subscription or work queue that it reads. Left out if there are none
+    #[prost(message, repeated, tag = 20)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keeps_waiting: Vec<WaitingLine>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]

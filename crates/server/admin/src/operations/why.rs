@@ -74,6 +74,9 @@ pub struct ClientEvents {
     /// The milliseconds since this node last slowed a publisher of the client's tenant
     #[serde(default)]
     pub tenant_slowed: Option<u64>,
+    /// The milliseconds since a connection last ended while its messages waited for room, and the number of such ends
+    #[serde(default)]
+    pub left_while_waiting: Option<(u64, u64)>,
 }
 
 /// The end of a connection, or something that was refused or dropped

@@ -52,6 +52,7 @@ impl Task {
             if self.connection.disconnect_reason().is_some() {
                 break;
             }
+            self.follow_wait();
             self.follow_upload(&transport);
             if !self.taken.items.is_empty() && !self.is_delivery_blocked() {
                 tokio::task::yield_now().await;
@@ -64,6 +65,7 @@ impl Task {
                 self.handle_event(&mut transport, event);
             }
         }
+        self.end_wait();
         // The next connection of this client must not wait for the last bytes of this one.
         (self.connecting, self.arrival.login_line) = (None, None);
         self.connection.report_lost_pipelined_messages(&mut self.incoming.buffer, &mut self.outputs);
@@ -164,7 +166,11 @@ impl Task {
             keep_alive_seconds: self.connection.keep_alive_seconds(),
         };
         let now = self.context.instant(Instant::now());
-        ConnectionReport { times, handshakes: handshakes::report(self.connection.handshakes(), now) }
+        ConnectionReport {
+            times,
+            handshakes: handshakes::report(self.connection.handshakes(), now),
+            held: self.held_messages(now),
+        }
     }
 }
 

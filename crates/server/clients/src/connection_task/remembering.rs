@@ -117,7 +117,7 @@ impl Task {
         }
     }
 
-    fn remember(&self, happened: Happened, detail: RefusalDetail<'_>) {
+    pub(super) fn remember(&self, happened: Happened, detail: RefusalDetail<'_>) {
         self.remember_times(happened, detail, 1);
     }
 

@@ -33,6 +33,13 @@ pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str
         DisconnectReason::Closed(CloseReason::QuotaExceeded(_)) => {
             "`quartet settings` shows the limit and changes it"
         }
+        DisconnectReason::Closed(CloseReason::NeverFits(_)) => {
+            "MQTT 3.x has no other way to refuse it, and a client that keeps the message is closed each time that it sends it"
+        }
+        DisconnectReason::Closed(CloseReason::BlocksPublishers(_)) => {
+            "its session has ended, with the messages that were queued for it"
+        }
+        DisconnectReason::Closed(CloseReason::WillsPileUp(_)) => "`quartet backlog show` has the full queues",
         DisconnectReason::Closed(CloseReason::SessionTakenOver) => {
             "if this is repeated, two clients have the same id: give them different ones"
         }
@@ -74,6 +81,7 @@ fn of_error(error: Error) -> Option<&'static str> {
             "if its library keeps aliases across connections, run quartet settings set offer_topic_aliases=false"
         }
         Error::DollarTopic => "have it publish to another topic",
+        Error::WaitedUnheard => "`quartet status` names what is full",
         Error::KeepAliveTimeout => "its network is gone, or it hangs",
         Error::Refused(ReasonCode::NotAuthorized) => {
             "allow the topic in the ACL, and in its token if that lists topics"

@@ -59,7 +59,7 @@ function thing({ kind, subject, nodes, remedy }) {
   if (kind === "queue-stalled" || kind === "jobs-failed") return link("jobs", { queue: subject }, name(subject));
   if (kind === "client-stuck" && subject) return clientLink(subject);
   if (kind.startsWith("tenant-")) return link("tenants", { fullest: true }, "Tenants");
-  if (kind === "backlog-room" || subject === "queue_full") return link("lagging", { sort: kind === "messages-dropped" && "dropped" }, "Queues");
+  if (/^(backlog-room|publishers-wait|queue-full|session-abandoned)$/.test(kind) || subject === "queue_full") return link("lagging", { sort: kind === "messages-dropped" && "dropped" }, "Queues");
   return link("members", {}, nodes.join(", ") || "Cluster");
 }
 

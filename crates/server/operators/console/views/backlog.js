@@ -4,13 +4,15 @@ import { read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { card, clientLink, facts, link, state, table } from "../parts.js";
-import { bytes, name, number, span } from "../words.js";
+import { bytes, escaped, name, number, span } from "../words.js";
 
 /**
  * @typedef {{ bytes_per_second: number, lasts_milliseconds: number | null }} Outlook
  * @typedef {Outlook & { kind: string, name: string, messages: number, bytes: number, limits: { when_full: string } }} Queue
  * @typedef {Outlook & { used_bytes: number, budget_bytes: number | null, messages_on_disk: number, queues: Queue[],
- *   others?: Queue[] }} Backlog
+ *   others?: Queue[], waiting_lines?: Line[] }} Backlog
+ * @typedef {{ text: string, queue?: { kind: string, name: string } }} Obstacle
+ * @typedef {{ waits_for: Obstacle, publishers: number, first: string[], waited_milliseconds: number }} Line
  */
 
 /** With less time left, in milliseconds, the cluster has a trouble. */
@@ -26,7 +28,7 @@ function timeLeft({ lasts_milliseconds: left }) {
   return left < SOON ? state("warning", span(left)) : span(left);
 }
 
-/** @param {Queue} queue */
+/** @param {{ kind: string, name: string }} queue */
 function receiver(queue) {
   if (queue.kind === "session") return clientLink(queue.name);
   if (queue.kind === "stream") return ["Stream ", link("streams", {}, name(queue.name))];
@@ -35,6 +37,22 @@ function receiver(queue) {
   if (queue.kind === "shared-subscription") return link("shared", { filter: queue.name }, name(queue.name));
   // The dead letters and side queues of a link are named LINK/….
   return queue.kind === "link" ? ["Link ", link("link", { name: queue.name.split("/")[0] }, name(queue.name))] : name(queue.name);
+}
+
+/** @param {Obstacle} obstacle */
+export const room = ({ text, queue }) => (queue ? [receiver(queue), h("small", escaped(text))] : escaped(text));
+
+/** @param {Line[] | undefined} lines */
+export function lineTable(lines) {
+  /** @type {Record<string, (line: Line) => unknown>} */
+  const columns = {
+    "Publishers wait for": (line) => room(line.waits_for),
+    "#Publishers": (line) => number(line.publishers),
+    "#Longest wait": (line) => span(line.waited_milliseconds),
+    "First in line": (line) => line.first.map((id, place) => [place > 0 && ", ", clientLink(id)]),
+  };
+  const key = (/** @type {Line} */ line) => line.first[0];
+  return lines && h("div.pager", table(lines, key, columns, ""));
 }
 
 /** @param {Backlog} backlog */
@@ -59,6 +77,7 @@ function backlogCard(backlog) {
       Growth: growth(backlog),
       "Full in": timeLeft(backlog),
     }),
+    lineTable(backlog.waiting_lines),
     owners.length > 0 && h("div.pager", table(owners, key, columns, "")),
   );
 }

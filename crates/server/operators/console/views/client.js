@@ -6,6 +6,7 @@ import { PAGE, live } from "../live.js";
 import { ask, button, card, empty, facts, link, table } from "../parts.js";
 import { planned } from "../plan.js";
 import { bytes, count, name, number, queueLimits, span } from "../words.js";
+import { lineTable, room } from "./backlog.js";
 import { handshakeCard, queueCard } from "./client_messages.js";
 import { whereabouts } from "./clients.js";
 import whyCard from "./why.js";
@@ -37,7 +38,7 @@ export default function client(asked, signal) {
       const found = (await read("connections", query, request)).connections.find(({ node }) => node === connection.node);
       known = found ? { since: connection.since, address: found.address } : {};
     }
-    return card(name(id, 1000), summary(session, connection && known.address), actions(session, query));
+    return card(name(id, 1000), summary(session, connection && known.address), lineTable(session.keeps_waiting), actions(session, query));
   }
   const region = live(signal, render, 1000);
   // The explanation comes before the lists, which are long just when a client hangs.
@@ -50,7 +51,7 @@ const byReason = (counts) =>
     .join(", ");
 
 function summary(session, address) {
-  const { queue, will, session_expiry: expiry, expires_in_milliseconds: left } = session;
+  const { queue, wait, will, session_expiry: expiry, expires_in_milliseconds: left } = session;
   const afterConnection = { 0: "with its connection", [NEVER]: "never" }[expiry] ?? `${span(expiry * 1000)} after its connection`;
   return facts({
     Node: whereabouts(session.connection?.node, session.kind),
@@ -61,6 +62,8 @@ function summary(session, address) {
     Queue: `${count(queue.messages, "message")}, ${bytes(queue.bytes)}`,
     "On disk": queue.messages_on_disk && count(queue.messages_on_disk, "message"),
     Limits: queue.limits && queueLimits(queue.limits),
+    "Held as a publisher": wait && [wait.held && `${count(wait.held.messages, "message")} `, `for ${span(wait.waited_milliseconds)}`],
+    "Waits for": wait?.waits_for && room(wait.waits_for),
     "Dropped by its full queue": number(queue.overflowed),
     "Never delivered": queue.undelivered && byReason(queue.undelivered),
     Will: will && [name(will.topic), will.due_in_milliseconds != null && ` in ${span(will.due_in_milliseconds)}`],

@@ -26,7 +26,7 @@ pub(super) async fn in_turn<T: Send + 'static>(
 }
 
 /// Calls `step` until it returns `false`, or the time limit `LONGEST` is reached.
-pub(super) async fn run<S: Send + 'static>(
+pub(crate) async fn run<S: Send + 'static>(
     replica: &Replica,
     mut state: S,
     step: impl Fn(&mut S, &Broker) -> bool + Send + 'static,

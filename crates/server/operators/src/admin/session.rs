@@ -63,6 +63,8 @@ pub fn session(
         open_resumed_handshakes: view.inflight.iter().map(|(_, message)| u32::from(message.is_resumed)).sum(),
         stuck: view.is_stuck,
         qos2_window: view.reader_window.map(|most| most.min(view.window).into()),
+        wait: None,
+        keeps_waiting: Vec::new(),
         handshakes_left_out: left_out(handshakes),
         subscriptions_left_out: left_out(view.subscriptions.len()),
         will: view.will.as_ref().map(|will| Will {

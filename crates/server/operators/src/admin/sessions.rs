@@ -5,7 +5,7 @@ use quartet_admin::access::{Action, Decision, TestAccess};
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::sessions::{
     EndSession, Ended, FindSession, FoundSession, GetSession, ListClients, ListSessions, ListSubscriptions,
-    Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
+    Order, Session, SessionState, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
 use quartet_broker::Intent;
 use quartet_broker::{
@@ -88,7 +88,12 @@ impl Perform<FindSession> for Service {
             (broker.index(), broker.time(), view, queue)
         };
         let (index, time, view, queue) = self.replica().inspect(read).await;
-        let state = view.map(|view| session(&view, queue.as_ref(), time, &self.replica().status().members));
+        let mut state = None;
+        if let Some(view) = view {
+            let plain = session(&view, queue.as_ref(), time, &self.replica().status().members);
+            let keeps_waiting = self.lines_behind(view.client_id.as_str());
+            state = Some(SessionState { wait: self.wait_of(&view).await, keeps_waiting, ..plain });
+        }
         Ok(FoundSession { cluster_id: self.cluster_id(), applied: index.0, state })
     }
 }

@@ -4,6 +4,7 @@
 mod obstacles;
 pub(crate) mod restarts;
 mod sentences;
+mod waiting;
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -176,10 +177,11 @@ impl Perform<ClientEventsHere> for Service {
                 .iter()
                 .filter(|event| event.happened == Happened::FellBehind)
                 .fold(dropped, |sum, event| sum + event.times);
-            let published = own
-                .iter()
-                .find(|event| event.happened == Happened::PublishedOverHttp)
-                .map(|event| (milliseconds(event.at.elapsed()), event.times));
+            let [published, left_while_waiting] = [Happened::PublishedOverHttp, Happened::LeftWhileWaiting]
+                .map(|happened| {
+                    let event = own.iter().find(|event| event.happened == happened)?;
+                    Some((milliseconds(event.at.elapsed()), event.times))
+                });
             let tenant =
                 context.replica.read(|broker| Some(broker.registry().tenants().of_client(&client_id)?.id));
             let now = context.instant(tokio::time::Instant::now());
@@ -191,6 +193,7 @@ impl Perform<ClientEventsHere> for Service {
                 dropped,
                 clients_of_user,
                 published,
+                left_while_waiting,
                 tenant_slowed: tenant.and_then(|tenant| context.tenant_rates.slowed_ago(tenant, now)),
             }
         })
@@ -210,7 +213,7 @@ fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent
             (ClientEventKind::Left, String::new())
         }
         Happened::Ended(disconnect_reason) => (ClientEventKind::Ended, with_advice(disconnect_reason)),
-        Happened::FellBehind | Happened::PublishedOverHttp => return None,
+        Happened::FellBehind | Happened::PublishedOverHttp | Happened::LeftWhileWaiting => return None,
         Happened::Refused(RefusedRequest::Http(refusal)) => {
             (ClientEventKind::PublishRefused, format!("{}, {}", refusal.status(), refusal.text()))
         }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
-use quartet_admin::backlog::{Backlog, LongQueue, ReceiverKind};
-use quartet_broker::{Absence, Broker, WhenQueueFull};
+use quartet_admin::backlog::{LongQueue, ReceiverKind};
+use quartet_broker::{Absence, Broker};
 use quartet_packet::TopicFilter;
 use quartet_units::words;
 
@@ -14,7 +14,7 @@ use crate::handle::Handle;
 /// A session is named this long before its queue is full, so that the notice comes within somebody's working hours.
 const NOTICE_AHEAD: Duration = Duration::from_hours(24);
 
-/// Under `strict`, the notice becomes an alarm this long before.
+/// The notice becomes an alarm this long before.
 const ALARM_AHEAD: Duration = Duration::from_hours(1);
 
 /// The limits of users and tenants have no forecast, so this share of one stands for the last hour.
@@ -26,24 +26,33 @@ const NOTICE_PERCENT: u64 = 50;
 /// A longer client id is not repeated in the command.
 const LONGEST_ID: usize = 100;
 
-/// Returns the alarms and the notices. Without `strict` there are only notices, since scripts read the exit code of the status.
-pub(super) fn of(handle: &Handle, backlog: &Backlog) -> [Vec<Alarm>; 2] {
+/// The most sessions that are named as alarms, and as notices. A whole fleet may be offline.
+const NAMED: usize = 5;
+
+/// Returns the alarms and the notices. All of `queues` have the rule `keep`.
+pub(super) fn of(handle: &Handle, queues: &[LongQueue], budget: Option<u64>) -> [Vec<Alarm>; 2] {
     let mut alarms = Vec::new();
     let mut notices = Vec::new();
-    for queue in backlog.queues.iter().filter(|queue| queue.limits.when_full == WhenQueueFull::Keep.name()) {
+    for queue in queues {
         let Some(absence) = handle.replica.read(|broker| absence(broker, queue)) else { continue };
         let is_urgent =
             absence.is_full || absence.shared_percent >= ALARM_PERCENT || is_full_within(queue, ALARM_AHEAD);
-        if is_urgent && handle.replica.read(|broker| broker.settings().is_strict()) {
+        if is_urgent && !handle.replica.read(|broker| is_matter_of_tenant(broker, &absence)) {
             alarms.push(alarm(queue, &absence));
-        } else if is_urgent
-            || absence.shared_percent >= NOTICE_PERCENT
-            || is_filling(queue, backlog.budget_bytes)
-        {
+        } else if is_urgent || absence.shared_percent >= NOTICE_PERCENT || is_filling(queue, budget) {
             notices.push(alarm(queue, &absence));
         }
     }
+    alarms.truncate(NAMED);
+    notices.truncate(NAMED);
     [alarms, notices]
+}
+
+/// Whether the session fills the quota of its tenant, where that leaves the cluster healthy.
+fn is_matter_of_tenant(broker: &Broker, absence: &Absence) -> bool {
+    broker.settings().tenant_quotas_are_notices
+        && absence.shared_percent >= NOTICE_PERCENT
+        && broker.registry().tenants().of_client(absence.client_id.as_str()).is_some()
 }
 
 fn absence(broker: &Broker, queue: &LongQueue) -> Option<Absence> {
@@ -68,11 +77,11 @@ fn is_full_within(queue: &LongQueue, time: Duration) -> bool {
 
 fn alarm(queue: &LongQueue, absence: &Absence) -> Alarm {
     let when = match if absence.is_full { Some(0) } else { queue.lasts_milliseconds } {
-        Some(0) => "its queue is full, so its publishers are refused or held".to_owned(),
+        Some(0) => "its queue is full, so its publishers wait".to_owned(),
         Some(left) if absence.shared_percent < NOTICE_PERCENT => {
-            format!("in {} at the present rate, its publishers are refused or held", words::span(left))
+            format!("in {} at the present rate, its publishers wait", words::span(left))
         }
-        Some(_) | None => "when its queue is full, its publishers are refused or held".to_owned(),
+        Some(_) | None => "when its queue is full, its publishers wait".to_owned(),
     };
     let cause =
         format!("{} is offline with {}; {when}", receiver(queue), words::count(queue.messages, "message"));
@@ -84,7 +93,7 @@ fn alarm(queue: &LongQueue, absence: &Absence) -> Alarm {
             "bring a consumer back, or end the session of each, and with the last the messages: {command}"
         )
     };
-    let subject = String::from_iter(queue.name.chars().take(LONGEST_ID));
+    let subject = words::shortened(&queue.name, LONGEST_ID);
     Alarm::new(AlarmKind::SessionAbandoned, &subject, cause, remedy)
 }
 

@@ -136,7 +136,7 @@ pub(super) fn of_room(backlog: &Backlog) -> Option<Alarm> {
 fn disk_below_budget(room: u64, backlog: &Backlog) -> Option<Alarm> {
     let budget = backlog.budget_bytes.filter(|budget| *budget > room)?;
     let cause = format!(
-        "its disk has room for {} of waiting messages, less than the budget of {}; beyond that, publishers are refused",
+        "its disk has room for {} of waiting messages, less than the budget of {}; beyond that, publishers wait",
         words::size(room),
         words::size(budget)
     );

@@ -4,6 +4,8 @@
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{Capability, Limit, Undelivered};
 
+use super::waiting::GIVEN_UP_AT_QUOTA;
+
 /// The subject for what subscribers miss soon after a change of their rights. The operator may have meant that.
 pub(super) const RIGHTS_CHANGED: &str = "rights_changed";
 
@@ -37,6 +39,13 @@ pub(super) fn is_notice(alarm: &Alarm, cluster_version: u16) -> bool {
         }
         // A refusal reported for one node comes from a link's target. The link keeps those messages, so it is only a notice.
         AlarmKind::MessagesRefused => alarm.node.is_some(),
-        kind => [AlarmKind::JobsFailed, AlarmKind::TenantQuota, AlarmKind::TenantIsolation].contains(&kind),
+        AlarmKind::PublishersWait => subject == GIVEN_UP_AT_QUOTA,
+        kind => [
+            AlarmKind::ClientsClosed,
+            AlarmKind::JobsFailed,
+            AlarmKind::TenantQuota,
+            AlarmKind::TenantIsolation,
+        ]
+        .contains(&kind),
     }
 }

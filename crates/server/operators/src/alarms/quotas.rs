@@ -15,7 +15,7 @@ pub(super) fn of_cluster(broker: &Broker) -> Vec<Reading> {
         (Limit::TenantSessions, "clients refused at their tenant's quota of sessions"),
         (Limit::TenantConnections, "clients refused at their tenant's quota of connections"),
         (Limit::TenantStorage, "times that a tenant has reached its quota of stored bytes"),
-        (Limit::TenantRetained, "messages not retained at their tenant's quota"),
+        (Limit::TenantRetained, "messages held or not retained at their tenant's quota"),
         (Limit::Subscriptions, "subscriptions refused at their tenant's quota"),
     ];
     let readings = broker.counters().reached.iter().filter_map(|(limit, total)| {

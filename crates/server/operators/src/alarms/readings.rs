@@ -281,24 +281,24 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             Limit::UserConnections => {
                 (ClientsRefused, "clients refused at their user's limit of connections")
             }
-            Limit::Retained => (MessagesRefused, "messages not retained at the limit"),
-            Limit::UserRetained => (MessagesRefused, "messages not retained at their user's limit"),
+            Limit::Retained => (MessagesRefused, "messages held or not retained at the limit"),
+            Limit::UserRetained => (MessagesRefused, "messages held or not retained at their user's limit"),
             Limit::TenantSessions
             | Limit::TenantConnections
             | Limit::TenantStorage
             | Limit::TenantRetained => return None,
             // These limits affect only a single session, so they raise no alarm.
             Limit::Subscriptions | Limit::SharedSubscriptions => return None,
-            // These limits are reported elsewhere: full queues by their dropped or refused messages, and a disk shortage while it lasts.
+            // These limits are reported elsewhere: full queues by their publishers or their drops, and a disk shortage while it lasts.
             Limit::SessionQueue | Limit::SharedQueue | Limit::UserQueue | Limit::DiskReserve => return None,
             Limit::BacklogBudget => {
-                let cause = "times that the budget of all queues made one refuse or drop messages";
+                let cause = "times that the budget of all queues made one hold, refuse or drop a message";
                 return Some(((AlarmKind::BacklogRoom, limit.name(), cause, LONGEST_QUEUES), total));
             }
         };
         Some(((kind, limit.name(), cause, SETTINGS), total))
     });
-    let full = (MessagesRefused, "queue_full", "publish attempts refused by full queues", LONGEST_QUEUES);
+    let full = (MessagesRefused, "queue_full", "messages refused for lack of room", LONGEST_QUEUES);
     let skipped = (MessagesRefused, "poisoned", "commands of clients skipped", "report this, with the logs");
     reached.chain([(full, counters.newer.refused_for_full_queue), (skipped, counters.poisoned)])
 }

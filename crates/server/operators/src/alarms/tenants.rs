@@ -36,7 +36,7 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
 fn full_receiver(broker: &Broker) -> Option<Alarm> {
     let receiver = broker.ledger().full_receiver_without_tenant()?;
     let cause = format!(
-        "the {} {} is full, and refuses the publishers of each tenant that it subscribes to",
+        "the {} {} is full, and holds up the publishers of each tenant that it subscribes to",
         receiver.kind.name(),
         receiver.name
     );

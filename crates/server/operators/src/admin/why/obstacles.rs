@@ -66,6 +66,13 @@ fn full_window(session: &SessionState, maximum_inflight: u16) -> Option<Finding>
         (listed as u64 + session.handshakes_left_out).saturating_sub(session.open_resumed_handshakes.into());
     let is_full = open >= maximum_inflight.into() || (open > 0 && session.queue.messages > 0);
     (is_full && session.connection.is_some() && !session.stuck).then(|| {
+        if session.wait.is_some() {
+            let text = format!(
+                "It has not acknowledged {}. It may do so only when its own waiting messages are answered.",
+                count(open, "message")
+            );
+            return finding(FindingLevel::Note, text);
+        }
         let text = format!(
             "It has not acknowledged {}, and further ones wait for that. If this lasts, its program hangs, does not \
              acknowledge, or is slower than its publishers.",

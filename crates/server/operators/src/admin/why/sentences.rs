@@ -7,7 +7,7 @@ use quartet_broker::{QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Undelive
 use quartet_clients::http_publishers::HTTP_PUBLISHER;
 use quartet_packet::{Topic, TopicFilter, matches};
 
-use super::restarts;
+use super::{restarts, waiting};
 use FindingLevel::{Fine, Note, Problem};
 use quartet_units::words::{self, count};
 
@@ -52,9 +52,16 @@ impl ClientFacts<'_> {
             self.session.and_then(|session| Some((session, session.kind.as_ref()?)))
         {
             let what = finding(Note, format!("{:?} is a {kind}, not a client.", self.client_id));
-            return [what].into_iter().chain(self.subscriptions(session)).chain(missed(session)).collect();
+            let waits = waiting::findings(Some(session), &self.nodes);
+            return [what]
+                .into_iter()
+                .chain(waits)
+                .chain(self.subscriptions(session))
+                .chain(missed(session))
+                .collect();
         }
         let mut found = vec![self.whereabouts()];
+        found.extend(waiting::findings(self.session, &self.nodes));
         found.append(&mut self.obstacles);
         found.extend(self.last_end());
         found.extend(self.deleted_session());
@@ -316,7 +323,7 @@ impl ClientFacts<'_> {
         if unanswered > 0 {
             found.push(finding(Note, format!("It has not finished {}.", count(unanswered, "handshake"))));
         }
-        if found.is_empty() {
+        if found.is_empty() && session.keeps_waiting.is_empty() {
             found.push(finding(Fine, "No message waits for it."));
         }
         let was_away = is_away
