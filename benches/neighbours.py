@@ -233,6 +233,8 @@ def wait_until(holds: Callable[[], bool], otherwise: str) -> None:
 def enrol(cluster: Quartet, name: str) -> str:
     """Adds a tenant and a user of this name. Returns the secret."""
     quartet(cluster, f"tenant add {name} " + " ".join(f"--{quota.replace('_', '-')} {most}" for quota, most in QUOTAS.items()))
+    # Otherwise the queues of absent devices would stop the tenant's publishers, and it could not stay at its rate.
+    quartet(cluster, f"backlog limit --user {name} --when-full drop-newest")
     return quartet(cluster, f"user add {name} --tenant {name}")
 
 

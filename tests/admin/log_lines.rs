@@ -62,7 +62,8 @@ fn message_refused_for_a_limit_of_the_cluster_is_logged_with_its_topic() -> Resu
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         cluster.run(0, &["settings", "set", "maximum_retained_messages=1"]).await?.expect_code(0)?;
-        let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "meter")).await?;
+        let meter = Connect::clean(Version::V5, "meter").refused_when_full();
+        let mut client = Client::connect(cluster.address(0), &meter).await?;
         let publish = |id, topic: &str, retain| {
             frame::publish_with(Version::V5, topic, "x", 1, Some(id), false, retain, &[])
         };

@@ -88,6 +88,12 @@ impl Connect {
         Self { user_name: Some(user.into()), password: Some(password.into()), ..self }
     }
 
+    /// Asks for 0x97 instead of a wait when there is no room for a message (5.0 only).
+    pub fn refused_when_full(mut self) -> Self {
+        self.more_properties.extend(frame::pair("when-full", "refuse"));
+        self
+    }
+
     /// Encodes the CONNECT packet.
     pub fn bytes(&self) -> Vec<u8> {
         let mut flags = 0;

@@ -88,11 +88,11 @@ fn inflight_messages_of_a_slow_reader_move_to_disk_and_arrive_without_any_puback
 }
 
 #[test]
-fn retained_value_over_the_limit_is_rejected_in_v5_and_deletes_the_old_one_in_v311() -> Result<()> {
+fn retained_value_over_the_limit_waits_or_is_refused_and_at_qos_0_deletes_the_old_one() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("settings set maximum_retained_bytes=20B maximum_retained_messages=2").await?;
-        let mut new = plant.connect(0, &Connect::clean(Version::V5, "new")).await?;
+        let mut new = plant.connect(0, &Connect::clean(Version::V5, "new").refused_when_full()).await?;
         let mut old = plant.connect(0, &Connect::clean(Version::V311, "old")).await?;
         retain(&mut new, "d/1", "online").await?;
         retain(&mut old, "d/2", "online").await?;
@@ -101,11 +101,23 @@ fn retained_value_over_the_limit_is_rejected_in_v5_and_deletes_the_old_one_in_v3
             "it will replace a value of its size"
         );
         ensure!(retain(&mut new, "d/1", "offline for good").await? == 0x97);
-        retain(&mut old, "d/2", "offline for good").await?;
+        let offline = |qos, id| {
+            frame::publish_with(Version::V311, "d/2", "offline for good", qos, id, false, true, &[])
+        };
+        old.send(&offline(0, None)).await?;
+        old.send(&offline(1, Some(1))).await?;
+        old.silence().await?;
         new.subscribe(1, &[("d/+", 1)]).await?;
         let kept = new.take().await?;
         ensure!(kept.topic == "d/1" && kept.payload == b"online", "{kept}");
-        new.silence().await
+        new.silence().await?;
+
+        plant.run("settings set maximum_retained_bytes=1KiB").await?;
+        old.receive_ack(AckKind::PubAck, 1).await?;
+        old.subscribe(2, &[("d/2", 1)]).await?;
+        let kept = old.take().await?;
+        ensure!(kept.retain && kept.payload == b"offline for good", "{kept}");
+        Ok(())
     })
 }
 

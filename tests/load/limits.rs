@@ -348,7 +348,7 @@ async fn shared_subscriptions(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// When an offline session's queue is full, the publisher still gets success, and the subscriber later gets only the oldest messages.
+/// When an offline session's queue is full, the publisher waits, and the subscriber later gets all messages.
 async fn session_queue(cluster: &Cluster) -> Result<()> {
     let topic = unique("queue");
     let connect = Connect::kept(Version::V5, unique("away"));
@@ -357,20 +357,23 @@ async fn session_queue(cluster: &Cluster) -> Result<()> {
     away.send(&frame::disconnect()).await?;
     away.closed().await?;
     let mut publisher = client(cluster, "publisher").await?;
-    for id in 1..=11 {
+    for id in 1..=10 {
         publisher.publish(&topic, id.to_string(), 1, id).await?;
     }
+    publisher.send(&frame::publish(Version::V5, &topic, "11", 1, Some(11), false)).await?;
+    publisher.silence().await?;
     let mut back = Client::connect(cluster.address(0), &connect).await?;
-    for id in 1..=10 {
+    for id in 1..=11 {
         ensure!(back.take().await?.payload == id.to_string().as_bytes());
     }
+    ensure!(publisher.receive_ack(AckKind::PubAck, 11).await? == 0);
     back.silence().await?;
     back.send(&frame::disconnect_with_expiry(0)).await
 }
 
-/// Logs in as the user `who`, and returns the client with the reason code of its CONNACK.
+/// Logs in as the user `who`, and returns the client with the reason code of its CONNACK. The client does not wait for room.
 async fn as_user(cluster: &Cluster, who: &str, client_id: &str) -> Result<(Client, u8)> {
-    let connect = Connect::kept(Version::V5, client_id);
+    let connect = Connect::kept(Version::V5, client_id).refused_when_full();
     let (client, _, code) = scram::log_in(cluster.address(0), connect, who, scram::PASSWORD).await?;
     Ok((client, code))
 }
@@ -388,13 +391,18 @@ async fn user_queue(cluster: &Cluster) -> Result<()> {
     let ids = [unique("one"), unique("two")];
     for id in &ids {
         let (mut client, _) = as_user(cluster, "queue", id).await?;
-        client.subscribe(1, &[(&topic, 1)]).await?;
+        client.subscribe(1, &[(&topic, 1), (id, 1)]).await?;
         leave(client).await?;
+        cluster.until_left(id).await?;
     }
-    let mut publisher = client(cluster, "publisher").await?;
-    for id in 1..=4 {
-        publisher.publish(&topic, id.to_string(), 1, id).await?;
+    let hasty = Connect::clean(Version::V5, unique("publisher")).refused_when_full();
+    let mut publisher = Client::connect(cluster.address(0), &hasty).await?;
+    // A message to `topic` takes two places, and gets both or none.
+    let mut codes = Vec::new();
+    for (id, to) in (1..).zip([&topic, &topic, &topic, &ids[0], &ids[1]]) {
+        codes.push(published(&mut publisher, to, id, false, &[]).await?);
     }
+    ensure!(codes == [0, 0, QUOTA_EXCEEDED, 0, QUOTA_EXCEEDED], "{codes:02x?}");
     let mut queued = 0;
     for id in &ids {
         let peer = cluster.any_peer()?;
@@ -402,7 +410,7 @@ async fn user_queue(cluster: &Cluster) -> Result<()> {
         let session: serde_json::Value = serde_json::from_str(&shown.stdout)?;
         queued += session["queue"]["messages"].as_u64().context("no length of the queue")?;
     }
-    ensure!(queued == 5, "{queued} of eight were queued");
+    ensure!(queued == 5, "{queued} were queued");
     Ok(())
 }
 

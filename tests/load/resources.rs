@@ -4,8 +4,8 @@
 //! | what is tried | what ends it | held by |
 //! | --- | --- | --- |
 //! | sessions that never expire | `maximum_sessions`: 0x97, return code 3 | [`floods_meet_their_limits`] |
-//! | retained topics | `maximum_retained_messages`: 0x97 in PUBACK | the same |
-//! | a queue for a client that stays away | `maximum_queued_messages`: the newest is not queued, and counted | the same |
+//! | retained topics | `maximum_retained_messages`: a wait, or 0x97 in PUBACK for a client that asks | the same |
+//! | a queue for a client that stays away | `maximum_queued_messages`: a wait (`mqtt/waiting.rs`), or a drop by the queue's rule | the same |
 //! | subscriptions, shared ones | `maximum_subscriptions`, `maximum_shared_subscriptions`: 0x97 in SUBACK | the same |
 //! | SUBSCRIBE and UNSUBSCRIBE again and again | nothing is left | the same |
 //! | QoS 2 identifiers never released | 0x93 with 5.0 (`protocol/flow_control.rs`); the identifiers themselves before | the same |
@@ -95,7 +95,8 @@ fn floods_meet_their_limits() -> Result<()> {
 
 /// At `maximum_retained_messages`, a retained message for a new topic is rejected, but an existing one can still be replaced.
 async fn retained(cluster: &Cluster) -> Result<()> {
-    let mut client = publisher(cluster, 0).await?;
+    let hasty = Connect::clean(Version::V5, unique("publisher")).refused_when_full();
+    let mut client = Client::connect(cluster.address(0), &hasty).await?;
     let base = unique("retained");
     let mut codes = Vec::new();
     for number in 1..=60 {
@@ -119,8 +120,8 @@ async fn retained(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Overfills the queue of an offline subscriber. The publisher gets success for all messages, and the subscriber gets the oldest 100, in
-/// order.
+/// Overfills an offline subscriber's queue, whose rule is `drop-newest`. The publisher gets success for all messages, and the subscriber
+/// gets the oldest 100, in order.
 async fn offline_queue(cluster: &Cluster) -> Result<()> {
     let topic = unique("offline");
     let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("away")));
@@ -129,6 +130,8 @@ async fn offline_queue(cluster: &Cluster) -> Result<()> {
     subscriber.client()?.send(&frame::disconnect()).await?;
     subscriber.client()?.closed().await?;
     cluster.until_left(subscriber.name()).await?;
+    let rule = ["backlog", "limit", "--session", subscriber.name(), "--when-full", "drop-newest"];
+    cluster.run(0, &rule).await?.expect_code(0)?;
     let mut client = publisher(cluster, 0).await?;
     for number in 1..=150_u16 {
         client.publish(&topic, number.to_string(), 1, number).await?;

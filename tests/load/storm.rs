@@ -28,9 +28,11 @@ const CLIENTS: u64 = 6;
 const MOST_GROWTH: u64 = 384 << 20;
 
 /// Settings with limits that the hostile clients reach within seconds, so that their enforcement is tested too. The well-behaved clients
-/// have one message in flight and stay far below them.
-const SMALL: &str = "[settings]\nmaximum_queued_messages = 500\nmaximum_retained_messages = 20\n\
-                     maximum_subscriptions = 20\nmaximum_shared_subscriptions = 4\nmaximum_session_expiry = \"1h\"\n";
+/// have one message in flight and stay far below them. Full queues drop, since a hostile session that subscribes to `#` and leaves would
+/// otherwise make them wait. The hostile clients still wait for the retained store.
+const SMALL: &str = "[settings]\nmaximum_queued_messages = 500\nwhen_queue_full = \"drop-newest\"\n\
+                     maximum_retained_messages = 20\nmaximum_subscriptions = 20\n\
+                     maximum_shared_subscriptions = 4\nmaximum_session_expiry = \"1h\"\n";
 
 fn number(name: &str) -> Result<Option<u64>> {
     let Some(text) = std::env::var_os(name) else { return Ok(None) };

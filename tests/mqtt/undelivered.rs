@@ -10,7 +10,10 @@ use serde_json::json;
 fn messages_lost_to_a_full_queue_or_a_clean_start_are_logged_and_counted() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
-        cluster.run(0, &["settings", "set", "maximum_queued_messages=3"]).await?.expect_code(0)?;
+        cluster
+            .run(0, &["settings", "set", "maximum_queued_messages=3", "when_queue_full=drop-newest"])
+            .await?
+            .expect_code(0)?;
         Client::connect(cluster.address(1), &Connect::kept(Version::V5, "press-7"))
             .await?
             .subscribe(1, &[("t", 1)])

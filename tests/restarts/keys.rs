@@ -108,7 +108,7 @@ fn full_idempotency_key_table_rejects_new_keys_until_its_limit_is_raised() -> Re
         let plant = Plant::start().await?;
         plant.run("settings set idempotency_key_memory=1KB").await?;
         plant.run("queue add orders --filter orders/#").await?;
-        let mut shop = plant.connect(0, &asking("shop")).await?;
+        let mut shop = plant.connect(0, &asking("shop").refused_when_full()).await?;
         let mut taken = 0;
         while keyed(&mut shop, "orders/1", "order", &taken.to_string()).await? == NEW {
             taken += 1;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{
     AckKind, Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, Subscriber,
-    Version, frame, numbered, story, until,
+    Version, frame, numbered, story,
 };
 
 async fn cluster(nodes: usize, settings: &str) -> Result<Cluster> {
@@ -67,9 +67,9 @@ fn queue_on_disk_is_delivered_once_and_in_order_while_nodes_are_killed() -> Resu
 }
 
 #[test]
-fn abandoned_queue_that_fills_the_budget_is_evicted_in_favour_of_smaller_queues() -> Result<()> {
+fn abandoned_queue_that_drops_and_fills_the_budget_is_evicted_in_favour_of_smaller_queues() -> Result<()> {
     story(LIMIT, async {
-        let cluster = cluster(1, "backlog_budget = \"200 KiB\"").await?;
+        let cluster = cluster(1, "backlog_budget = \"200 KiB\"\nwhen_queue_full = \"drop-newest\"").await?;
         absent(&cluster, "forgotten", "#").await?;
         let mut device = absent(&cluster, "device", "own").await?;
         publish(&cluster, "other", 1500).await?;
@@ -99,9 +99,9 @@ fn full_queue_with_drop_oldest_holds_exactly_the_newest_messages() -> Result<()>
 }
 
 #[test]
-fn full_queue_with_the_keep_policy_rejects_v5_publishers_and_stalls_v311_ones() -> Result<()> {
+fn full_queue_holds_its_publishers_and_refuses_one_that_asks() -> Result<()> {
     story(LIMIT, async {
-        let cluster = cluster(1, "maximum_queued_messages = 30\nwhen_queue_full = \"keep\"").await?;
+        let cluster = cluster(1, "maximum_queued_messages = 30").await?;
         let mut reader = absent(&cluster, "reader", "t").await?;
         let mut old = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "old")).await?;
         for id in 1..=100 {
@@ -111,14 +111,12 @@ fn full_queue_with_the_keep_policy_rejects_v5_publishers_and_stalls_v311_ones() 
         for id in 1..=30 {
             old.receive_ack(AckKind::PubAck, id).await?;
         }
-        let refusals =
-            async || cluster.metric(0, "quartet_cluster_limits_reached_total{limit=\"session_queue\"}").await;
-        until("it is tried again", || async { Ok(refusals().await? >= 3.0) }).await?;
         old.silence().await?;
 
-        let mut new = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "new")).await?;
+        let hasty = Connect::clean(Version::V5, "new").refused_when_full();
+        let mut new = Client::connect(cluster.address(0), &hasty).await?;
         new.send(&frame::publish(Version::V5, "t", b"refused", 1, Some(1), false)).await?;
-        ensure!(new.receive_ack(AckKind::PubAck, 1).await? == 0x97, "a client of 5.0 is told");
+        ensure!(new.receive_ack(AckKind::PubAck, 1).await? == 0x97, "it was not refused");
 
         reader.join_within(cluster.address(0), Duration::ZERO).await?;
         reader.drain(100).await?;
@@ -133,7 +131,7 @@ fn full_queue_with_the_keep_policy_rejects_v5_publishers_and_stalls_v311_ones() 
 #[test]
 fn qos_2_messages_that_are_resent_while_a_queue_is_full_come_once() -> Result<()> {
     story(LIMIT, async {
-        let cluster = cluster(1, "maximum_queued_messages = 5\nwhen_queue_full = \"keep\"").await?;
+        let cluster = cluster(1, "maximum_queued_messages = 5").await?;
         let mut reader = absent(&cluster, "reader", "t").await?;
         let mut device = Client::connect(cluster.address(0), &Connect::kept(Version::V311, "device")).await?;
         let message = |id: u16, dup| {

@@ -3,7 +3,7 @@
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Cluster, ClusterOptions, Connect, LIMIT, Version, story, until};
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use crate::security::users::Plant;
@@ -89,7 +89,7 @@ fn disk_filling_up_neither_lowers_the_budget_nor_deletes_queued_messages() -> Re
 #[test]
 fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> Result<()> {
     story(LIMIT, async {
-        let cluster = one_node(SHORT_HEADS).await?;
+        let cluster = one_node(&format!("{SHORT_HEADS}when_queue_full = \"drop-newest\"\n")).await?;
         for name in ["archive", "other"] {
             leave(&cluster, &Connect::kept(Version::V5, name), name).await?;
         }
@@ -106,12 +106,9 @@ fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> R
         run(&cluster, "settings set backlog_budget=8MiB", 0).await?;
 
         ensure!(publish_many(&cluster, "past", 500, 1000).await? == 0);
-        let told = [
-            "up to 2500 messages",
-            "session \"archive\" (2000 messages",
-            "stream \"past\" (500 messages",
-            "--force",
-        ];
+        // A stream loses nothing to the budget, but makes its publishers wait.
+        let told =
+            ["up to 2000 messages of the session \"archive\"", "the stream \"past\" has no room", "--force"];
         says(&cluster, "settings set backlog_budget=1MiB", 1, &told).await?;
         publish_many(&cluster, "other", 10, 100).await?;
         ensure!(waiting(&cluster, "archive").await? == Some(2000), "the refused change has deleted messages");
@@ -119,6 +116,8 @@ fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> R
         says(&cluster, "settings set backlog_budget=1MiB --force", 0, &["8 MiB -> 1 MiB"]).await?;
         publish_many(&cluster, "other", 10, 100).await?;
         ensure!(waiting(&cluster, "archive").await? < Some(1100), "the lower budget is not in force");
+        let stream: Value = serde_json::from_str(&run(&cluster, "stream show past --json", 0).await?)?;
+        ensure!(stream["messages"] == 500, "{stream}");
         Ok(())
     })
 }
@@ -127,6 +126,7 @@ fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> R
 fn lowering_the_budget_over_http_needs_force_if_it_would_delete_messages() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        plant.run("backlog limit --session archive --when-full drop-oldest").await?;
         leave(&plant.cluster, &Connect::kept(Version::V5, "archive"), "t").await?;
         ensure!(publish_many(&plant.cluster, "t", 2000, 1000).await? == 0);
         let lower = || json!({ "backlog_budget": "1MiB" });

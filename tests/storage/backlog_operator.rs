@@ -23,9 +23,10 @@ pub(crate) async fn leave(cluster: &Cluster, connect: &Connect, filter: &str) ->
     cluster.until_left(&connect.client_id).await
 }
 
-/// Publishes messages of `size` bytes that begin with their number, and returns how many were refused.
+/// Publishes messages of `size` bytes that begin with their number, and returns how many were refused. It never waits for room.
 pub(crate) async fn publish_many(cluster: &Cluster, topic: &str, count: u16, size: usize) -> Result<u16> {
-    let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "")).await?;
+    let connect = Connect::clean(Version::V5, "").refused_when_full();
+    let mut client = Client::connect(cluster.address(0), &connect).await?;
     let mut refused = 0;
     for ids in Vec::from_iter(1..=count).chunks(100) {
         for id in ids {
@@ -93,9 +94,7 @@ fn budget_rises_with_free_disk_space_and_small_changes_add_no_log_entry() -> Res
 #[test]
 fn status_and_metrics_warn_before_the_backlog_budget_runs_out() -> Result<()> {
     story(LIMIT, async {
-        let cluster =
-            one_node(&format!("{SHORT_HEADS}backlog_budget = \"8 MiB\"\nwhen_queue_full = \"keep\"\n"))
-                .await?;
+        let cluster = one_node(&format!("{SHORT_HEADS}backlog_budget = \"8 MiB\"\n")).await?;
         leave(&cluster, &Connect::kept(Version::V5, "arch\"ive"), "t").await?;
         says(&cluster, "status", 0, &["healthy"]).await?;
         until("the status warns", async || {

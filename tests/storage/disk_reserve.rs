@@ -1,14 +1,12 @@
-//! A node is short of disk: the cluster refuses everything that makes its state grow, loses nothing, keeps all
+//! A node is short of disk: the cluster holds or refuses everything that makes its state grow, loses nothing, keeps all
 //! connections, and recovers when there is room again.
 //!
 //! The free disk space is simulated: all nodes read it from the file that `QUARTET_TEST_DISK_ROOM` names.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, Event, LIMIT, SOON, Subscriber, Version, frame, http,
-    story, unique, until,
+    AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, Event, LIMIT, SOON, Subscriber, Version, frame,
+    http, story, unique, until,
 };
 
 const QUOTA_EXCEEDED: u8 = 0x97;
@@ -30,7 +28,7 @@ async fn each_says(cluster: &Cluster, what: &str) -> Result<()> {
 }
 
 #[test]
-fn cluster_short_of_disk_rejects_new_data_and_recovers_without_loss() -> Result<()> {
+fn cluster_short_of_disk_takes_no_new_data_and_recovers_without_loss() -> Result<()> {
     story(LIMIT, async {
         let room = tempfile::NamedTempFile::new()?;
         std::fs::write(room.path(), MUCH)?;
@@ -42,9 +40,14 @@ fn cluster_short_of_disk_rejects_new_data_and_recovers_without_loss() -> Result<
         let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("subscriber")));
         subscriber.join(cluster.address(1)).await?;
         subscriber.subscribe(&topic, 2).await?;
-        let mut new = Client::connect(cluster.address(0), &Connect::kept(Version::V5, unique("new"))).await?;
-        let mut old =
-            Client::connect(cluster.address(2), &Connect::clean(Version::V311, unique("old"))).await?;
+        let hasty = Connect::kept(Version::V5, unique("new")).refused_when_full();
+        let mut new = Client::connect(cluster.address(0), &hasty).await?;
+        let mut patient = Vec::new();
+        for version in BOTH {
+            patient.push(
+                Client::connect(cluster.address(2), &Connect::clean(version, unique("patient"))).await?,
+            );
+        }
         ensure!(publish(&mut new, &topic, "1", 2, 1).await? < 0x80);
 
         std::fs::write(room.path(), LITTLE)?;
@@ -56,7 +59,7 @@ fn cluster_short_of_disk_rejects_new_data_and_recovers_without_loss() -> Result<
         })
         .await?;
 
-        // Open handshakes are finished; new messages are refused and can be repeated later.
+        // Open handshakes are finished; a client that has asked for refusals gets them, and can repeat its messages later.
         ensure!(publish(&mut new, &topic, "1", 2, 1).await? < 0x80, "an open handshake was torn");
         new.send(&frame::pubrel(1)).await?;
         new.receive_ack(AckKind::PubComp, 1).await?;
@@ -66,20 +69,24 @@ fn cluster_short_of_disk_rejects_new_data_and_recovers_without_loss() -> Result<
         stranger.send(&Connect::clean(Version::V5, unique("stranger")).bytes()).await?;
         // A new session is rejected by closing the socket, because many clients never retry after a CONNACK with an error.
         ensure!(stranger.next(SOON).await? == Event::Closed, "a new session was answered");
-        // A 3.1.1 client cannot be told of a rejection, so the node stops reading its socket and keeps it connected.
-        old.send(&frame::publish(Version::V311, &topic, "old", 1, Some(1), false)).await?;
-        ensure!(old.next(Duration::from_secs(2)).await? == Event::Quiet, "it was answered");
+        // Other publishers wait, at either version, and are still heard.
+        for client in &mut patient {
+            client.send(&frame::publish(client.version(), &topic, "held", 1, Some(1), false)).await?;
+            client.silence().await?;
+        }
 
         std::fs::write(room.path(), MUCH)?;
-        old.receive_ack(AckKind::PubAck, 1).await?;
+        for client in &mut patient {
+            ensure!(client.receive_ack(AckKind::PubAck, 1).await? == 0);
+        }
         each_says(&cluster, "the cluster has room on its disks again").await?;
         cluster.command(&["status"]).await?.expect_code(0)?;
         ensure!(publish(&mut new, &topic, "2", 2, 2).await? < 0x80);
-        subscriber.drain(3).await?;
+        subscriber.drain(4).await?;
         let mut came: Vec<_> =
             subscriber.delivered().iter().map(|delivery| delivery.payload.clone()).collect();
         came.sort();
-        ensure!(came == [b"1".to_vec(), b"2".to_vec(), b"old".to_vec()], "{came:?}");
+        ensure!(came == [b"1".to_vec(), b"2".to_vec(), b"held".to_vec(), b"held".to_vec()], "{came:?}");
         Ok(())
     })
 }

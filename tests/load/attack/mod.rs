@@ -179,9 +179,10 @@ async fn phase(cluster: &Cluster, pairs: &[HealthyPair], attacks: &[Attack], tim
 }
 
 /// Connects a new client for an attacker. It retries until accepted, because other attackers may have used up all sessions.
+/// The client asks for refusals, since a wait would end its attack.
 async fn come(at: SocketAddr, name: &str, tries: &AtomicU64) -> Client {
     loop {
-        match Client::connect_once(at, &Connect::clean(Version::V5, unique(name))).await {
+        match Client::connect_once(at, &Connect::clean(Version::V5, unique(name)).refused_when_full()).await {
             Ok(client) => return client,
             Err(_) => again(tries).await,
         }

@@ -82,7 +82,8 @@ pub(crate) async fn log_in(
 ) -> Result<(Client, bool, u8)> {
     let exchange = Exchange::new(user);
     let mut client = Client::open(address, Version::V5, &connect.client_id).await?;
-    client.send(&Connect { more_properties: says(METHOD, &exchange.first()), ..connect }.bytes()).await?;
+    let more_properties = [says(METHOD, &exchange.first()), connect.more_properties].concat();
+    client.send(&Connect { more_properties, ..connect }.bytes()).await?;
     let (answer, proof) = exchange.answer(&client.receive().await?, password).await?;
     client.send(&answer).await?;
     let packet = client.receive().await?;

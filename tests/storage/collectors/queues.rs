@@ -1,7 +1,7 @@
 //! Tests work queues: retries and dead letters, many jobs waiting under one key, and queue limits.
 
 use anyhow::{Context, Result, ensure};
-use quartet_tests::{Connect, LIMIT, Version, frame, story, until};
+use quartet_tests::{AckKind, Connect, LIMIT, Version, frame, story, until};
 use serde_json::{Value, json};
 
 use super::{messages, one_node, property, publish, subscribed};
@@ -69,18 +69,27 @@ fn many_jobs_waiting_under_a_stuck_key_block_no_other_key_and_survive_a_restart(
 }
 
 #[test]
-fn a_full_queue_refuses_its_publishers() -> Result<()> {
+fn a_full_queue_holds_its_publishers_or_refuses_those_that_ask() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         plant.run("queue add jobs --filter jobs/#").await?;
         plant.run("backlog limit --queue jobs --messages 2").await?;
         publish(&plant, messages([("jobs/a", "1"), ("jobs/a", "2")])).await?;
-        let mut publisher = plant.connect(0, &Connect::kept(Version::V5, "publisher")).await?;
-        let refusal = publisher.publish("jobs/a", "3", 1, 1).await.err().context("it was taken")?;
-        ensure!(
-            format!("{refusal:#}").contains("97") || format!("{refusal:#}").contains("151"),
-            "{refusal:#}"
-        );
+        let job = frame::publish(Version::V5, "jobs/a", "3", 1, Some(1), false);
+        let mut hasty = plant.connect(0, &Connect::kept(Version::V5, "hasty").refused_when_full()).await?;
+        hasty.send(&job).await?;
+        ensure!(hasty.receive_ack(AckKind::PubAck, 1).await? == 0x97, "it was taken");
+        let mut patient = plant.connect(0, &Connect::kept(Version::V5, "patient")).await?;
+        patient.send(&job).await?;
+        patient.silence().await?;
+
+        let mut worker = plant.connect(0, &Connect::kept(Version::V5, "worker")).await?;
+        worker.subscribe(1, &[("$queue/jobs", 1)]).await?;
+        for payload in [b"1", b"2", b"3"] {
+            ensure!(worker.take().await?.payload == payload);
+        }
+        ensure!(patient.receive_ack(AckKind::PubAck, 1).await? == 0);
+        worker.silence().await?;
         plant.tries("backlog limits").await?.says(&["queue", "jobs"]).map(drop)
     })
 }
