@@ -15,5 +15,6 @@ mod slow_readers;
 mod sys;
 mod topics;
 mod undelivered;
+mod waiting;
 mod websocket;
 mod wills;
