@@ -36,7 +36,8 @@ async fn one_node(toml: &str) -> Result<Cluster> {
 #[test]
 fn drops_from_a_full_queue_raise_an_alarm_but_the_node_stays_ready() -> Result<()> {
     story(LIMIT, async {
-        let mut cluster = one_node("[settings]\nmaximum_queued_messages = 2\n").await?;
+        let mut cluster =
+            one_node("[settings]\nmaximum_queued_messages = 2\nwhen_queue_full = \"drop-newest\"\n").await?;
         let mut away = Client::connect(cluster.address(0), &Connect::kept(Version::V311, "away")).await?;
         away.subscribe(1, &[("t", 1)]).await?;
         drop(away);

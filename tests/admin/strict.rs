@@ -1,7 +1,7 @@
 //! Under `strict`, no mistake of an operator and no lack of room costs an acknowledged message.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{ClusterOptions, Connect, LIMIT, Version, quartet, story, until};
+use quartet_tests::{ClusterOptions, Connect, LIMIT, Version, frame, quartet, story, until};
 use serde_json::Value;
 
 use super::apply::{apply, one_node};
@@ -15,6 +15,10 @@ async fn strict_cluster() -> Result<Plant> {
     apply(&plant, &format!("acl = \"{ACL}\""), "", 0).await?;
     plant.run("settings set strict=true").await?;
     Ok(plant)
+}
+
+fn publisher_that_does_not_wait() -> Connect {
+    Connect { more_properties: frame::pair("when-full", "refuse"), ..Connect::clean(Version::V5, "") }
 }
 
 #[test]
@@ -96,12 +100,12 @@ fn no_view_shows_a_payload_that_the_acl_does_not_allow() -> Result<()> {
 }
 
 #[test]
-fn abandoned_session_is_named_before_it_refuses_its_publishers() -> Result<()> {
+fn abandoned_session_is_named_before_it_stops_its_publishers() -> Result<()> {
     story(LIMIT, async {
         let plant = strict_cluster().await?;
         plant.run("settings set maximum_queued_messages=4").await?;
         leave(&plant.cluster, &Connect::kept(Version::V5, "erp"), "devices/#").await?;
-        let mut client = plant.connect(0, &Connect::clean(Version::V5, "")).await?;
+        let mut client = plant.connect(0, &publisher_that_does_not_wait()).await?;
         for number in 1..=2 {
             client.publish("devices/7", "", 1, number).await?;
         }
@@ -255,7 +259,7 @@ fn new_cluster_is_strict_by_its_configuration_and_shows_a_forced_loss() -> Resul
         let plant = Plant::start_with(ClusterOptions { toml, ..ClusterOptions::default() }).await?;
         ensure!(plant.tries("settings show strict --json").await?.json()?["settings"][0]["value"] == "true");
         leave(&plant.cluster, &Connect::kept(Version::V5, "erp"), "devices/#").await?;
-        let mut client = plant.connect(1, &Connect::clean(Version::V5, "")).await?;
+        let mut client = plant.connect(1, &publisher_that_does_not_wait()).await?;
         client.publish("devices/7", "", 1, 1).await?;
         ensure!(client.publish("devices/7", "", 1, 2).await.is_err(), "the publisher is refused");
 
