@@ -49,8 +49,10 @@ impl DisconnectReason {
             // A slow authentication mechanism is a temporary problem of the server, so close without CONNACK and let the client retry.
             Self::Broken(Error::AuthenticationTimeout) => return None,
             Self::Broken(error) => error.reason(),
-            // A shortage of disk space is temporary, so close without CONNACK and let the client retry.
-            Self::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve)) => return None,
+            // These are temporary, so close without CONNACK and let the client retry.
+            Self::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve) | CloseReason::WillsPileUp(_)) => {
+                return None;
+            }
             Self::Closed(CloseReason::Revoked(Revocation::Banned)) => ReasonCode::Banned,
             Self::Closed(CloseReason::Revoked(Revocation::Removed | Revocation::SecretEnded)) => {
                 ReasonCode::BadUserNameOrPassword

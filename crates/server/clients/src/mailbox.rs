@@ -168,6 +168,8 @@ struct MailboxItems {
     held: Option<Box<Held>>,
     /// Number of pending [`ServerPacket::Routed`] confirmations. Their order does not matter, so they are counted instead of queued.
     routed: usize,
+    /// Number of items in `queue` that give a message back to its publisher.
+    returned: usize,
     /// Number of items in `queue` that end the connection.
     ends: usize,
 }
@@ -313,6 +315,7 @@ impl Mailbox {
         } else if items.len() - items.qos0 >= self.capacity {
             (items.overflowed, items.ends) = (true, 1);
             items.held = None;
+            items.returned = 0;
             items.queue.clear();
             items.queue.push_back(Waiting {
                 item: MailboxItem::Stop(StopReason::SlowPeer),
@@ -339,7 +342,8 @@ impl Mailbox {
             held.items.push_back(Waiting { item, size, parts });
             return PushOutcome::Kept;
         }
-        let is_first = items.queue.is_empty();
+        let is_first = items.queue.is_empty() || item.is_returned() && items.returned == 0;
+        items.returned += usize::from(item.is_returned());
         items.queue.push_back(Waiting { item, size, parts });
         match holds {
             Some(true) => items.held = Some(Box::default()),
@@ -377,6 +381,7 @@ impl Mailbox {
                 items.kept_bytes = items.kept_bytes.saturating_sub(size);
             }
             items.ends -= usize::from(item.is_end());
+            items.returned -= usize::from(item.is_returned());
             into.push_back(item);
         }
         if !items.queue.is_empty() {
@@ -392,6 +397,22 @@ impl Mailbox {
     pub(crate) fn take_urgent(&self) -> (usize, bool) {
         let mut items = self.items.lock();
         (std::mem::take(&mut items.routed), items.ends > 0)
+    }
+
+    /// Takes the messages that have come back for lack of room, ahead of the packets that wait. Until the connection has them, no account
+    /// covers their bytes, and it goes on proposing more.
+    pub(crate) fn take_returned(&self, into: &mut Vec<MailboxItem>) {
+        let mut items = self.items.lock();
+        if std::mem::take(&mut items.returned) == 0 {
+            return;
+        }
+        for waiting in std::mem::take(&mut items.queue) {
+            if waiting.item.is_returned() {
+                into.push(waiting.item);
+            } else {
+                items.queue.push_back(waiting);
+            }
+        }
     }
 
     /// Takes the first item that ends the connection, and leaves the others.
@@ -445,6 +466,10 @@ impl MailboxItem {
     fn is_live(&self) -> bool {
         let (Self::Packet { packet, .. } | Self::Stored { packet, .. }) = self else { return false };
         matches!(packet, ServerPacket::Publish { packet_id: None, is_replayed: false, .. })
+    }
+
+    pub(crate) fn is_returned(&self) -> bool {
+        matches!(self, Self::Packet { packet: ServerPacket::Held(_), .. })
     }
 
     pub(crate) fn is_routed(&self) -> bool {

@@ -254,7 +254,7 @@ pub enum CloseReason {
     NeverFits(Limit),
     /// The client's session ends with its connection, and its queue has kept publishers waiting at this limit: 0x97.
     BlocksPublishers(Limit),
-    /// The client keeps losing its connection, and its wills go to a queue that is above this limit. It may connect after a pause: 0x97.
+    /// The client keeps losing its connection, and its wills go to a queue that is above this limit. It may connect after a pause.
     WillsPileUp(Limit),
     /// A command of this connection made `apply` panic and was skipped: 0x83.
     Poisoned,

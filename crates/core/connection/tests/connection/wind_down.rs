@@ -89,10 +89,12 @@ fn release_is_read_behind_a_publish_that_waits_for_disk() {
     pair.connection.set_facts(NodeFacts { is_short_of_disk: true, ..NodeFacts::default() });
     pair.send(publish(2, 2, "t"));
     pair.send(Packet::PubRel(PubRel::new(id(1))));
+    assert_eq!(pair.acks().last().map(|ack| ack.kind), Some(AckKind::PubRel));
     pair.input(Input::WindDown { timeout: 2 * SECOND, server_reference: None });
     pair.deliver(ServerPacket::WindowEmpty);
-    pair.pass(SECOND);
-    assert_eq!(pair.acks().last().map(|ack| ack.kind), Some(AckKind::PubRel));
+    assert_eq!(pair.disconnect_reason, None);
+    pair.deliver(ServerPacket::PubComp(id(1), ReasonCode::Success));
+    assert!(pair.disconnect_reason.is_some(), "the waiting message is left to the next connection");
 }
 
 #[test]

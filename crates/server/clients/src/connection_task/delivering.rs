@@ -85,16 +85,32 @@ impl Task {
         self.carry_out(None);
     }
 
-    /// Handles the mailbox items that must not wait behind blocked packets: confirmations of routed QoS 0 messages, and requests to end the
-    /// connection.
+    /// Handles the mailbox items that must not wait behind blocked packets: confirmations of routed QoS 0 messages, messages that have
+    /// come back, and requests to end the connection.
     pub(super) fn handle_urgent_items(&mut self) {
         let (mut routed, mut is_ending) = self.mailbox.take_urgent();
+        let mut returned = Vec::new();
         is_ending |= *self.taken.has_end.get_or_insert_with(|| {
             let taken = self.taken.items.len();
             self.taken.items.retain(|item| !item.is_routed());
             routed += taken - self.taken.items.len();
+            if self.taken.items.iter().any(MailboxItem::is_returned) {
+                let (back, others): (VecDeque<_>, _) =
+                    self.taken.items.drain(..).partition(MailboxItem::is_returned);
+                returned.extend(back);
+                self.taken.items = others;
+            }
             self.taken.items.iter().any(MailboxItem::is_end)
         });
+        self.mailbox.take_returned(&mut returned);
+        if !returned.is_empty() {
+            let now = self.context.instant(Instant::now());
+            for item in returned {
+                self.open(now, item);
+            }
+            self.connection.flush(&mut self.outputs);
+            self.carry_out(None);
+        }
         for _ in 0..routed {
             self.input(Input::Delivered { packet: ServerPacket::Routed, message: None });
         }

@@ -267,3 +267,32 @@ fn exceeding_the_mailbox_capacity_ends_the_connection() {
     assert!(matches!(items.make_contiguous(), [MailboxItem::Stop(StopReason::SlowPeer)]));
     assert_eq!(push(&mailbox, answer(1)), PushOutcome::Overflowed);
 }
+
+#[test]
+fn messages_that_come_back_can_be_taken_ahead_of_packets_and_in_order() {
+    use quartet_broker::{Boot, ConnectionId, NodeId, Publish, PublishVerdict, SessionSlot};
+
+    let held = |id| {
+        let publish = Publish {
+            connection: ConnectionId { node: NodeId(1), boot: Boot(1), serial: 1 },
+            session: SessionSlot(0),
+            packet_id: quartet_packet::PacketId::new(id),
+            message: Message::lost(),
+            verdict: PublishVerdict::Admit,
+            dup: false,
+            key: None,
+            marks: Default::default(),
+        };
+        MailboxItem::Packet { packet: ServerPacket::Held(Box::new(publish)), message: None }
+    };
+    let mailbox = Mailbox::new(&Config::default());
+    for item in [answer(1), held(2), answer(3), held(4)] {
+        push(&mailbox, item);
+    }
+    let mut returned = Vec::new();
+    mailbox.take_returned(&mut returned);
+    assert_eq!(format!("{returned:?}"), format!("{:?}", [held(2), held(4)]));
+    let mut rest = VecDeque::new();
+    mailbox.take(&mut rest);
+    assert_eq!(format!("{rest:?}"), format!("{:?}", [answer(1), answer(3)]));
+}

@@ -38,6 +38,13 @@ pub(super) enum CopyKind {
     Read(SessionSlot),
 }
 
+impl CopyKind {
+    /// Whether the stream keeps the message for this reader, so that the reader's queue needs no room for it.
+    pub(super) fn can_be_read_later(self, broker: &Broker) -> bool {
+        matches!(self, Self::Read(_)) && broker.cluster.has(Capability::WaitingLine)
+    }
+}
+
 impl Matched {
     /// Replaces each matched stream in `sessions` by its readers, and computes the job's ordering key for each matched work queue.
     pub(super) fn collect(
@@ -208,8 +215,11 @@ impl FanOutRun<'_> {
             ledger.limits(name).when_full == WhenQueueFull::DropOldest
                 && ledger.eviction_victim(name, limit).is_none()
         };
+        // No publisher has waited for room in this queue.
+        let keeps = self.broker.cluster.has(Capability::WaitingLine)
+            && ledger.limits(name).when_full == WhenQueueFull::Keep;
         let is_full = !is_sent
-            && (ledger.excess(name, self.load(), 0).is_some_and(|excess| drops_own(excess.limit))
+            && (ledger.excess(name, self.load(), 0).is_some_and(|excess| keeps || drops_own(excess.limit))
                 || self.limit(name).is_some());
         let is_live = self
             .broker

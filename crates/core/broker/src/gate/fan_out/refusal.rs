@@ -117,11 +117,13 @@ impl FanOut {
             return Some(full.limit);
         }
         // As in `full_queue`, a copy at QoS 0 holds up no publisher, unless it is for a link.
-        let kept = matched.sessions.iter().filter(|(slot, merged, _)| {
-            merged.qos > QoS::AtMostOnce
-                || !broker.cluster.has(Capability::Qos0AtFullQueue)
-                || broker.receivers.sessions.get(*slot).is_some_and(|session| session.link.is_some())
-        });
+        let kept = matched.sessions.iter().filter(|(.., kind)| !kind.can_be_read_later(broker)).filter(
+            |(slot, merged, _)| {
+                merged.qos > QoS::AtMostOnce
+                    || !broker.cluster.has(Capability::Qos0AtFullQueue)
+                    || broker.receivers.sessions.get(*slot).is_some_and(|session| session.link.is_some())
+            },
+        );
         let sessions = kept.map(|(slot, ..)| QueueName::Session(*slot));
         let streams = matched.streams.iter().map(|(slot, _)| QueueName::Session(*slot));
         let all = sessions.chain(streams).chain(matched.groups.iter().copied().map(QueueName::Group));
@@ -206,8 +208,9 @@ impl FanOut {
             let keeps = broker.ledger().limits(QueueName::Session(*slot)).when_full == WhenQueueFull::Keep;
             // Count only the copies that must not be dropped: those at QoS 1 or 2, and all copies for a link with the policy `Keep`,
             // because a link acknowledges every message whatever the QoS of its filter.
-            let kept =
-                copies.iter().filter(|(_, merged, _)| merged.qos > QoS::AtMostOnce || (is_link && keeps));
+            let kept = copies.iter().filter(|(_, merged, kind)| {
+                (merged.qos > QoS::AtMostOnce || (is_link && keeps)) && !kind.can_be_read_later(broker)
+            });
             let count = length(kept.count());
             if let Some(limit) = self.full_session(*slot, count, &mut others, broker, effects)
                 && exempt != Some(*slot)

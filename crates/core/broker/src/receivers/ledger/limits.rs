@@ -294,7 +294,7 @@ impl Ledger<'_> {
             return None;
         }
         if maximum == u64::MAX {
-            return self.over_quota_or_budget(self.tenant_of(name), load, stored / LEFT_FOR_OTHERS);
+            return self.over_quota_or_budget(self.tenant_of(name), load, self.headroom_of(name, stored));
         }
         self.over_quota_or_budget_with(self.tenant_of(name), load, 0, KeptFree::default())
     }

@@ -8,7 +8,7 @@ use crate::stores::user_usage::ANONYMOUS;
 use crate::values::amount::{Amount, weight};
 use crate::values::capability::Capability;
 use crate::values::limit::Limit;
-use crate::values::receiver::{QueueName, ReceiverKind};
+use crate::values::receiver::QueueName;
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
 
@@ -32,12 +32,10 @@ impl Ledger<'_> {
         load: QueueLoad,
     ) -> Option<Excess> {
         let tenant = self.tenant_of(name);
-        let headroom = size.weight() / LEFT_FOR_OTHERS;
+        let excess = self.over_quota_or_budget(tenant, load, self.headroom_of(name, size.weight()))?;
         if !self.cluster.has(Capability::WaitingLine) {
-            return self.over_quota_or_budget(tenant, load, headroom);
+            return Some(excess);
         }
-        let of_user = if tenant.is_none() { self.weight_of_user(name) / LEFT_FOR_OTHER_USERS } else { 0 };
-        let excess = self.over_quota_or_budget(tenant, load, headroom.max(of_user))?;
         // A client that keeps up has no part in a full budget. One message lets its publishers go on at its pace.
         let is_reader =
             self.session(name).is_some_and(|session| session.link.is_none() && session.connection.is_some());
@@ -52,21 +50,32 @@ impl Ledger<'_> {
         Some(excess)
     }
 
-    /// What all queues of this receiver's user hold. Anonymous clients and shared subscriptions count as one user. A message for several
-    /// queues is counted for each, so the result is capped at all that is stored.
+    /// What all queues of this receiver's user hold. Anonymous clients and shared subscriptions count as one user, and so do all links,
+    /// streams and work queues. A message for several queues is counted for each, so the result is capped at all that is stored.
     fn weight_of_user(&self, name: QueueName) -> u64 {
-        if !matches!(self.kind(name), ReceiverKind::Client | ReceiverKind::SharedGroup) {
-            return 0;
-        }
         let indexes = self.receivers.sessions.indexes();
+        let of_links = indexes.queued_for_links().weight();
         let own = match self.session(name) {
             Some(session) if session.user != ANONYMOUS => indexes.users().of(session.user).queued.weight(),
+            Some(session) if session.link.is_some() => {
+                let collectors = self.receivers.collectors.sums();
+                of_links + collectors.on_disk.plus(collectors.in_memory).weight()
+            }
             Some(_) | None => {
                 let all = self.queue_totals_in_memory().plus(self.queue_totals_on_disk());
-                all.weight().saturating_sub(indexes.users().queued().weight())
+                all.weight().saturating_sub(indexes.users().queued().weight() + of_links)
             }
         };
         own.min(self.budget_usage().used)
+    }
+
+    /// The bytes that a receiver of `weight` bytes has to leave free. A tenant as a whole leaves more (`tenant_headroom`).
+    pub(super) fn headroom_of(&self, name: QueueName, weight: u64) -> u64 {
+        let own = weight / LEFT_FOR_OTHERS;
+        if !self.cluster.has(Capability::WaitingLine) || self.tenant_of(name).is_some() {
+            return own;
+        }
+        own.max(self.weight_of_user(name) / LEFT_FOR_OTHER_USERS)
     }
 
     /// By how much `load` would exceed the tenant's quota or, if it fits there, the disk budget. `headroom` bytes must stay free, beside

@@ -174,6 +174,7 @@ pub(crate) struct Indexes {
     by_user_and_size: BTreeSet<(u64, bool, u32, SessionSlot)>,
     users: Users,
     tenants: TenantSessions,
+    queued_for_links: Amount,
     pub(super) totals: Totals,
 }
 
@@ -297,6 +298,11 @@ impl Indexes {
         &self.users
     }
 
+    /// The queued messages of links and work queues.
+    pub(crate) fn queued_for_links(&self) -> Amount {
+        self.queued_for_links
+    }
+
     pub(crate) fn tenants(&self) -> &TenantSessions {
         &self.tenants
     }
@@ -370,6 +376,11 @@ impl Indexes {
             // The session was added or removed, or a user has claimed an imported session.
             self.users.update(before.user, before.usage(), UserUsage::default());
             self.users.update(after.user, UserUsage::default(), after.usage());
+        }
+        if before.is_link || after.is_link {
+            let of_link =
+                |one: &IndexedProperties| if one.is_link { one.usage().queued } else { Amount::default() };
+            self.queued_for_links.replace_part(of_link(&before), of_link(&after));
         }
         // A session never changes its tenant.
         if let Some(tenant) = before.tenant.or(after.tenant) {
