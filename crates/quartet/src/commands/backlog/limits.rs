@@ -109,7 +109,7 @@ struct Values {
     #[arg(long, value_name = "SPAN")]
     age: Option<String>,
 
-    /// What happens at a limit: keep (publishers are refused), drop-newest or drop-oldest
+    /// What happens at a limit: keep (publishers wait), drop-newest or drop-oldest
     #[arg(long, value_name = "RULE")]
     when_full: Option<String>,
 }
