@@ -70,7 +70,7 @@ pub(super) fn text(plan: &InitPlan, into: &Path, has_package: bool) -> Result<St
     if !plan.is_strict {
         writeln!(
             out,
-            "\nWithout --strict, a full queue or a mistyped ACL can drop acknowledged messages: see `quartet settings show strict`."
+            "\nWithout --strict, a mistyped ACL or command can drop acknowledged messages: see `quartet settings show strict`."
         )?;
     }
     writeln!(out, "\n{who} need the CA, {authority}.")?;
