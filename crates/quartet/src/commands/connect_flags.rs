@@ -191,6 +191,7 @@ impl ConnectFlags {
             observer: self.debug.then(log),
             single_try: dialect == Dialect::Mosquitto,
             feature: None,
+            asks_for_refusals: false,
         };
         let keep_alive = Duration::from_secs(self.keepalive.into());
         Ok(ClientPlan {

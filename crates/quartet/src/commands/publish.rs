@@ -147,6 +147,8 @@ async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
     options.persistent = plan.persistent;
     options.session_expiry = plan.session_expiry.unwrap_or(options.session_expiry);
     options.confirms = dialect == Dialect::Quartet;
+    // `mosquitto_pub` exits with 0 after a refusal, so a script would lose the message unawares. It waits instead.
+    plan.options.extras.asks_for_refusals = dialect == Dialect::Quartet;
     let (sender, payloads) = mpsc::channel(READ_AHEAD);
     if arguments.lines {
         options.window = match arguments.max_inflight {

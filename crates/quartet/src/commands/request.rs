@@ -90,7 +90,8 @@ pub(super) async fn run_as(mut arguments: Arguments, dialect: Dialect) -> anyhow
 }
 
 async fn request(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
-    let plan = arguments.connect.plan("rr", &["publish", "subscribe"], dialect)?;
+    let mut plan = arguments.connect.plan("rr", &["publish", "subscribe"], dialect)?;
+    plan.options.extras.asks_for_refusals = true;
     let topic = match &plan.topic {
         Some(topic) => parse_topic(topic).map_err(|why| wrong_usage(format!("-L: {why}")))?,
         None => {

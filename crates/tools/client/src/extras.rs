@@ -18,6 +18,8 @@ pub struct Extras {
     pub single_try: bool,
     /// A Quartet extension to request in CONNECT (MQTT 5.0 only). Connecting fails unless CONNACK confirms it.
     pub feature: Option<crate::Feature>,
+    /// Whether to ask Quartet for a refusal in place of a wait for room (MQTT 5.0 only), unless `connect` has `when-full` itself.
+    pub asks_for_refusals: bool,
 }
 
 /// Sees the packets of a connection.

@@ -2,6 +2,8 @@
 
 use quartet_packet::{UserProperties, Utf8String};
 
+const WHEN_FULL: &str = "when-full";
+
 /// An extension to MQTT. A broker that lacks the extension would silently ignore it, so the client asks for a confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
@@ -39,4 +41,14 @@ impl Feature {
             }
         }
     }
+}
+
+/// Returns the CONNECT user properties `properties` with `when-full` = `refuse`, unless they have `when-full` already. CONNACK does not
+/// confirm it, since most other brokers never make a publisher wait.
+pub(crate) fn refusals_asked_in(properties: &UserProperties) -> UserProperties {
+    if properties.iter().any(|(name, _)| name.as_str() == WHEN_FULL) {
+        return properties.clone();
+    }
+    let asking = Utf8String::try_from(WHEN_FULL).ok().zip(Utf8String::try_from("refuse").ok());
+    UserProperties::new(properties.iter().chain(asking)).unwrap_or_else(|_| properties.clone())
 }

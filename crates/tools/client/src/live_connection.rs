@@ -108,6 +108,9 @@ impl LiveConnection {
             if let Some(feature) = options.extras.feature {
                 connect.user_properties = feature.asked_in(&connect.user_properties);
             }
+            if options.extras.asks_for_refusals {
+                connect.user_properties = crate::feature::refusals_asked_in(&connect.user_properties);
+            }
         }
         live.send(&[Packet::Connect(Box::new(connect))]).await?;
         match timeout(CONNECT_TIMEOUT, live.receive()).await {

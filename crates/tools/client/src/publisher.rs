@@ -26,6 +26,13 @@ const SESSION_EXPIRY: u32 = 300;
 /// How long to try for a new connection before giving up.
 const PATIENCE: Duration = Duration::from_secs(60);
 
+/// After this time without an acknowledgement, the person at the terminal is told.
+const NOTICE_AFTER: Duration = Duration::from_secs(5);
+
+/// Said once for each connection. A broker may make a publisher wait for any time.
+const WAIT_NOTICE: &str =
+    "no acknowledgement yet, still waiting; the broker may have no room for the message";
+
 /// How every message is published.
 #[derive(Clone, Debug)]
 pub struct PublishOptions {
@@ -247,7 +254,9 @@ impl Publisher<'_> {
         if let Some(publish) = self.unsent.take() {
             self.send(connection, publish).await?;
         }
+        let mut heard_at = Some(Instant::now());
         loop {
+            let notice_at = heard_at.filter(|_| self.session.in_flight() > 0).map(|at| at + NOTICE_AFTER);
             // Detect the end of the input here, so that the pause between messages is skipped after the last message.
             self.all_read |= self.payloads.is_closed() && self.payloads.is_empty();
             if self.all_read && self.session.in_flight() == 0 {
@@ -267,6 +276,9 @@ impl Publisher<'_> {
                         explanation = reason_string.clone();
                     }
                     let Received { reply, event } = self.session.receive(packet);
+                    if event.is_some() {
+                        heard_at = heard_at.map(|_| Instant::now());
+                    }
                     if let Some(SessionEvent::Acknowledged(_, reason)) = event && reason.is_error() {
                         self.refused += 1;
                         let (topic, reason) = (self.publish.topic(), reason_text(reason, explanation.as_deref()));
@@ -277,8 +289,17 @@ impl Publisher<'_> {
                 payload = self.payloads.recv(), if window_open => match payload {
                     None => self.all_read = true,
                     Some(Err(error)) => return Err(ConnectionLoss::Permanent(Error::Io(error))),
-                    Some(Ok(payload)) => self.publish(connection, payload).await?,
+                    Some(Ok(payload)) => {
+                        if self.session.in_flight() == 0 {
+                            heard_at = heard_at.map(|_| Instant::now());
+                        }
+                        self.publish(connection, payload).await?;
+                    }
                 },
+                () = sleep_until(notice_at.unwrap_or(wake_at)), if notice_at.is_some() => {
+                    heard_at = None;
+                    (self.notify)(WAIT_NOTICE);
+                }
                 () = sleep_until(self.paused_until.unwrap_or(wake_at)), if self.paused_until.is_some() => self.paused_until = None,
                 () = sleep_until(wake_at) => connection.keep_alive().await?,
             }

@@ -42,7 +42,10 @@ pub(super) fn why(loss: ConnectionLoss) -> String {
 
 impl Peer {
     pub(super) fn new(options: &Options, quiet: Duration) -> Self {
-        Self { options: options.clone(), quiet, open: None }
+        let mut options = options.clone();
+        // A refusal names the message and the limit. A wait would only end in a time-out.
+        options.extras.asks_for_refusals = true;
+        Self { options, quiet, open: None }
     }
 
     pub(super) fn address(&self) -> String {
