@@ -18,4 +18,5 @@ mod side_queues;
 mod sparkplug;
 mod stage;
 mod tenants;
+mod waiting;
 mod web;

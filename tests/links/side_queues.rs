@@ -17,7 +17,7 @@ use super::server::Server;
 use super::sparkplug::until_rows;
 use super::stage::{PASSWORD, Stage, on_stage};
 
-fn numbers(range: Range<u32>) -> Vec<String> {
+pub(super) fn numbers(range: Range<u32>) -> Vec<String> {
     range.map(|number| number.to_string()).collect()
 }
 
@@ -194,7 +194,11 @@ fn full_side_queue_refuses_only_its_tenant_until_the_operator_gives_its_messages
         let _server = webhooks(&stage).await?;
         stage.send("acme/alarm", ["x".repeat(110_000)]).await?;
         stage.link_where("hooks", |link| waits_aside(link, 1)).await?;
-        let mut client = stage.client().await?;
+        let login = Connect {
+            more_properties: frame::pair("when-full", "refuse"),
+            ..Connect::clean(Version::V5, "asks")
+        };
+        let mut client = Client::connect(stage.cluster.address(0), &login).await?;
         let mut code = async |topic| {
             client.send(&frame::publish(Version::V5, topic, b"1", 1, Some(1), false)).await?;
             client.receive_ack(AckKind::PubAck, 1).await
@@ -252,7 +256,11 @@ fn locked_row_of_one_tenant_holds_up_no_other_and_each_message_is_written_once()
 }
 
 /// Subscribes and leaves. Returns the CONNECT that resumes the session.
-async fn absent_reader(node: std::net::SocketAddr, filter: &str, login: Connect) -> Result<Connect> {
+pub(super) async fn absent_reader(
+    node: std::net::SocketAddr,
+    filter: &str,
+    login: Connect,
+) -> Result<Connect> {
     let mut reader = Client::connect(node, &login).await?;
     reader.subscribe(1, &[(filter, 2)]).await?;
     reader.send(&frame::disconnect()).await?;

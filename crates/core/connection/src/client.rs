@@ -95,10 +95,14 @@ impl Client {
             claimed_tenant: None,
             authentication_data: None,
             response_information: connect.request_response_information,
-            is_refused_when_full: connect
+            is_refused_when_full: match connect
                 .user_properties
                 .iter()
-                .any(|(name, value)| name.as_str() == WHEN_FULL && value.as_str() == REFUSE),
+                .find(|(name, _)| name.as_str() == WHEN_FULL)
+            {
+                Some((_, value)) => value.as_str() == REFUSE,
+                None => is_link_before_0_9(connect),
+            },
             asks_for_message_ids: asks(MESSAGE_ID),
             asks_for_keys: asks(IDEMPOTENCY_KEY),
             message_ids: None,
@@ -157,6 +161,18 @@ impl Client {
             yes(granted.into_iter().filter(|(_, is_granted)| *is_granted).map(|(name, _)| name));
         connack
     }
+}
+
+/// Whether this is the CONNECT of a link of Quartet 0.8.0 or earlier. Such a link gives up on a PUBLISH after 15 s, and may then make it a
+/// dead letter, but it sends a refused one again. Its operator can choose any client id, so it is known by the values that it always sends.
+fn is_link_before_0_9(connect: &Connect) -> bool {
+    !connect.clean_start
+        && connect.keep_alive == 30
+        && connect.session_expiry == Some(u32::MAX)
+        && connect.receive_maximum.is_some_and(|maximum| maximum.get() == 1024)
+        && connect.maximum_packet_size.is_some()
+        && connect.topic_alias_maximum == 0
+        && connect.user_properties.iter().all(|(name, _)| name.as_str() == MESSAGE_ID)
 }
 
 /// Builds User Properties in which each of these names has the value `true`.

@@ -24,6 +24,7 @@ mod mqtt;
 mod postgres;
 mod progress;
 mod relay;
+mod room;
 mod runner;
 mod session;
 mod socket;

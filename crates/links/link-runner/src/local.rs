@@ -4,22 +4,21 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quartet_broker::{Limit, Message, RelaySource, RelayStep, Undelivered};
+use quartet_broker::{Message, RelaySource, RelayStep, Undelivered};
 use quartet_link::error::{ContentError, ForbiddenMessage};
 use quartet_link::local::LocalPlan;
 use quartet_link::{Disposition, Record, Refusal, SessionEvent, side_queue};
+use tokio::time::timeout;
 
 use crate::batches::Shaped;
 use crate::error::Failure;
 use crate::intake::Intake;
-use crate::relay::{WAIT_FOR_ROOM, no_room, relay_some};
-use crate::{LinkLost, LinkSession, Runner, RunnerState};
+use crate::relay::relay_some;
+use crate::room::{Blocked, Turns};
+use crate::{LinkLost, LinkSession, Runner};
 
 /// The messages that a side queue has in flight. The window is small, because a link may have many side queues.
 const SIDE_WINDOW: u16 = 32;
-
-/// The longest pause of a side queue whose tenant stays full. Each try writes a payload to the log.
-const LONGEST_WAIT_FOR_ROOM: Duration = Duration::from_secs(5);
 
 /// A record that waits to be published in this cluster.
 pub(crate) struct Item {
@@ -50,6 +49,7 @@ pub(crate) async fn carry(
     session.take(runner.plan.window()).await?;
     runner.progress.carried(0);
     let (mut intake, skipped) = (Intake::new(runner, session), session.view()?.link.marks.skipped);
+    let mut turns = Turns::default();
     loop {
         let events = intake.receive(session).await?;
         let mut items: VecDeque<_> = intake
@@ -58,12 +58,9 @@ pub(crate) async fn carry(
             .into_iter()
             .map(|record| Item::of_session(record, skipped))
             .collect();
-        while !items.is_empty() {
-            let limit = publish_some(runner, plan, session, &mut items).await?;
-            runner.progress.stalled(limit.map(no_room).as_deref());
-            if limit.is_some() {
-                tokio::time::sleep(WAIT_FOR_ROOM).await;
-            }
+        while let before @ 1.. = items.len() {
+            let blocked = publish_some(runner, plan, session, &mut items, turns.size()).await?;
+            turns.wait_after_try(session, &runner.progress, before - items.len(), blocked).await?;
         }
     }
 }
@@ -75,7 +72,8 @@ pub(crate) async fn publish_side_queue(
 ) -> Result<(), LinkLost> {
     session.take(SIDE_WINDOW).await?;
     let skipped = session.view()?.link.marks.skipped;
-    let (mut records, mut wait) = (VecDeque::new(), WAIT_FOR_ROOM);
+    let mut records = VecDeque::new();
+    let mut turns = Turns::default();
     loop {
         if records.is_empty() {
             records.extend(session.receive().await?.into_iter().filter_map(SessionEvent::into_record));
@@ -89,40 +87,49 @@ pub(crate) async fn publish_side_queue(
             if record.position() <= skipped { Undelivered::Removed } else { Undelivered::Expired }
         };
         session.acknowledge(gone.map(|record| record.ack_dropped(reason(&record))).collect());
-        // While the tenant is full, each try would put all these payloads into the log again.
-        let most = if runner.progress.report().state == RunnerState::Failing { 1 } else { records.len() };
-        let live = records.iter().take(most).take_while(|record| !record.has_expired(now));
+        let live = records.iter().take(turns.size()).take_while(|record| !record.has_expired(now));
         let mut steps = VecDeque::from_iter(live.map(|record| side_queue::publish(record, now)));
         let before = steps.len();
         if before == 0 {
             continue;
         }
-        let limit = relay_some(session, &mut steps).await?;
-        records.drain(..before - steps.len());
-        runner.progress.stalled(limit.map(no_room).as_deref());
-        wait = if steps.len() < before { WAIT_FOR_ROOM } else { LONGEST_WAIT_FOR_ROOM.min(2 * wait) };
-        if limit.is_some() {
-            tokio::time::sleep(wait).await;
+        let blocked = relay_some(session, &mut steps, before).await?;
+        let applied = before - steps.len();
+        records.drain(..applied);
+        let seconds_left = steps.front().and_then(|step| step.messages.first()?.message_expiry);
+        let life = seconds_left.map_or(Duration::MAX, |seconds| Duration::from_secs(u64::from(seconds) + 1));
+        if let Ok(waited) =
+            timeout(life, turns.wait_after_try(session, &runner.progress, applied, blocked)).await
+        {
+            waited?;
+            continue;
         }
+        // The message has expired. Taking the side queue again gives up its place in the line.
+        session.take(SIDE_WINDOW).await?;
+        records.clear();
+        turns = Turns::default();
+        runner.progress.stalled(None);
     }
 }
 
-/// Publishes up to one batch from the front of `items`, and marks each item as done at its source. Returns the cluster limit that blocks
-/// the next item, if any.
+/// Publishes up to one batch of the first `most` items, and marks each as done at its source. Returns what blocks the next item, if
+/// anything.
 pub(crate) async fn publish_some(
     runner: &Runner,
     plan: &LocalPlan,
     session: &mut dyn LinkSession,
     items: &mut VecDeque<Item>,
-) -> Result<Option<Limit>, LinkLost> {
-    let batch = Vec::from_iter(items.iter().take(runner.plan.batch.into()).map(|item| item.record.clone()));
+    most: usize,
+) -> Result<Option<Blocked>, LinkLost> {
+    let batch =
+        Vec::from_iter(items.iter().take(most.min(runner.plan.batch.into())).map(|item| item.record.clone()));
     let Shaped { dispositions, parts } = Shaped::of_records(&batch, |record| {
         let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
         messages.iter().try_for_each(|message| check(runner, session, record, message))?;
         Ok((messages, bytes))
     });
     runner.progress.note_odd_metric(&batch);
-    let (mut parts, mut steps, mut limit) = (parts.into_iter(), VecDeque::new(), None);
+    let (mut parts, mut steps, mut blocked) = (parts.into_iter(), VecDeque::new(), None);
     for (Item { record, source, refusal }, disposition) in items.iter_mut().zip(&dispositions) {
         let messages = if *disposition == Disposition::Written {
             parts.next().unwrap_or_default().1
@@ -137,8 +144,8 @@ pub(crate) async fn publish_some(
             None => RelayStep { messages, ..source.clone().into() },
         });
     }
-    while limit.is_none() && !steps.is_empty() {
-        limit = relay_some(session, &mut steps).await?;
+    while blocked.is_none() && !steps.is_empty() {
+        blocked = relay_some(session, &mut steps, usize::MAX).await?;
     }
     let (mut carried, mut filtered) = (0, 0);
     for (item, disposition) in items.drain(..dispositions.len() - steps.len()).zip(dispositions) {
@@ -152,7 +159,7 @@ pub(crate) async fn publish_some(
     }
     runner.progress.carried(carried);
     runner.progress.filtered(filtered);
-    Ok(limit)
+    Ok(blocked)
 }
 
 /// Checks the message against the rules that also apply to messages from MQTT clients, and keeps it from a successor.

@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use quartet_broker::{Capability, RelaySource};
 use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan};
-use quartet_packet::{Packet, PingReq};
+use quartet_packet::Packet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::batches::DOUBT;
 use crate::error::{Failure, MqttError};
+use crate::room::REPORT_AFTER;
 use crate::timeouts::within;
 use crate::{LinkSession, Runner, losses, relay};
 pub(crate) use login::try_out;
@@ -23,7 +24,7 @@ use packets::{PacketReader, PacketWriter};
 
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// The connection is closed if, for this long, the broker neither sends anything nor accepts bytes of a pending write, or leaves a packet
-/// unanswered.
+/// unanswered. A PUBLISH may stay unanswered for as long as pings are answered.
 const SILENCE: Duration = Duration::from_secs(15);
 /// The pause before messages are sent again when the broker has rejected all of them.
 const TRY_AGAIN: Duration = Duration::from_secs(3);
@@ -31,6 +32,8 @@ const TRY_AGAIN: Duration = Duration::from_secs(3);
 const UNANSWERED: u16 = 1024;
 /// Nothing more is published while this many bytes are unwritten.
 const UNWRITTEN: usize = 256 << 10;
+/// While the broker has no room for one tenant, the link looks for others' messages in its queue: at each ping, in so many reads of so many.
+const LOOKS: (usize, u16) = (16, 1024);
 /// How long the link waits, when it disconnects, for the broker to read the last acknowledgements and close the socket.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -44,6 +47,10 @@ struct Connected<'a> {
     heard_at: Instant,
     /// The answer that the link has waited for longest, and since when.
     awaited: Option<(Awaited, Instant)>,
+    /// Whether that answer is to a PUBLISH for which the broker has had no room since the ping before the last.
+    is_made_to_wait: bool,
+    /// The position up to which the queue has only messages of the tenant for which the broker has no room.
+    looked_until: u64,
     /// The timer for rejected messages. With `false`, it ends the wait for a later message that could show whether the broker works. With
     /// `true`, it resends the rejected messages.
     doubt: Option<(Instant, bool)>,
@@ -61,7 +68,8 @@ pub(crate) async fn carry(
     session: &mut dyn LinkSession,
     history: &mut BridgeHistory,
 ) -> Result<Infallible, Failure> {
-    let (reader, writer, connack) = login::login(runner, login::connect(runner, plan)?).await?;
+    let connect = login::connect(runner, plan, history.asks_for_refusals())?;
+    let (reader, writer, connack) = login::login(runner, connect).await?;
     let before = session.view()?;
     let window = runner.window(session, history.wants_later_messages())?;
     let unreleased = session.take(window).await?;
@@ -104,6 +112,8 @@ pub(crate) async fn carry(
         bridge,
         heard_at: Instant::now(),
         awaited,
+        is_made_to_wait: false,
+        looked_until: 0,
         doubt,
         answers_unwritten,
         has_closed,
@@ -130,6 +140,7 @@ impl Connected<'_> {
         let mut pings = interval(ping_interval);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            self.bridge.set_time(self.runner.progress.age());
             let decoded = self.decode(session);
             self.has_closed = decoded.is_err();
             let has_more = self.perform(session, is_idle).await?;
@@ -139,12 +150,19 @@ impl Connected<'_> {
                 return Err(why.into());
             }
             self.watch_doubt();
-            let reads = self.bridge.unanswered() < UNANSWERED.into() && self.answers_unwritten < UNWRITTEN;
-            let from_session =
-                if self.bridge.wants_records() { session.receive() } else { session.receive_answers() };
+            let reads = self.bridge.unanswered() < UNANSWERED.into()
+                && self.answers_unwritten < UNWRITTEN
+                && !self.bridge.is_line_full();
+            // Only by taking its whole window can a link that waits for one tenant see the messages of the others.
+            let wants_records =
+                self.bridge.wants_records() || self.is_made_to_wait && self.bridge.waits_for_tenant();
+            let from_session = if wants_records { session.receive() } else { session.receive_answers() };
             tokio::select! {
                 () = std::future::ready(()), if has_more => {}
-                events = from_session => events?.into_iter().for_each(|event| self.bridge.session_event(event)),
+                events = from_session => {
+                    self.bridge.set_time(self.runner.progress.age());
+                    events?.into_iter().for_each(|event| self.bridge.session_event(event));
+                }
                 read = self.reader.read(), if reads => {
                     read.inspect_err(|_| self.has_closed = true)?;
                     self.heard_at = Instant::now();
@@ -156,7 +174,11 @@ impl Connected<'_> {
                     }
                 }
                 () = sleep_until(self.doubt.map_or(self.heard_at, |(at, _)| at)), if self.doubt.is_some() => self.end_doubt(session)?,
-                _ = pings.tick() => self.check_silence()?,
+                _ = pings.tick() => {
+                    self.check_silence()?;
+                    self.spare_other_tenants(session).await?;
+                    self.bridge.ping();
+                }
             }
         }
     }
@@ -212,8 +234,40 @@ impl Connected<'_> {
             self.doubt.get_or_insert((Instant::now() + DOUBT, false));
         } else if self.bridge.is_moving() {
             self.doubt = None;
-            self.runner.progress.stalled(None);
+            self.is_made_to_wait = self.is_made_to_wait && self.bridge.is_made_to_wait();
+            self.runner.progress.stalled(self.describe_wait().as_deref());
         }
+    }
+
+    /// Says which side has no room, once that has lasted.
+    fn describe_wait(&self) -> Option<String> {
+        if let Some((topic, time)) = self.bridge.incoming_wait()
+            && time >= REPORT_AFTER
+        {
+            let topic = topic.as_str();
+            return Some(format!(
+                "this cluster has no room for the link's next message (on {topic:?}); see quartet backlog show"
+            ));
+        }
+        let (what, _) = self.awaited.as_ref().filter(|_| self.is_made_to_wait)?;
+        Some(format!(
+            "the other broker makes the link wait; look there for a full queue or disk. It answers pings, but not {what}"
+        ))
+    }
+
+    async fn spare_other_tenants(&mut self, session: &mut dyn LinkSession) -> Result<(), Failure> {
+        if !self.is_made_to_wait || !self.bridge.waits_for_tenant() {
+            self.looked_until = 0;
+            return Ok(());
+        }
+        for _ in 0..LOOKS.0 {
+            let after = self.looked_until.max(session.view()?.last_position);
+            let queued = session.look_ahead(after, LOOKS.1).await;
+            self.bridge.spare_other_tenants(&queued)?;
+            let Some(last) = queued.last() else { break };
+            self.looked_until = last.position();
+        }
+        Ok(())
     }
 
     fn end_doubt(&mut self, session: &dyn LinkSession) -> Result<(), Failure> {
@@ -233,10 +287,19 @@ impl Connected<'_> {
 
     fn check_silence(&mut self) -> Result<(), Failure> {
         let seconds = SILENCE.as_secs();
+        // The link itself does not read. A dead connection then shows when a ping cannot be written.
+        if self.bridge.is_line_full() {
+            self.heard_at = Instant::now();
+            self.awaited = None;
+        }
         if self.heard_at.elapsed() > SILENCE {
             return Err(MqttError::Silent { seconds }.into());
         }
+        self.is_made_to_wait = false;
         match (self.bridge.awaited(), &self.awaited) {
+            (Some(what), Some((before, _))) if what == *before && self.bridge.is_made_to_wait() => {
+                self.is_made_to_wait = true;
+            }
             (Some(what), Some((before, since)))
                 if what == *before && since.elapsed() >= SILENCE - PING_INTERVAL / 2 =>
             {
@@ -246,6 +309,6 @@ impl Connected<'_> {
             (Some(what), Some((before, _))) if what == *before => {}
             (what, _) => self.awaited = what.map(|what| (what, Instant::now())),
         }
-        self.writer.put(&Packet::PingReq(PingReq))
+        Ok(())
     }
 }

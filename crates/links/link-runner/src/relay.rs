@@ -3,17 +3,15 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quartet_broker::{Capability, Limit, Message, RelaySource, RelayStep};
+use quartet_broker::{Capability, Limit, Message, MessageOutline, RelaySource, RelayStep};
 use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
 
+use crate::room::{Blocked, Turns, no_room};
 use crate::{LinkLost, LinkProgress, LinkSession};
 
 /// No further step is added to a relay command that has this many messages, or `COMMAND_BYTES` bytes. A large log entry delays clients.
 const COMMAND_MESSAGES: usize = 256;
 const COMMAND_BYTES: usize = 512 << 10;
-
-/// The pause before a relay step is proposed again after a limit of the cluster has refused it.
-pub(crate) const WAIT_FOR_ROOM: Duration = Duration::from_millis(200);
 
 /// Maximum number of dead letters in flight during a retry.
 const RETRY_WINDOW: u16 = 512;
@@ -21,12 +19,13 @@ const RETRY_WINDOW: u16 = 512;
 /// How long a retry waits for the next dead letters, which may have to be read from disk.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Commits as many of the first `steps` as fit into one command, and removes those that were applied. Returns the cluster limit that blocks
-/// the next step, if any.
+/// Commits as many of the first `most` steps as fit into one command, and removes those that were applied. Returns what blocks the next
+/// step, if anything.
 pub(crate) async fn relay_some(
     session: &mut dyn LinkSession,
     steps: &mut VecDeque<RelayStep>,
-) -> Result<Option<Limit>, LinkLost> {
+    most: usize,
+) -> Result<Option<Blocked>, LinkLost> {
     let (mut messages, mut bytes) = (0, 0);
     let has_room = |step: &&RelayStep| {
         let has_room = messages < COMMAND_MESSAGES && bytes < COMMAND_BYTES;
@@ -34,39 +33,30 @@ pub(crate) async fn relay_some(
         bytes += step.size();
         has_room
     };
-    let relayed = session.relay(steps.iter().take_while(has_room).cloned().collect()).await?;
+    let relayed = session.relay(steps.iter().take(most).take_while(has_room).cloned().collect()).await?;
     steps.drain(..relayed.steps as usize);
-    Ok(relayed.limit)
+    let Some(limit) = relayed.limit else { return Ok(None) };
+    let message = relayed.can_wait.and_then(|blocked| steps.front()?.messages.get(blocked.index as usize));
+    Ok(Some(Blocked {
+        limit,
+        message: message.map(|message| MessageOutline::of(message, false)),
+        is_awaited: relayed.can_wait.is_some_and(|blocked| blocked.is_awaited),
+    }))
 }
 
-/// Commits all steps in order. While a limit of the cluster blocks a step, retries without a time-out and reports the link as stalled.
+/// Commits all steps in order. While a limit of the cluster blocks a step, waits without a time-out and reports the link as stalled.
 pub(crate) async fn relay_all(
     session: &mut dyn LinkSession,
     progress: &LinkProgress,
     steps: Vec<RelayStep>,
 ) -> Result<(), LinkLost> {
-    let (mut steps, mut is_stalled) = (VecDeque::from(steps), false);
-    while !steps.is_empty() {
-        if let Some(limit) = relay_some(session, &mut steps).await? {
-            progress.stalled(Some(&no_room(limit)));
-            is_stalled = true;
-            tokio::time::sleep(WAIT_FOR_ROOM).await;
-        }
-    }
-    if is_stalled {
-        progress.stalled(None);
+    let mut steps = VecDeque::from(steps);
+    let mut turns = Turns::default();
+    while let before @ 1.. = steps.len() {
+        let blocked = relay_some(session, &mut steps, turns.size()).await?;
+        turns.wait_after_try(session, progress, before - steps.len(), blocked).await?;
     }
     Ok(())
-}
-
-pub(crate) fn no_room(limit: Limit) -> String {
-    let remedy = match limit {
-        Limit::Retained | Limit::UserRetained => {
-            "raise the settings maximum_retained_…, or remove retained messages"
-        }
-        _ => "see quartet backlog show",
-    };
-    format!("this cluster has no room for the link's next message (the limit {}); {remedy}", limit.name())
 }
 
 /// Commits records to the link's dead letters. The originals stay unacknowledged in the link's session.
@@ -123,9 +113,9 @@ pub async fn retry(
                 message.retain = message.retain && !is_outdated(message);
             }
             while let before @ 1.. = steps.len() {
-                let limit = relay_some(session, &mut steps).await.map_err(lost)?;
+                let blocked = relay_some(session, &mut steps, usize::MAX).await.map_err(lost)?;
                 done += (before - steps.len()) as u64;
-                limit.map_or(Ok(()), |limit| Err(RetryError::NoRoom(limit)))?;
+                blocked.map_or(Ok(()), |blocked| Err(RetryError::NoRoom(blocked.limit)))?;
             }
         }
         Ok::<_, RetryError>(())

@@ -2,6 +2,7 @@
 
 mod awaited;
 mod bridge;
+mod line;
 mod outgoing;
 mod remote_filters;
 
@@ -14,8 +15,12 @@ use crate::plan::filters;
 use crate::{LinkDefinition, Record, Shape, TargetUrl};
 pub use awaited::Awaited;
 pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
+pub use line::Incoming;
 pub use outgoing::BridgeHistory;
 use remote_filters::disjoint;
+
+/// The memory that a message takes beside its bytes while it waits for room, here or at another Quartet.
+const MESSAGE_OVERHEAD: u64 = 512;
 
 /// The validated settings of a link to another MQTT broker.
 #[derive(Clone, Debug)]

@@ -9,6 +9,7 @@ mod collectors;
 mod history;
 pub(crate) mod moves;
 mod rename;
+pub(crate) mod room;
 mod side_queues;
 mod tenants;
 

@@ -8,6 +8,8 @@
 //! | let a tenant's message wait | the message's position | that tenant's side queue |
 //! | republish | the message | subscribers |
 //! | read Kafka | the offset | subscribers |
+//!
+//! If subscribers have no room, the answer names the message, and the runner waits in line with it (`commands/link/room.rs`).
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -20,6 +22,7 @@ use crate::commands::acknowledge::Acknowledge;
 use crate::commands::link::moves::Source;
 use crate::gate::inbound::Refusal;
 use crate::mutant;
+use crate::receivers::ledger::lines::Standing;
 use crate::receivers::link::notes::LinkNote;
 use crate::receivers::link::{LinkMarks, MAX_PARTITIONS, Partition};
 use crate::values::ack::{Ack, AckKind};
@@ -120,7 +123,9 @@ impl Relay {
             open.extend(session.outbound.inflight().iter().map(|(id, message)| (message.sequence + 1, *id)));
             marks.dead_letters.retain(|position| open.contains_key(position));
         }
-        let (mut acks, mut answer) = (Vec::new(), Relayed { steps: 0, limit: None });
+        let mut acks = Vec::new();
+        let mut answer = Relayed { steps: 0, limit: None, can_wait: None };
+        let mut turn = None;
         for RelayStep { source, sink, messages } in steps {
             if source.is_new(broker, slot, &marks) {
                 let reason = match sink {
@@ -131,8 +136,22 @@ impl Relay {
                     | RelaySink::SideQueue(_)
                     | RelaySink::SlowSideQueue(_) => ReasonCode::Success,
                 };
-                answer.limit =
-                    sink.take(messages, slot, source.stored(broker, slot, &open), broker, effects).err();
+                let mut standing = Standing::AHEAD;
+                if sink == RelaySink::Subscribers
+                    && !messages.is_empty()
+                    && broker.cluster.has(Capability::WaitingLine)
+                {
+                    standing = broker.take_step_of_turn(slot, &messages, &mut turn);
+                    if let Some((limit, blocked)) =
+                        broker.find_message_to_wait(slot, &messages, standing, effects)
+                    {
+                        answer.limit = Some(limit);
+                        answer.can_wait = Some(blocked);
+                        break;
+                    }
+                }
+                let stored = source.stored(broker, slot, &open);
+                answer.limit = sink.take(messages, slot, stored, standing, broker, effects).err();
                 if answer.limit.is_some() {
                     break;
                 }
@@ -222,11 +241,12 @@ impl RelaySink {
         messages: Vec<Message>,
         slot: SessionSlot,
         source: Option<Source>,
+        standing: Standing,
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
         let outcome = match self {
-            Self::Subscribers => broker.publish_from_link(slot, messages, source, effects),
+            Self::Subscribers => broker.publish_from_link(slot, messages, source, standing, effects),
             Self::DeadLetters => broker.store_dead_letters(slot, messages, source, effects),
             Self::Link(date) => {
                 let time = broker.cluster.calendar.first_time_of(date);

@@ -133,7 +133,7 @@ impl Broker {
         if message.has_key && !self.try_make_room_for_key(slot) {
             return Some(Obstacle::Keys);
         }
-        let obstacle = self.make_room(slot, message, standing, effects).err()?;
+        let obstacle = self.make_room_or_side_room(slot, message, standing, effects).err()?;
         self.could_ever_take(obstacle, slot, message).then_some(obstacle)
     }
 

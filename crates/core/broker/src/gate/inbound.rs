@@ -53,8 +53,9 @@ pub(crate) enum Publisher {
     Delayed { added: Option<u32>, address: Option<IpAddr> },
     /// A work queue, which publishes a permanently failed job as a dead letter.
     DeadLetter,
-    /// This link (a bridge to another system), which republishes a message or has read it from Kafka.
-    Link(SessionSlot),
+    /// This link (a bridge to another system), which republishes a message or has read it from Kafka, and how it stands to those
+    /// that wait for room.
+    Link(SessionSlot, Standing),
     /// A link that moves a message to its dead-letter queue, or back for a retry. Only the session `to` gets the message, with the
     /// publishing time `time`.
     Moved { to: SessionSlot, time: Timestamp },
@@ -158,7 +159,7 @@ impl Publisher {
     /// The publisher's session, if it has one. It is needed for No Local, and for work queues that order their jobs by client id.
     fn session(self) -> Option<SessionSlot> {
         match self {
-            Self::Client(slot) | Self::Will(slot) | Self::Link(slot) | Self::Imported(slot) => Some(slot),
+            Self::Client(slot) | Self::Will(slot) | Self::Link(slot, _) | Self::Imported(slot) => Some(slot),
             Self::Delayed { .. }
             | Self::DeadLetter
             | Self::Moved { .. }
@@ -186,16 +187,11 @@ impl Publisher {
     }
 
     /// Whether this publisher is refused while others wait for the same room. Messages that are stored already do not stand in line.
-    fn standing(self, broker: &Broker) -> Standing {
+    fn standing(self) -> Standing {
         match self {
-            Self::Client(slot)
-                if broker.receivers.sessions.get(slot).is_some_and(|session| session.link.is_some()) =>
-            {
-                Standing::AHEAD
-            }
+            Self::Link(_, standing) => standing,
             Self::Client(_) | Self::Http | Self::HttpUser(_) | Self::Superseded(_) => Standing::NEWCOMER,
-            Self::Link(_)
-            | Self::Will(_)
+            Self::Will(_)
             | Self::Delayed { .. }
             | Self::DeadLetter
             | Self::Moved { .. }
@@ -210,7 +206,7 @@ impl Publisher {
     fn rule_at_full_queue(self, cluster: &ClusterState) -> AtFullQueue {
         match self {
             Self::Client(_)
-            | Self::Link(_)
+            | Self::Link(..)
             | Self::Moved { .. }
             | Self::Http
             | Self::HttpUser(_)
@@ -271,7 +267,8 @@ impl Broker {
                         user,
                         effects,
                     )
-                    && !(limit == Limit::TenantRetained && self.isolates_tenants(publisher))
+                    && !(limit == Limit::TenantRetained
+                        && self.delivers_without_retaining(publisher, &message))
                 {
                     self.count_limit_reached(limit, &message.topic);
                     return Err(Refusal::Limit(limit));
@@ -288,7 +285,7 @@ impl Broker {
         let mut exceeds_limit = false;
         match publisher.rule_at_full_queue(&self.cluster) {
             AtFullQueue::Refuse => {
-                fan_out.standing = publisher.standing(self);
+                fan_out.standing = publisher.standing();
                 match fan_out.queue_admission(publisher.session_if_client_publish(), self, effects) {
                     QueueAdmission::Full(limit) => return Err(Refusal::QueueFull(limit)),
                     QueueAdmission::Reserve => is_throttled = true,
@@ -341,16 +338,29 @@ impl Broker {
         message: &Message,
         effects: &mut Effects,
     ) -> bool {
-        self.build_fan_out(Publisher::Link(link), message.clone()).evict_or_find_tenant_full(self, effects)
+        let publisher = Publisher::Link(link, Standing::AHEAD);
+        self.build_fan_out(publisher, message.clone()).evict_or_find_tenant_full(self, effects)
     }
 
-    /// Whether this is a link that keeps tenants apart. At a tenant's quota of retained messages it delivers without retaining: waiting
-    /// would hold up the others, or the deletion that makes room.
-    fn isolates_tenants(&self, publisher: Publisher) -> bool {
-        publisher
-            .session()
-            .and_then(|slot| self.receivers.isolation(slot))
-            .is_some_and(|isolation| isolation.is_on)
+    /// The same check for a message of which only the outline is known, and which leaves room to those that have waited longer.
+    pub(crate) fn evict_then_check_tenant_outline(
+        &mut self,
+        link: SessionSlot,
+        message: &MessageOutline,
+        standing: Standing,
+        effects: &mut Effects,
+    ) -> bool {
+        FanOut::for_outline(self, message, link, standing).evict_or_find_tenant_full(self, effects)
+    }
+
+    /// Whether a message passes its tenant's quota of retained messages, and is only delivered. A link that keeps tenants apart does that
+    /// with what cannot wait in a side queue, and before cluster version 9 with every message.
+    fn delivers_without_retaining(&self, publisher: Publisher, message: &Message) -> bool {
+        let can_wait = self.cluster.has(Capability::WaitingLine)
+            && message.qos > QoS::AtMostOnce
+            && message.message_expiry != Some(0);
+        let isolation = publisher.session().and_then(|slot| self.receivers.isolation(slot));
+        !can_wait && isolation.is_some_and(|isolation| isolation.is_on)
     }
 
     /// Accepts a new message for a link's side queue. `time` is when it was published.
@@ -441,7 +451,7 @@ impl Broker {
                 .get(slot)
                 .filter(|session| message.qos > QoS::AtMostOnce && session.version.is_v5())
                 .map(|session| session.user),
-            Publisher::Link(_) | Publisher::Http => Some(ANONYMOUS),
+            Publisher::Link(..) | Publisher::Http => Some(ANONYMOUS),
             Publisher::HttpUser(_) | Publisher::Saved { .. } => Some(self.hash_of_recorded_user(message)),
             // These messages are already stored, so publishing them frees as much disk space as it takes.
             Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
@@ -466,7 +476,7 @@ impl Broker {
     }
 
     /// Returns the limit that a new message would exceed, if any: the disk reserve, or a limit on retained messages.
-    pub(super) fn expire_then_check_storage_limits(
+    pub(crate) fn expire_then_check_storage_limits(
         &mut self,
         message: &MessageOutline,
         user: u64,
@@ -521,7 +531,7 @@ impl Broker {
     fn build_fan_out(&self, publisher: Publisher, mut message: Message) -> FanOut {
         // A dead letter, a message that a link republishes, and the retained copy of a Sparkplug birth are new messages, so they must not
         // keep the id or the key of their original. A link has derived a key of its own.
-        if matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. }) {
+        if matches!(publisher, Publisher::DeadLetter | Publisher::Link(..) | Publisher::Certificate { .. }) {
             message.id = None;
         }
         if matches!(publisher, Publisher::DeadLetter | Publisher::Certificate { .. })
@@ -549,7 +559,7 @@ impl Broker {
             Publisher::Client(_)
             | Publisher::Will(_)
             | Publisher::DeadLetter
-            | Publisher::Link(_)
+            | Publisher::Link(..)
             | Publisher::Http
             | Publisher::Event
             | Publisher::Imported(_) => FanOut::for_new_message(self, message, publisher.session()),

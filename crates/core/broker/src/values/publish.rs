@@ -124,6 +124,17 @@ pub struct Relayed {
     pub steps: u32,
     /// The limit that blocked the rest of the bridge's request. With `None`, any remaining items can be proposed again at once.
     pub limit: Option<Limit>,
+    /// Set if the link can wait in line for that room, with [`AwaitRoom`](crate::AwaitRoom). Since cluster version 9.
+    pub can_wait: Option<BlockedMessage>,
+}
+
+/// The message of a link's step for which there is no room yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct BlockedMessage {
+    /// Its index among the messages of the step.
+    pub index: u32,
+    /// Whether the link waits for the same room already, with another message.
+    pub is_awaited: bool,
 }
 
 /// Why a message with an idempotency key is not published.

@@ -6,6 +6,9 @@
 //!     └── survey, every two seconds ◄──────────────────┘
 //! ```
 //! The link is in no consumer group: it reads all partitions itself, and only committed records.
+//!
+//! The first partition without room waits in line, and those that need the same room rest until it has got through. A session has only one
+//! place in the lines, so a partition that needs other room tries again on a timer.
 
 mod flows;
 mod reader;
@@ -16,23 +19,31 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use quartet_broker::{Partition, RelaySource};
+use quartet_broker::{Partition, RelaySource, ServerPacket};
 use quartet_kafka_ffi::{Event, Polled};
 use quartet_link::kafka::{KafkaSourcePlan, OffsetRange, Oversized, TopicCursor};
+use quartet_link::mqtt::BridgeCommand;
 use quartet_link::{Loss, Record, Refusal, SessionEvent, read_note};
 use rdkafka::error::RDKafkaErrorCode;
+use tokio::time::timeout;
 
 use self::flows::Flows;
 use self::reader::Reader;
 use super::client::{Blocking, settings};
 use crate::error::Failure;
 use crate::local::{Item, publish_some};
-use crate::relay::no_room;
+use crate::room::{Blocked, no_room, steps_of};
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkSession, Runner, losses};
 
 /// How often the link asks Kafka for partitions and offsets. These requests also detect a Kafka that hangs.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long the other partitions wait after a turn, in case the next follows at once.
+const NEXT_CALL: Duration = Duration::from_millis(20);
+
+/// The pause between two tries to publish retried dead letters for which there is no room.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 /// The state of a link from Kafka for the lifetime of one `Reader`.
 struct Source<'a> {
@@ -45,6 +56,12 @@ struct Source<'a> {
     skipped: Option<OffsetRange>,
     /// Dead letters that an operator has retried and that wait to be published. The session's window bounds their number.
     retried: VecDeque<Item>,
+    /// When those are tried next, and why they wait.
+    retry_pause: Option<(Instant, String)>,
+    /// The fetched records of the partition that waits in line. One poll bounds their number.
+    in_line: VecDeque<Item>,
+    /// How many of them may be published, once the link is called.
+    turn: Option<usize>,
 }
 
 /// Publishes records from Kafka in this cluster until an error occurs.
@@ -69,6 +86,9 @@ pub(crate) async fn carry(
             flows: Flows::default(),
             skipped,
             retried: VecDeque::new(),
+            retry_pause: None,
+            in_line: VecDeque::new(),
+            turn: None,
         }
         .run()
         .await?;
@@ -88,7 +108,11 @@ impl Source<'_> {
                 }
                 survey_at = Instant::now() + SURVEY_INTERVAL;
             }
-            let (no_room, marks) = (self.retry().await?, self.session.view()?.link.marks);
+            self.receive()?;
+            self.take_turn().await?;
+            self.retry().await?;
+            let no_room = self.retry_pause.as_ref().map(|(_, why)| why.clone());
+            let marks = self.session.view()?.link.marks;
             let wanted = self.flows.wanted(&marks.offsets, Instant::now());
             progress.lags(self.flows.lag(&marks.offsets));
             progress.stalled(self.flows.error().or(no_room).as_deref());
@@ -123,7 +147,7 @@ impl Source<'_> {
                 Event::Error(code, why) => errors.extend([(partition, (code, offset, why))]),
             }
         }
-        self.publish(items).await?;
+        self.publish(items, usize::MAX).await?;
         let (marks, mut passed) = (self.session.view()?.link.marks, Vec::new());
         let next = |partition: &Partition| marks.offsets.get(partition).copied().unwrap_or(0);
         ends.retain(|partition, _| !self.flows.of(partition).is_halted());
@@ -170,17 +194,59 @@ impl Source<'_> {
         Item { record, source: RelaySource::Offset(partition, offset + 1), refusal }
     }
 
-    async fn publish(&mut self, mut items: VecDeque<Item>) -> Result<(), Failure> {
+    /// Publishes records, at first `most` at a time. A partition without room is halted.
+    async fn publish(&mut self, mut items: VecDeque<Item>, mut most: usize) -> Result<(), Failure> {
         while !items.is_empty() {
-            if let Some(limit) = publish_some(self.runner, &self.plan.local, self.session, &mut items).await?
-                && let Some(Item { record, source: RelaySource::Offset(partition, _), .. }) =
-                    items.pop_front()
-            {
-                self.flows.of(&partition).halt(record.position(), no_room(limit));
-                self.flows.of(&partition).oldest = Some(record.time());
-                items.retain(
-                    |item| !matches!(&item.source, RelaySource::Offset(other, _) if *other == partition),
-                );
+            let blocked = publish_some(self.runner, &self.plan.local, self.session, &mut items, most).await?;
+            most = most.saturating_mul(2);
+            let Some(Blocked { limit, message, is_awaited }) = blocked else { continue };
+            let Some(Item { record, source: RelaySource::Offset(partition, _), .. }) = items.front() else {
+                continue;
+            };
+            let partition = partition.clone();
+            let joins_line = message.is_some() && self.in_line.is_empty();
+            let flow = self.flows.of(&partition);
+            flow.halt(record.position(), no_room(limit));
+            flow.oldest = Some(record.time());
+            if joins_line || is_awaited {
+                flow.await_room();
+            }
+            let halted;
+            (halted, items) = items
+                .into_iter()
+                .partition(|item| matches!(&item.source, RelaySource::Offset(own, _) if *own == partition));
+            if joins_line {
+                self.in_line = halted;
+                self.session
+                    .propose(vec![BridgeCommand::AwaitRoom { next: message, is_stalled: false }])
+                    .await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Publishes the records that wait in line, if the link was called. Once they are through, all partitions are read again.
+    async fn take_turn(&mut self) -> Result<(), Failure> {
+        while let Some(most) = self.turn.take() {
+            let mut items = std::mem::take(&mut self.in_line);
+            // Kafka may have deleted them meanwhile. The link has then counted them as lost, and its offset must not go back.
+            let marks = self.session.view()?.link.marks;
+            items.retain(|item| match &item.source {
+                RelaySource::Offset(partition, end) => {
+                    marks.offsets.get(partition).is_none_or(|next| next < end)
+                }
+                _ => true,
+            });
+            let before = items.len();
+            self.publish(items, most).await?;
+            if self.in_line.is_empty() {
+                self.flows.end_waits_for_room();
+            } else if self.in_line.len() < before {
+                // A subscriber that is reading makes room sooner than a poll of Kafka returns.
+                let Ok(events) = timeout(NEXT_CALL, self.session.receive_answers()).await else { break };
+                if let [SessionEvent::Answer(ServerPacket::Room(credit))] = events?[..] {
+                    self.turn = Some(steps_of(credit));
+                }
             }
         }
         Ok(())
@@ -214,14 +280,24 @@ impl Source<'_> {
         .await?)
     }
 
-    /// Publishes the dead letters that an operator has retried. Returns an error text if a limit of the cluster makes them wait.
-    async fn retry(&mut self) -> Result<Option<String>, Failure> {
+    /// Takes the events of the session, without waiting.
+    fn receive(&mut self) -> Result<(), Failure> {
         for event in self.session.receive().now_or_never().transpose()?.unwrap_or_default() {
-            if let SessionEvent::Record(record) = event {
-                self.retried.push_back(Item::of_session(record, self.session.view()?.link.marks.skipped));
+            match event {
+                SessionEvent::Record(record) => {
+                    self.retried.push_back(Item::of_session(record, self.session.view()?.link.marks.skipped));
+                }
+                SessionEvent::Answer(ServerPacket::Room(credit)) => self.turn = Some(steps_of(credit)),
+                SessionEvent::Answer(_) => {}
             }
         }
-        while !self.retried.is_empty() {
+        Ok(())
+    }
+
+    /// Publishes the dead letters that an operator has retried.
+    async fn retry(&mut self) -> Result<(), Failure> {
+        self.retry_pause.take_if(|(until, _)| *until <= Instant::now());
+        while !self.retried.is_empty() && self.retry_pause.is_none() {
             // Oversized records take much memory, so fetch one at a time: stop before the next oversized record.
             let run = 1 + self
                 .retried
@@ -231,13 +307,12 @@ impl Source<'_> {
                 .count();
             let mut items = VecDeque::from_iter(self.retried.drain(..run));
             self.fetch_again(&mut items[0]).await?;
-            let limit = publish_some(self.runner, &self.plan.local, self.session, &mut items).await?;
+            let blocked =
+                publish_some(self.runner, &self.plan.local, self.session, &mut items, usize::MAX).await?;
             items.into_iter().rev().for_each(|item| self.retried.push_front(item));
-            if limit.is_some() {
-                return Ok(limit.map(no_room));
-            }
+            self.retry_pause = blocked.map(|blocked| (Instant::now() + RETRY_PAUSE, no_room(blocked.limit)));
         }
-        Ok(None)
+        Ok(())
     }
 
     /// If the item holds only the location of an oversized record, fetches that record from Kafka. If that fails, the item becomes a dead

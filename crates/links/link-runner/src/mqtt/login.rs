@@ -73,7 +73,7 @@ async fn greet(
     }
 }
 
-pub(super) fn connect(runner: &Runner, plan: &MqttPlan) -> Result<Connect, Failure> {
+pub(super) fn connect(runner: &Runner, plan: &MqttPlan, asks_for_refusals: bool) -> Result<Connect, Failure> {
     let version = plan.version;
     let string = |text: &str| Utf8String::try_from(text).map_err(|error| explained(&error));
     let mut connect = Connect::new(version, string(runner.plan.client_id(&runner.stream))?);
@@ -87,10 +87,13 @@ pub(super) fn connect(runner: &Runner, plan: &MqttPlan) -> Result<Connect, Failu
         ..Will::new(topic, "0".into())
     });
     if version.is_v5() {
+        // Another Quartet takes a link that does not send this property for one of 0.8.0, which cannot wait.
+        let when_full = if asks_for_refusals { "refuse" } else { "wait" };
+        let mut properties = vec![(string("when-full")?, string(when_full)?)];
         if plan.asks_for_ids {
-            let pair = Utf8String::try_from(MESSAGE_ID).ok().zip(Utf8String::try_from("true").ok());
-            connect.user_properties = UserProperties::new(pair).unwrap_or_default();
+            properties.push((string(MESSAGE_ID)?, string("true")?));
         }
+        connect.user_properties = UserProperties::new(properties).unwrap_or_default();
         connect.session_expiry = Some(u32::MAX);
         connect.receive_maximum = NonZeroU16::new(UNANSWERED);
         connect.maximum_packet_size = NonZeroU32::new(runner.maximum_packet_size);
@@ -100,7 +103,7 @@ pub(super) fn connect(runner: &Runner, plan: &MqttPlan) -> Result<Connect, Failu
 
 /// Logs in under another client id, so that the link's session there stays as it is. Returns what the broker says about itself.
 pub(crate) async fn try_out(runner: &Runner, plan: &MqttPlan) -> Result<String, Failure> {
-    let own = connect(runner, plan)?;
+    let own = connect(runner, plan, false)?;
     let client_id = Utf8String::try_from(format!("{}-test", own.client_id.as_str()))
         .map_err(|error| explained(&error))?;
     let (_, mut writer, connack) =

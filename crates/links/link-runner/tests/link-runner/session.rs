@@ -133,7 +133,11 @@ impl LinkSession for Session {
 
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>> {
         self.dead_letters.extend(steps.iter().flat_map(|step| &step.messages).filter_map(DeadLetter::read));
-        Box::pin(ready(Ok(Relayed { steps: steps.len().try_into().expect("a few steps"), limit: None })))
+        Box::pin(ready(Ok(Relayed {
+            steps: steps.len().try_into().expect("a few steps"),
+            limit: None,
+            can_wait: None,
+        })))
     }
 
     fn acknowledge(&mut self, acks: Vec<Ack>) {

@@ -20,6 +20,11 @@ pub enum BridgeError {
     ClusterFull,
     #[error("it does not take a message now: {reason:?}")]
     RemoteFull { reason: ReasonCode },
+    #[error(
+        "it has no room for the tenant {tenant}, and others wait behind that, so the link asks it to refuse such messages; \
+         to let all tenants wait instead, use --order link"
+    )]
+    RemoteFullForTenant { tenant: String },
 }
 
 /// Why a link makes no progress. `answer` is the target's error text, and `position` identifies the first rejected message.

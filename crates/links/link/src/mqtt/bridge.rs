@@ -5,18 +5,23 @@
 //!   out:  session ── PUBLISH 7 ──► broker ── PUBREC 7 ──► commit ── PUBREL 7 ──► broker ── PUBCOMP 7 ──► commit
 //!   in:   broker ── PUBLISH 3 ──► commit ── PUBREC 3 ──► broker ── PUBREL 3 ──► commit ── PUBCOMP 3 ──► broker
 //! ```
+//! A side without room leaves the PUBLISH unanswered, and the connection stays. `line.rs` holds what this cluster has no room for.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quartet_broker::{
-    Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, MESSAGE_ID, Message, PublishVerdict, ServerPacket, Undelivered,
+    Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, MESSAGE_ID, Message, MessageOutline, PublishMarks,
+    PublishVerdict, ServerPacket, Undelivered,
 };
 use quartet_packet::{
-    ConnAck, Packet, PacketId, PubAck, PubComp, PubRec, Publish, PublishProperties, PublishProperty, QoS,
-    ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Unsubscribe, Utf8String, matches,
+    ConnAck, Packet, PacketId, PingReq, PubAck, PubComp, PubRec, Publish, PublishProperties, PublishProperty,
+    QoS, ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Topic, Unsubscribe, Utf8String,
+    matches,
 };
 
+use super::line::{Incoming, Line};
 use super::outgoing::Outgoing;
 use super::{Awaited, BridgeHistory, MqttPlan, with_prefix};
 use crate::error::{BridgeError, ForbiddenMessage, Stall};
@@ -39,17 +44,13 @@ pub enum BridgeCommand {
     /// Acknowledgements of the other broker.
     Acknowledge(Vec<Ack>),
     /// A message of the other broker.
-    Publish {
-        /// The packet identifier that the other broker has chosen; `None` at QoS 0.
-        packet_id: Option<PacketId>,
-        /// The message's DUP flag. After a restart, Mosquitto publishes messages again that it has released.
-        dup: bool,
-        /// The message, with its topic translated for this cluster.
-        message: Message,
-        /// Whether the message is published here.
-        verdict: PublishVerdict,
-        /// What a resend of this message at QoS 1 is known by.
-        key: Option<Utf8String>,
+    Publish(Incoming),
+    /// The link waits in line for room in this cluster. The session answers with [`ServerPacket::Room`].
+    AwaitRoom {
+        /// The first waiting message. `None` if no more wait.
+        next: Option<MessageOutline>,
+        /// Whether the link acknowledges nothing until this message is published.
+        is_stalled: bool,
     },
 }
 
@@ -88,9 +89,10 @@ impl BridgeOutput {
     pub(super) fn propose(&mut self, ack: Ack) {
         match self.commands.last_mut() {
             Some(BridgeCommand::Acknowledge(acks)) if acks.len() < usize::from(u16::MAX) => acks.push(ack),
-            Some(BridgeCommand::Acknowledge(_) | BridgeCommand::Publish { .. }) | None => {
-                self.commands.push(BridgeCommand::Acknowledge(vec![ack]))
-            }
+            Some(
+                BridgeCommand::Acknowledge(_) | BridgeCommand::Publish(_) | BridgeCommand::AwaitRoom { .. },
+            )
+            | None => self.commands.push(BridgeCommand::Acknowledge(vec![ack])),
         }
     }
 }
@@ -107,9 +109,12 @@ pub struct Bridge {
     /// QoS 2 identifiers from an earlier connection that the other broker has forgotten. They are released locally, and the broker gets no
     /// PUBCOMP.
     forgotten: BTreeSet<PacketId>,
-    /// The number of the other broker's packets that the link's session has not answered yet.
+    /// The identifiers of this connection's incoming messages, until their PUBACK or PUBREL.
+    received: BTreeSet<PacketId>,
+    line: Line,
+    /// The number of the other broker's PUBRELs and QoS 0 messages that the link's session has not answered yet.
     unanswered: usize,
-    /// Set when either side had no capacity for a message, which can only be resent on a new connection. No new handshake begins, and the
+    /// Set when either side has refused a message for lack of room, which can only be resent on a new connection. No new handshake begins, and the
     /// open ones are completed, so that their messages are not resent too.
     full: Option<BridgeError>,
     output: BridgeOutput,
@@ -135,6 +140,8 @@ impl Bridge {
             confirmed: 0,
             inherited: BTreeSet::new(),
             forgotten: BTreeSet::new(),
+            received: BTreeSet::new(),
+            line: Line::default(),
             unanswered: 0,
             full: None,
             output: BridgeOutput::default(),
@@ -153,19 +160,67 @@ impl Bridge {
 
     /// Takes the output that has accumulated since the last call.
     pub fn take_output(&mut self) -> BridgeOutput {
+        if self.full.is_none() {
+            self.line.advance(&mut self.output.commands);
+        }
         std::mem::take(&mut self.output)
     }
 
     /// The number of the broker's packets that are on their way through the log.
     #[must_use]
     pub fn unanswered(&self) -> usize {
-        self.unanswered
+        self.unanswered + self.line.on_their_way()
+    }
+
+    /// Sets the time by which incoming messages expire while they wait. It may be measured from any start.
+    pub fn set_time(&mut self, now: Duration) {
+        self.line.now = now;
+    }
+
+    /// The topic of the first incoming message that waits for room here, and for how long none has got in.
+    #[must_use]
+    pub fn incoming_wait(&self) -> Option<(&Topic, Duration)> {
+        self.line.wait()
+    }
+
+    /// Whether so many incoming messages wait that the socket has to stay unread.
+    #[must_use]
+    pub fn is_line_full(&self) -> bool {
+        self.line.is_full()
+    }
+
+    /// Sends PINGREQ.
+    pub fn ping(&mut self) {
+        self.outgoing.note_ping();
+        self.output.packets.push(Packet::PingReq(PingReq));
+    }
+
+    /// Whether the broker makes the link wait: it has answered a ping that followed the [awaited](Self::awaited) PUBLISH, and no later
+    /// message.
+    #[must_use]
+    pub fn is_made_to_wait(&self) -> bool {
+        self.is_subscribed() && self.outgoing.held().is_some()
+    }
+
+    /// Whether the link keeps tenants apart, and is made to wait for a tenant's message.
+    #[must_use]
+    pub fn waits_for_tenant(&self) -> bool {
+        self.outgoing.held_tenant().is_some()
+    }
+
+    /// Ends the connection if another tenant's message waits behind that one, here or among `queued`. The broker holds a whole connection,
+    /// so the next one [asks for refusals](BridgeHistory::asks_for_refusals).
+    ///
+    /// # Errors
+    /// Why the connection must end.
+    pub fn spare_other_tenants(&mut self, queued: &[Record]) -> Result<(), BridgeError> {
+        self.outgoing.spare_other_tenants(queued)
     }
 
     /// Why the connection must end once the output is written. The next one continues from the log.
     #[must_use]
     pub fn disconnect_reason(&self) -> Option<BridgeError> {
-        self.full.clone().filter(|_| self.outgoing.is_at_rest() && self.unanswered == 0)
+        self.full.clone().filter(|_| self.outgoing.is_at_rest() && self.unanswered() == 0)
     }
 
     /// Whether the broker has granted the link's subscriptions.
@@ -181,6 +236,8 @@ impl Bridge {
             SessionEvent::Answer(ServerPacket::PubRel(packet_id, _)) => {
                 self.outgoing.release(packet_id, &mut self.output)
             }
+            SessionEvent::Answer(ServerPacket::Held(publish)) => self.line.take_back(*publish),
+            SessionEvent::Answer(ServerPacket::Room(credit)) => self.line.note_call(credit),
             SessionEvent::Answer(answer) => self.answer(&answer),
         }
     }
@@ -210,8 +267,9 @@ impl Bridge {
                 self.confirm(suback.packet_id);
             }
             Packet::UnsubAck(unsuback) => self.confirm(unsuback.packet_id),
-            Packet::PingResp(_) => {}
+            Packet::PingResp(_) => self.outgoing.note_ping_answered(),
             Packet::Disconnect(disconnect) => {
+                self.outgoing.is_ended_for_room = disconnect.reason == ReasonCode::QuotaExceeded;
                 return Err(BridgeError::Disconnected { reason: disconnect.reason });
             }
             other => return Err(BridgeError::UnexpectedPacket { packet_type: other.packet_type() }),
@@ -303,6 +361,10 @@ impl Bridge {
         if self.full.is_some() {
             return Ok(());
         }
+        // Before MQTT 5.0, some brokers resend on a timer. The answer to the original is also the answer to the resend.
+        if packet_id.is_some_and(|packet_id| !self.received.insert(packet_id)) && dup {
+            return Ok(());
+        }
         let plan = &self.outgoing.plan;
         // Check the topic again: a subscription may be wider than the configured filters, or left over from an earlier definition.
         let is_wanted = plan.remote_filters.iter().any(|filter| matches(filter, &remote));
@@ -321,11 +383,19 @@ impl Bridge {
                 (remote, PublishVerdict::Refuse(ReasonCode::TopicNameInvalid))
             }
         };
-        self.unanswered += 1;
         let (properties, key) = self.take_key(properties, packet_id.filter(|_| qos == QoS::AtLeastOnce));
         let message =
             Message { topic, qos, retain, message_expiry, properties, payload, published_by: None, id: None };
-        self.output.commands.push(BridgeCommand::Publish { packet_id, dup, message, verdict, key });
+        let incoming = Incoming { packet_id, dup, message, verdict, key, marks: PublishMarks::default() };
+        if packet_id.is_some() {
+            self.line.propose_or_hold(incoming, &mut self.output.commands);
+            return Ok(());
+        }
+        if retain && verdict == PublishVerdict::Admit {
+            self.line.outdate_retained(&incoming.message.topic);
+        }
+        self.unanswered += 1;
+        self.output.commands.push(BridgeCommand::Publish(incoming));
         Ok(())
     }
 
@@ -384,7 +454,14 @@ impl Bridge {
             | ServerPacket::SavedPublished(..)
             | ServerPacket::Relayed(..) => return,
         };
-        self.unanswered -= 1;
+        if let ServerPacket::PubAck(id, _) = answer {
+            self.received.remove(id);
+        }
+        if let ServerPacket::PubAck(..) | ServerPacket::PubRec(..) = answer {
+            self.line.note_answer();
+        } else {
+            self.unanswered -= 1;
+        }
         self.output.carried += u64::from(has_arrived);
         self.output.packets.extend(packet);
     }
@@ -444,6 +521,7 @@ impl Bridge {
 
     fn release(&mut self, packet_id: PacketId) {
         self.inherited.remove(&packet_id);
+        self.received.remove(&packet_id);
         self.unanswered += 1;
         self.output.acknowledge(AckKind::PubRel, packet_id);
     }

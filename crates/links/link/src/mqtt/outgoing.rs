@@ -2,6 +2,8 @@
 //!
 //! An MQTT 5.0 broker rejects a message with a reason code. An older broker can only close the connection. If it does that twice at the
 //! same message, the link sends messages one at a time. A message at which it then closes twice more counts as rejected.
+//!
+//! A broker that answers pings and leaves the oldest message unanswered has no room for it. That is nobody's fault, and the link waits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use std::time::Duration;
 use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
 use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
 
-use super::{BridgeOutput, MqttPlan};
+use super::{BridgeOutput, MESSAGE_OVERHEAD, MqttPlan};
 use crate::content::keys::{Derive, with_key};
 use crate::error::{BridgeError, Stall};
 use crate::search::Search;
@@ -18,6 +20,10 @@ use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
 
 /// Maximum number of messages in flight before MQTT 5.0, where a broker cannot announce its limit. This is Mosquitto's default.
 const WINDOW_BEFORE_V5: usize = 20;
+
+/// The most bytes of unanswered messages, unless there is only one. Another Quartet holds them while it has no room, and reads the pings
+/// behind them. It lets one connection hold 3.75 % of its `limits.memory_mark`.
+const WINDOW_BYTES: u64 = 2 << 20;
 
 /// How many connections in a row must end at one message before the message is suspected. A single end may be the network's fault.
 const ENDS: u32 = 2;
@@ -35,8 +41,11 @@ pub struct BridgeHistory {
     careful_until: u64,
     /// The position of a message whose last try has ended the connection. The next connection makes it a dead letter with this refusal.
     at_fault: Option<(u64, Refusal)>,
-    /// Since when the other broker has refused each tenant's messages as beyond a quota.
-    full_since: BTreeMap<String, Duration>,
+    /// Whether the broker has left a message unanswered while it answered later ones. Its silence is then no sign that it is full.
+    ignores_messages: bool,
+    /// The tenants for which the other broker is full, each with the time until which the others wait for it.
+    full_tenants: BTreeMap<String, Duration>,
+    asks_for_refusals: bool,
     /// When the present connection began, measured from the runner's start.
     now: Duration,
 }
@@ -54,6 +63,12 @@ impl BridgeHistory {
         self.search.last_suspect_position()
     }
 
+    /// Whether the next connection asks for a refusal in place of a wait, because one tenant's message has held up the others.
+    #[must_use]
+    pub fn asks_for_refusals(&self) -> bool {
+        self.asks_for_refusals
+    }
+
     /// Sets the time at which a connection begins, measured from the runner's start.
     pub fn set_time(&mut self, now: Duration) {
         self.now = now;
@@ -62,15 +77,16 @@ impl BridgeHistory {
     /// Records that the other broker is full for this record, and returns whether it has long been so for the record's tenant.
     fn note_full_and_check_hold(&mut self, record: &Record) -> bool {
         let Some(tenant) = record.tenant() else { return false };
-        self.now >= *self.full_since.entry(tenant.to_owned()).or_insert(self.now) + FULL_TENANT_HOLD
+        self.now >= *self.full_tenants.entry(tenant.to_owned()).or_insert(self.now + FULL_TENANT_HOLD)
     }
 
     /// A success of a refused tenant shows that the other broker has room again, perhaps for all.
     fn note_success(&mut self, record: &Record) {
-        if !self.full_since.is_empty()
-            && record.tenant().is_some_and(|tenant| self.full_since.contains_key(tenant))
+        if !self.full_tenants.is_empty()
+            && record.tenant().is_some_and(|tenant| self.full_tenants.contains_key(tenant))
         {
-            self.full_since.clear();
+            self.full_tenants.clear();
+            self.asks_for_refusals = false;
         }
     }
 
@@ -98,6 +114,16 @@ struct Handshake {
     record: Option<Record>,
 }
 
+impl Handshake {
+    fn unanswered_bytes(&self) -> u64 {
+        self.record.as_ref().map_or(0, held_bytes)
+    }
+}
+
+fn held_bytes(record: &Record) -> u64 {
+    u64::from(record.message.size()) + MESSAGE_OVERHEAD
+}
+
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub(super) plan: MqttPlan,
@@ -109,8 +135,17 @@ pub(super) struct Outgoing {
     pub(super) waiting_bytes: usize,
     suspects: BTreeMap<u64, Record>,
     open: BTreeMap<PacketId, Handshake>,
-    /// The highest position that the broker has received on this connection.
+    unanswered_bytes: u64,
+    /// The highest position that the broker has received on this connection. Deletions of retained values are left out, since they pass
+    /// the messages that wait.
     received: u64,
+    open_pings: u32,
+    /// The position of the oldest unanswered message when the last ping was sent.
+    pinged: u64,
+    /// The same for the last ping that was answered. The broker has read that message.
+    read: u64,
+    /// Whether the broker has ended the connection for lack of room.
+    pub(super) is_ended_for_room: bool,
     pub(super) is_moving: bool,
     pub(super) history: BridgeHistory,
 }
@@ -137,7 +172,12 @@ impl Outgoing {
             waiting_bytes: 0,
             suspects,
             open,
+            unanswered_bytes: 0,
             received: 0,
+            open_pings: 0,
+            pinged: 0,
+            read: 0,
+            is_ended_for_room: false,
             is_moving: true,
             history,
         }
@@ -169,6 +209,7 @@ impl Outgoing {
             && self.open.len() < if self.history.goes_alone(position) { 1 } else { window }
             && !self.history.search.is_round_over()
             && !output.is_full()
+            && self.waiting.front().is_some_and(|next| self.has_bytes_for(next))
             && let Some(record) = self.waiting.pop_front()
         {
             self.waiting_bytes = self.waiting_bytes.saturating_sub(record.message.size() as usize);
@@ -189,6 +230,10 @@ impl Outgoing {
         }
     }
 
+    fn has_bytes_for(&self, record: &Record) -> bool {
+        self.unanswered_bytes == 0 || self.unanswered_bytes + held_bytes(record) <= WINDOW_BYTES
+    }
+
     fn send(&mut self, record: Record, output: &mut BridgeOutput) {
         let packet_id = record.delivery.packet_id;
         match self.packet(&record) {
@@ -199,6 +244,7 @@ impl Outgoing {
             }
             Ok(Some(publish)) if publish.qos > QoS::AtMostOnce => {
                 let awaits = if publish.qos == QoS::ExactlyOnce { AckKind::PubRec } else { AckKind::PubAck };
+                self.unanswered_bytes += held_bytes(&record);
                 self.open.insert(packet_id, Handshake { awaits, record: Some(record) });
                 output.publish(publish);
             }
@@ -275,7 +321,9 @@ impl Outgoing {
         output: &mut BridgeOutput,
     ) -> Option<BridgeError> {
         self.open.get(&packet_id).filter(|handshake| handshake.awaits == kind)?;
-        let record = self.open.remove(&packet_id)?.record;
+        let handshake = self.open.remove(&packet_id)?;
+        self.unanswered_bytes -= handshake.unanswered_bytes();
+        let record = handshake.record;
         let is_tenant_full = reason == ReasonCode::QuotaExceeded
             && self.plan.isolates_tenants
             && record.as_ref().is_some_and(|record| self.history.note_full_and_check_hold(record));
@@ -289,7 +337,7 @@ impl Outgoing {
             }
             (_, Some(record)) => {
                 self.history.note_success(&record);
-                self.succeeded(record.position());
+                self.succeeded(&record);
             }
             (_, None) => {}
         }
@@ -320,9 +368,12 @@ impl Outgoing {
         }
     }
 
-    fn succeeded(&mut self, position: u64) {
-        (self.received, self.is_moving) = (self.received.max(position), true);
-        self.history.search.note_success(position);
+    fn succeeded(&mut self, record: &Record) {
+        if !record.message.retain || !record.message.payload.is_empty() {
+            self.received = self.received.max(record.position());
+        }
+        self.is_moving = true;
+        self.history.search.note_success(record.position());
         self.put_back();
     }
 
@@ -370,16 +421,62 @@ impl Outgoing {
             .min()
     }
 
+    fn unanswered(&self) -> impl Iterator<Item = &Record> {
+        self.open.values().filter_map(|handshake| handshake.record.as_ref())
+    }
+
+    pub(super) fn note_ping(&mut self) {
+        self.open_pings += 1;
+        self.pinged = self.unanswered().map(Record::position).min().unwrap_or(0);
+    }
+
+    pub(super) fn note_ping_answered(&mut self) {
+        self.open_pings = self.open_pings.saturating_sub(1);
+        if self.open_pings == 0 {
+            self.read = self.pinged;
+        }
+    }
+
+    /// The oldest unanswered message, if the broker has read it and has no room for it.
+    pub(super) fn held(&self) -> Option<&Record> {
+        let (position, packet_id, _) = self.awaited()?;
+        let is_held = position == self.read && self.received < position && !self.history.ignores_messages;
+        self.open.get(&packet_id)?.record.as_ref().filter(|_| is_held)
+    }
+
+    pub(super) fn held_tenant(&self) -> Option<&str> {
+        self.held().filter(|_| self.plan.isolates_tenants && self.plan.version.is_v5())?.tenant()
+    }
+
+    pub(super) fn spare_other_tenants(&mut self, queued: &[Record]) -> Result<(), BridgeError> {
+        // A broker that makes the link wait although it has asked for refusals would do so again.
+        let Some(tenant) = self.held_tenant().filter(|_| !self.history.asks_for_refusals) else {
+            return Ok(());
+        };
+        if self.unanswered().chain(&self.waiting).chain(queued).all(|record| record.tenant() == Some(tenant))
+        {
+            return Ok(());
+        }
+        let tenant = tenant.to_owned();
+        self.history.full_tenants.insert(tenant.clone(), Duration::ZERO);
+        self.history.asks_for_refusals = true;
+        Err(BridgeError::RemoteFullForTenant { tenant })
+    }
+
     /// Returns the retry state for the next connection. If the broker `has_closed` this one or `is_silent`, that may count against the
     /// first unacknowledged message.
     pub(super) fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
+        if self.is_ended_for_room || self.held().is_some() {
+            return self.history;
+        }
         let Self { open, received, mut history, .. } = self;
         let positions =
             || open.values().filter_map(|handshake| handshake.record.as_ref()).map(Record::position);
         let Some((first, last)) = positions().min().zip(positions().max()) else { return history };
         let is_careful = first <= history.careful_until;
         // Do not suspect the message if the broker answers nothing at all: the broker may only be full.
-        if !(has_closed || is_silent && (is_careful || received > first)) {
+        history.ignores_messages |= is_silent && received > first;
+        if !(has_closed || is_silent && (is_careful && history.ignores_messages || received > first)) {
             return history;
         }
         let ends = if history.ended_at.0 == first { history.ended_at.1 + 1 } else { 1 };

@@ -2,18 +2,18 @@
 
 use quartet_broker::{AckKind, PublishVerdict, ServerPacket};
 use quartet_link::error::BridgeError;
-use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory};
+use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory, Incoming};
 use quartet_link::{LinkPlan, SessionEvent, TargetPlan};
 use quartet_packet::{ConnAck, Packet, PubAck, PubComp, PubRec, Publish, QoS, ReasonCode, SubAck};
 use serde_json::{Value, json};
 
 use crate::{id, plan, record};
 
-fn bridge(more: Value, connack: ConnAck, held: &[u16]) -> Bridge {
+pub(crate) fn bridge(more: Value, connack: ConnAck, held: &[u16]) -> Bridge {
     continued(more, connack, held, BridgeHistory::default())
 }
 
-fn continued(more: Value, connack: ConnAck, held: &[u16], history: BridgeHistory) -> Bridge {
+pub(crate) fn continued(more: Value, connack: ConnAck, held: &[u16], history: BridgeHistory) -> Bridge {
     let LinkPlan { target: TargetPlan::Mqtt(plan), shape, .. } = plan("mqtt://a", more).expect("a link")
     else {
         panic!("MQTT")
@@ -29,12 +29,12 @@ fn continued(more: Value, connack: ConnAck, held: &[u16], history: BridgeHistory
     )
 }
 
-fn resumed() -> ConnAck {
+pub(crate) fn resumed() -> ConnAck {
     ConnAck { session_present: true, ..ConnAck::new(ReasonCode::Success) }
 }
 
 /// Describes the bridge's packets, commands and dead letters since the last call, as comma-separated text.
-fn output(bridge: &mut Bridge) -> String {
+pub(crate) fn output(bridge: &mut Bridge) -> String {
     bridge.publish_waiting();
     let output = bridge.take_output();
     output.dead_letters.iter().for_each(|(record, _)| bridge.dead_letter(record));
@@ -45,10 +45,11 @@ fn output(bridge: &mut Bridge) -> String {
         BridgeCommand::Acknowledge(acks) => {
             acks.iter().map(|ack| format!("{:?} {}", ack.kind, ack.packet_id)).collect()
         }
-        BridgeCommand::Publish { message, verdict: PublishVerdict::Admit, .. } => {
+        BridgeCommand::Publish(Incoming { message, verdict: PublishVerdict::Admit, .. }) => {
             vec![format!("publish {}", message.topic)]
         }
-        BridgeCommand::Publish { .. } => vec!["drop".to_owned()],
+        BridgeCommand::Publish(_) => vec!["drop".to_owned()],
+        BridgeCommand::AwaitRoom { .. } => vec!["await room".to_owned()],
     });
     packets.chain(commands).chain(dead_letters).collect::<Vec<_>>().join(", ")
 }

@@ -18,6 +18,7 @@ mod successors;
 mod targets;
 mod tenants;
 mod values;
+mod waiting;
 
 use quartet_broker::{Message, Timestamp};
 use quartet_link::error::DefinitionError;

@@ -8,16 +8,16 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, Broker, Capability, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
-    MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
-    Timestamp,
+    Ack, Acknowledge, AwaitRoom, Broker, Capability, ClusterCommand, ConnectionCommand, LinkNote, LinkView,
+    LogIndex, MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket,
+    TakeLink, Timestamp,
 };
 use quartet_broker::{LINK_WINDOW_BYTES, LinkDelivery, QueuedAhead, SessionSlot};
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
 use quartet_host::thread::{BlockingWork, spawn_blocking};
 use quartet_link::error::ForbiddenMessage;
-use quartet_link::mqtt::BridgeCommand;
+use quartet_link::mqtt::{BridgeCommand, Incoming};
 use quartet_link::sparkplug::Scope;
 use quartet_link::{LinkPlan, OlderRecords, Record, SessionEvent, TargetPlan, side_queue};
 use quartet_link_runner::{LinkLost, LinkSession};
@@ -414,7 +414,7 @@ impl LinkSession for TakenLink {
         Box::pin(async move {
             let mut taken = 0;
             loop {
-                let Relayed { steps: more, limit } =
+                let Relayed { steps: more, limit, can_wait } =
                     self.relay_once(self.next_turn(&steps[taken as usize..])).await?;
                 if let Some(older) = &mut self.older {
                     let applied = &steps[taken as usize..][..more as usize];
@@ -422,7 +422,7 @@ impl LinkSession for TakenLink {
                 }
                 taken += more;
                 if limit.is_some() || taken as usize >= steps.len() {
-                    return Ok(Relayed { steps: taken, limit });
+                    return Ok(Relayed { steps: taken, limit, can_wait });
                 }
             }
         })
@@ -446,7 +446,10 @@ impl LinkSession for TakenLink {
     fn propose(&mut self, commands: Vec<BridgeCommand>) -> BoxFuture<'_, ()> {
         let size = |command: &BridgeCommand| match command {
             BridgeCommand::Acknowledge(acks) => size_of_val(acks.as_slice()),
-            BridgeCommand::Publish { message, .. } => message.size() as usize,
+            BridgeCommand::Publish(incoming) => incoming.message.size() as usize,
+            BridgeCommand::AwaitRoom { next, .. } => {
+                next.as_ref().map_or(0, |next| next.topic.as_bytes().len())
+            }
         };
         async move {
             if commands.is_empty() {
@@ -460,7 +463,13 @@ impl LinkSession for TakenLink {
             for command in commands {
                 let command = match command {
                     BridgeCommand::Acknowledge(acks) => self.acknowledgement(acks),
-                    BridgeCommand::Publish { packet_id, dup, message, verdict, key } => {
+                    BridgeCommand::AwaitRoom { mut next, is_stalled } => {
+                        if let Some(next) = &mut next {
+                            next.has_key &= checks_keys;
+                        }
+                        ConnectionCommand::AwaitRoom(AwaitRoom { connection, session, next, is_stalled })
+                    }
+                    BridgeCommand::Publish(Incoming { packet_id, dup, message, verdict, key, marks }) => {
                         ConnectionCommand::Publish(Publish {
                             connection,
                             session,
@@ -469,7 +478,7 @@ impl LinkSession for TakenLink {
                             verdict,
                             dup,
                             key: key.filter(|_| checks_keys).map(Box::new),
-                            marks: Default::default(),
+                            marks,
                         })
                     }
                 };

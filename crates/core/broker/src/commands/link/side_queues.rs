@@ -13,6 +13,7 @@ use quartet_packet::QoS;
 use crate::broker::Broker;
 use crate::commands::link::moves::Source;
 use crate::gate::inbound::{Accepted, Content, Publisher, Refusal};
+use crate::receivers::ledger::lines::Standing;
 use crate::receivers::link::isolation::MAX_SIDE_QUEUES;
 use crate::receivers::link::notes::kinds::{SLOW_NOTE, TENANT_NOTE, VERSION_NOTE};
 use crate::values::capability::Capability;
@@ -23,6 +24,7 @@ use crate::values::message::Message;
 use crate::values::receiver::{SessionSlot, side_queue_name};
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
+use crate::values::waiting::MessageOutline;
 
 impl Broker {
     /// Checks a PUBLISH like [`admit_message`](Self::admit_message). If the session is a link's, the message may be accepted for a side
@@ -35,12 +37,17 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
         if !self.registry.tenants.is_empty()
-            && let Some(side) = self.open_side_queue_if_needed(slot, &message, effects)
+            && let Some(side) =
+                self.open_side_queue_if_needed(slot, &message, self.standing_of(slot), effects)
         {
             self.check_side_queue_room(side, &message)?;
             return Ok(self.admit_to_side_queue(side, message, self.cluster.time));
         }
         self.admit_message(Publisher::Client(slot), Content::New(message), effects)
+    }
+
+    fn standing_of(&self, slot: SessionSlot) -> Standing {
+        self.receivers.wait_of(slot).map_or(Standing::NEWCOMER, |wait| Standing::of_waiter(slot, wait))
     }
 
     /// Publishes all of a link's messages, or none. Those that their tenant cannot take in go to its side queue.
@@ -49,11 +56,12 @@ impl Broker {
         link: SessionSlot,
         messages: Vec<Message>,
         source: Option<Source>,
+        standing: Standing,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         let mut sides = BTreeMap::new();
         for message in &messages {
-            if let Some(side) = self.open_side_queue_if_needed(link, message, effects) {
+            if let Some(side) = self.open_side_queue_if_needed(link, message, standing, effects) {
                 self.check_side_queue_room(side, message)?;
                 sides.insert(tenant_name(message).to_string(), side);
             }
@@ -63,7 +71,8 @@ impl Broker {
         } else {
             messages.into_iter().partition(|message| sides.contains_key(tenant_name(message)))
         };
-        self.publish_all_or_none(Publisher::Link(self.receivers.link_of(link)), direct, |_| false, effects)?;
+        let publisher = Publisher::Link(self.receivers.link_of(link), standing);
+        self.publish_all_or_none(publisher, direct, |_| false, effects)?;
         for message in aside {
             if let Some(side) = sides.get(tenant_name(&message)) {
                 self.put_in_side_queue(*side, message, self.cluster.time, source, effects);
@@ -109,6 +118,7 @@ impl Broker {
         &mut self,
         link: SessionSlot,
         message: &Message,
+        standing: Standing,
         effects: &mut Effects,
     ) -> Option<SessionSlot> {
         if !self.receivers.sessions.get(link)?.kind().has_runner()
@@ -118,8 +128,15 @@ impl Broker {
         }
         let isolation = self.receivers.isolation(link)?;
         let tenant = tenant_name(message);
-        let has_to_wait = self.receivers.used_side_queue(link, tenant).is_some()
-            || (isolation.is_on && self.evict_then_check_tenant_queue_full(link, message, effects));
+        let has_to_wait = if self.receivers.used_side_queue(link, tenant).is_some() {
+            true
+        } else if !isolation.is_on || message.qos == QoS::AtMostOnce {
+            false
+        } else if self.cluster.has(Capability::WaitingLine) && message.message_expiry != Some(0) {
+            self.evict_then_check_tenant_full(link, &MessageOutline::of(message, false), standing, effects)
+        } else {
+            self.evict_then_check_tenant_queue_full(link, message, effects)
+        };
         if has_to_wait { self.open_side_queue(link, tenant, effects) } else { None }
     }
 

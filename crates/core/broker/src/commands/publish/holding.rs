@@ -18,7 +18,7 @@ use crate::values::waiting::{LineTurn, MessageOutline, Obstacle, WaitStep};
 /// A PUBLISH that does not wait.
 pub(super) struct GoesOn {
     pub(super) publish: Publish,
-    /// Without it, the gate refuses the message if there is no room.
+    /// Without it, the gate refuses the message if there is no room, or puts a link's into a side queue.
     pub(super) room: Option<Room>,
 }
 
@@ -38,7 +38,7 @@ impl Publish {
         }
         let session = broker.receivers.sessions.get(self.session)?;
         let Some(packet_id) = self.packet_id else { return Some(GoesOn { publish: self, room: None }) };
-        if self.marks.is_refused_when_full && session.version.is_v5() || session.link.is_some() {
+        if self.marks.is_refused_when_full && session.version.is_v5() {
             return Some(GoesOn { publish: self, room: None });
         }
         if (session.wait.is_some() || session.deferred.is_some()) && !self.take_turn(packet_id, keyed, broker)
@@ -47,7 +47,7 @@ impl Publish {
             return None;
         }
         let obstacle = match self.make_room(keyed, broker, effects) {
-            Ok(room) => return Some(GoesOn { publish: self, room: Some(room) }),
+            Ok(room) => return Some(GoesOn { publish: self, room }),
             Err(obstacle) => obstacle,
         };
         if !self.needs_room(packet_id, keyed, broker) {
@@ -100,15 +100,15 @@ impl Publish {
         keyed: Option<Keyed>,
         broker: &mut Broker,
         effects: &mut Effects,
-    ) -> Result<Room, Obstacle> {
+    ) -> Result<Option<Room>, Obstacle> {
         // These are dropped or refused, whatever is full.
         if self.verdict != PublishVerdict::Admit || self.marks.has_expired {
-            return Ok(Room::default());
+            return Ok(Some(Room::default()));
         }
         if let Some(keyed) = keyed {
             match broker.try_key(keyed) {
                 Err(KeyRefusal::NoRoom) => return Err(Obstacle::Keys),
-                Err(KeyRefusal::Repeated) => return Ok(Room::default()),
+                Err(KeyRefusal::Repeated) => return Ok(Some(Room::default())),
                 Ok(()) | Err(KeyRefusal::OtherContent) => {}
             }
         }
@@ -118,7 +118,10 @@ impl Publish {
             // With an expiry of 0, it goes only to those who can take it at once.
  && (broker.has_ample_room(self.message.size()) || self.message.message_expiry == Some(0))
         {
-            return Ok(Room::default());
+            // A link's message follows those in its tenant's side queue.
+            let is_link =
+                broker.receivers.sessions.get(self.session).is_some_and(|session| session.link.is_some());
+            return Ok((!is_link).then(Room::default));
         }
         let standing = match broker.receivers.wait_of(self.session) {
             Some(wait) if self.marks.turn != LineTurn::Aside => Standing::of_waiter(self.session, wait),
@@ -126,7 +129,7 @@ impl Publish {
         };
         let mut outline = MessageOutline::of(&self.message, keyed.is_some());
         outline.retain &= !self.marks.is_outdated;
-        broker.make_room(self.session, &outline, standing, effects)
+        broker.make_room_or_side_room(self.session, &outline, standing, effects)
     }
 
     /// Whether the message would be stored: it is allowed, and no duplicate.

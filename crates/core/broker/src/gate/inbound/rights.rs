@@ -66,7 +66,7 @@ impl Broker {
                 .publisher_to_recheck(by)
                 .is_none_or(|by| self.may_still_publish(by, added, address, topic)),
             Publisher::DeadLetter
-            | Publisher::Link(_)
+            | Publisher::Link(..)
             | Publisher::Moved { .. }
             | Publisher::Http
             | Publisher::Event

@@ -8,6 +8,7 @@ use quartet_link::kafka::OffsetRange;
 
 use crate::error::joined;
 use crate::progress::SourceLag;
+use crate::room::REPORT_AFTER;
 
 /// The first pause of a failing partition. It doubles up to 3.2 s, because each retry fetches the partition's records again.
 const FIRST_BREAK: Duration = Duration::from_millis(100);
@@ -44,6 +45,8 @@ struct Halt {
     repeats: u32,
     /// When the pause ends. `None` until the partition is unassigned from the reader, which discards its prefetched records.
     until: Option<Instant>,
+    /// Since when the partition waits for the link's turn in a line. Its pause has no end meanwhile.
+    awaits_room: Option<Instant>,
 }
 
 impl Flow {
@@ -54,7 +57,14 @@ impl Flow {
             .take()
             .filter(|halt| halt.offset == offset)
             .map_or(0, |halt| (halt.repeats + 1).min(DOUBLINGS));
-        self.halt = Some(Halt { why, offset, repeats, until: None });
+        self.halt = Some(Halt { why, offset, repeats, until: None, awaits_room: None });
+    }
+
+    /// Keeps a halted partition paused until [`Flows::end_waits_for_room`].
+    pub(super) fn await_room(&mut self) {
+        if let Some(halt) = &mut self.halt {
+            halt.awaits_room = Some(Instant::now());
+        }
     }
 
     /// Whether the partition's events have to be dropped.
@@ -73,15 +83,25 @@ impl Flows {
         self.partitions.entry(partition.clone()).or_default()
     }
 
+    /// Lets the partitions that waited for room be read again.
+    pub(super) fn end_waits_for_room(&mut self) {
+        for halt in self.partitions.values_mut().filter_map(|flow| flow.halt.as_mut()) {
+            if halt.awaits_room.take().is_some() {
+                halt.repeats = 0;
+            }
+        }
+    }
+
     /// Returns the partitions that are not paused, each with the next offset to read.
     pub(super) fn wanted(&mut self, offsets: &Offsets, now: Instant) -> Offsets {
         let wanted = |(partition, flow): (&Partition, &mut Flow)| {
             let next = *offsets.get(partition)?;
-            flow.halt.take_if(|halt| halt.until.is_some() && next > halt.offset);
-            let rests = flow
-                .halt
-                .as_mut()
-                .is_some_and(|halt| *halt.until.get_or_insert(now + FIRST_BREAK * (1 << halt.repeats)) > now);
+            flow.halt
+                .take_if(|halt| halt.until.is_some() && halt.awaits_room.is_none() && next > halt.offset);
+            let rests = flow.halt.as_mut().is_some_and(|halt| {
+                *halt.until.get_or_insert(now + FIRST_BREAK * (1 << halt.repeats)) > now
+                    || halt.awaits_room.is_some()
+            });
             (!rests).then(|| (partition.clone(), next))
         };
         self.partitions.iter_mut().filter_map(wanted).collect()
@@ -129,7 +149,10 @@ impl Flows {
             let Halt { why, offset, .. } = flow
                 .halt
                 .as_ref()
-                .filter(|halt| halt.repeats > 0 && !self.topic_errors.contains_key(topic.as_str()))?;
+                .filter(|halt| {
+                    halt.repeats > 0 || halt.awaits_room.is_some_and(|since| since.elapsed() >= REPORT_AFTER)
+                })
+                .filter(|_| !self.topic_errors.contains_key(topic.as_str()))?;
             Some(format!("offset {offset} in partition {number} of {topic}: {why}"))
         });
         let first = Vec::from_iter(self.topic_errors.values().cloned().chain(halts).take(SHOWN));
