@@ -112,6 +112,14 @@ impl Broker {
         }
     }
 
+    /// Whether so many wills of this client have lately passed a limit that it has to pause before it connects with another.
+    #[must_use]
+    pub fn has_to_pause_for_wills(&self, client_id: &[u8]) -> bool {
+        let flapping = &self.receivers.flapping;
+        !flapping.0.is_empty()
+            && flapping.has_to_pause(client_hash(self.cluster.seed, client_id), self.cluster.time)
+    }
+
     /// The limit at which a client has to pause before it connects with this will again (`stores/flapping.rs`). One whose own queue is full
     /// never has to, since only it can empty that.
     pub(super) fn limit_for_will(
@@ -120,9 +128,7 @@ impl Broker {
         session: Option<SessionSlot>,
         will: &Will,
     ) -> Option<Limit> {
-        let flapping = &self.receivers.flapping;
-        if flapping.0.is_empty()
-            || !flapping.has_to_pause(client_hash(self.cluster.seed, client_id), self.cluster.time)
+        if !self.has_to_pause_for_wills(client_id)
             || session.is_some_and(|slot| {
                 self.ledger().limit_that_holds_publishers(QueueName::Session(slot)).is_some()
             })

@@ -62,7 +62,21 @@ impl Model {
     }
 
     fn is_near_budget(&self, sizes: &Sizes) -> bool {
-        sizes.values().map(|(_, bytes)| bytes).sum::<usize>() / 8 * 9 >= self.budget
+        sizes.values().map(|(_, bytes)| bytes).sum::<usize>() / 8 * 9 + self.kept_for_stream() >= self.budget
+    }
+
+    /// Whether stored messages pass the limits, and room is kept for streams and for other users.
+    pub(crate) fn has_waiting_line(&self) -> bool {
+        Capability::WaitingLine.is_in(self.cluster_version)
+    }
+
+    /// An upper bound on the part of the budget that only the stream may use.
+    fn kept_for_stream(&self) -> usize {
+        if self.has_waiting_line() && self.stream_maximum < usize::MAX {
+            self.stream_maximum.min(self.budget / 2)
+        } else {
+            0
+        }
     }
 
     pub(crate) fn may_exceed_budget(&self, new: &[Debt]) -> bool {
@@ -94,8 +108,11 @@ impl Model {
     /// Returns which limit a queue may have exceeded: its own limit or the storage budget. `None` if it is surely within both.
     fn exceeded_limit(&self, owner: Owner, sizes: &Sizes) -> Option<Feature> {
         let (messages, owner_bytes) = sizes.get(&owner).copied().unwrap_or_default();
-        // Each subscription may occupy one queue slot while it replays retained messages or stream history.
-        let replays = if let Owner::Session(client) = owner { self.sessions[client].subs.len() } else { 0 };
+        // In an older cluster, each subscription may occupy one queue slot while it replays retained messages or stream history.
+        let replays = match owner {
+            Owner::Session(client) if !self.has_waiting_line() => self.sessions[client].subs.len(),
+            _ => 0,
+        };
         if messages + replays > self.rule(owner).0
             || owner == Owner::Stream && owner_bytes > self.stream_maximum
         {
@@ -116,7 +133,10 @@ impl Model {
             }
         };
         let largest = sizes.iter().map(remaining).max().unwrap_or(0);
-        (sizes.iter().map(remaining).sum::<usize>() + largest / 8 > self.budget).then_some(Feature::Budget)
+        let all: usize = sizes.iter().map(remaining).sum();
+        let for_other_users = if self.has_waiting_line() { all / 16 } else { 0 };
+        (all + (largest / 8).max(for_other_users) + self.kept_for_stream() > self.budget)
+            .then_some(Feature::Budget)
     }
 
     pub(crate) fn may_be_full(&self, owner: Owner) -> bool {

@@ -128,6 +128,10 @@ impl Subject {
         None
     }
 
+    pub(crate) fn has_to_pause_for_wills(&self, client: usize) -> bool {
+        self.broker.has_to_pause_for_wills(self.stored('/', name(client)).as_bytes())
+    }
+
     fn seen(&self, client: usize, packet: &ServerPacket) -> Option<Seen> {
         let (handle, id, qos, dup, retain, sub, label) = match packet {
             ServerPacket::ConnAck { session, .. } => return Some(Seen::Connected(*session)),

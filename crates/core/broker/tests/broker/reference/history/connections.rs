@@ -22,6 +22,8 @@ impl History {
         }
         let will = Some(self.random_spec())
             .filter(|will| self.below(2) == 0 && self.model.allows(client, will.topic));
+        // The model does not know when a queue is above its limit, so it cannot tell whose CONNECT is refused for its wills.
+        let will = will.filter(|_| !self.subject.has_to_pause_for_wills(client));
         let (is_persistent, is_clean) = (self.below(4) > 0, self.below(8) == 0);
         self.has_token[client] = self.below(5) == 0;
         self.connect_as(client, is_persistent, is_clean, will)

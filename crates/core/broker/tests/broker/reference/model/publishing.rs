@@ -138,16 +138,19 @@ impl Model {
         self.debts.extend(debts);
         let full = self.apply_limits(&[]);
         // A full queue that normally rejects publishers may drop the message instead if its publisher cannot be rejected. That applies to
-        // wills, to QoS 0, and to an MQTT 3.1.1 client that publishes to its own queue.
+        // QoS 0 and, in an older cluster, to wills and to an MQTT 3.1.1 client that publishes to its own queue.
+        let is_older = !self.has_waiting_line();
         let cannot_reject = |owner| {
-            matches!(by, Feature::Will | Feature::Qos0 | Feature::Superseded)
-                || by == Feature::Publish && v3_user.map(Owner::Session) == Some(owner)
+            matches!(by, Feature::Qos0 | Feature::Superseded)
+                || is_older
+                    && (by == Feature::Will
+                        || by == Feature::Publish && v3_user.map(Owner::Session) == Some(owner))
         };
         self.make_optional(|debt| {
             debt.spec == spec && full.contains(&debt.owner) && (debt.qos == 0 || cannot_reject(debt.owner))
         });
         if spec.retain {
-            self.retain(spec, user);
+            self.retain(spec, user, by);
         }
     }
 

@@ -19,9 +19,10 @@ impl Model {
     }
 
     /// Stores a retained message. The topic's old message is deleted even if a limit prevents storing the new one.
-    pub(super) fn retain(&mut self, spec: MessageSpec, user: Option<usize>) {
+    pub(super) fn retain(&mut self, spec: MessageSpec, user: Option<usize>, by: Feature) {
+        let is_stored = self.has_waiting_line() && matches!(by, Feature::Will | Feature::Delayed);
         let grows = self.retained.get(spec.topic).is_none_or(|(old, ..)| old.size < spec.size);
-        let is_within_limits = self.may_retain(spec, user) && !(grows && self.is_short_of_disk);
+        let is_within_limits = is_stored || self.may_retain(spec, user) && !(grows && self.is_short_of_disk);
         self.delete_retained(spec.topic);
         if is_within_limits && !spec.is_deletion() {
             self.retained.insert(
