@@ -13,21 +13,21 @@ const ORDERS: &[(&str, &str)] = &[
         "crates/core/broker/src/values/",
         "timestamp collections digest habits faults mutants connection_id cluster_version capability limit settings calendar \
          undelivered message json receiver amount subscription stream_request topic_signature delay mark delivery \
-         backlog tenant principal ack publish effect",
+         backlog tenant principal ack waiting publish effect",
     ),
     (
         "crates/core/broker/src/stores/",
-        "cluster at_quotas counts user_usage references retained publish_keys delayed budget samples store registry acl system",
+        "cluster flapping at_quotas counts user_usage references retained publish_keys delayed budget samples store registry acl system",
     ),
     (
         "crates/core/broker/src/receivers/",
-        "subscriptions routes broadcasts queue groups link stream reading session sessions work_queue collectors all \
+        "subscriptions routes broadcasts queue groups link stream reading session waiters sessions work_queue collectors all \
          inspector ledger disk_reads queues sharing jobs",
     ),
     (
         CODEC,
         "writer reader subscription grants mark message link node_report queue_name limits collector settings sites \
-         registry tenant backlog command batch rows",
+         registry tenant backlog waiting command batch rows",
     ),
     (
         "crates/server/replica/src/",

@@ -83,8 +83,6 @@ pub use commands::delayed::CancelDelayed;
 pub use commands::disconnect::Disconnect;
 pub use commands::history::History;
 pub use commands::link::{ChangeLink, LinkChange, TakeLink};
-pub use commands::migration::Migration;
-pub use commands::migration::changes::{MigrationChange, RuleReason};
 pub use commands::publish_batch::PublishBatch;
 pub use commands::publish_due::PublishDue;
 pub use commands::publish_once::{KeyScope, PublishOnce};

@@ -6,6 +6,7 @@
 
 pub(crate) mod collector_filters;
 mod side_queues;
+mod waits;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,19 +1,17 @@
 //! [`Waiters`]: the sessions whose messages wait for room, in one line for each obstacle.
 //!
-//! Each session has its own [`Wait`]. This file has the indexes over them, and `commands/waiting.rs` the rules by which they get their turns.
+//! Each session has its own [`Wait`](crate::Wait). This file has the indexes over them, and `commands/waiting.rs` the rules by which they get their turns.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::cmp::Reverse;
 
-use crate::receivers::all::Receivers;
 use crate::receivers::session::Session;
 use crate::values::amount::Amount;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::limit::Limit;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::{LogIndex, Timestamp};
-use crate::values::waiting::{Obstacle, Wait, WaitStep};
+use crate::values::waiting::{Obstacle, WaitStep};
 
 /// A waiter's place. The lower one is served first.
 pub(crate) type Place = (LogIndex, SessionSlot);
@@ -126,6 +124,10 @@ impl Waiters {
         self.index_session(slot, session, true);
     }
 
+    pub(crate) fn remove_session(&mut self, slot: SessionSlot, session: &Session) {
+        self.index_session(slot, session, false);
+    }
+
     fn index_session(&mut self, slot: SessionSlot, session: &Session, is_added: bool) {
         let Some(wait) = &session.wait else { return };
         let line = Line::of(wait.obstacle, session);
@@ -165,38 +167,8 @@ impl Waiters {
     }
 }
 
-impl Receivers {
-    pub(crate) fn wait_of(&self, slot: SessionSlot) -> Option<&Wait> {
-        self.sessions.get(slot)?.wait.as_deref()
-    }
-
-    /// Replaces the wait of a session. Every change of a wait passes here, so that the indexes follow.
-    pub(crate) fn set_wait(&mut self, slot: SessionSlot, wait: Option<Wait>) {
-        if wait.is_none() && self.wait_of(slot).is_none() {
-            return;
-        }
-        let waiters = &mut self.waiters;
-        self.sessions.change(slot, |session| {
-            waiters.index_session(slot, session, false);
-            let left_line = session.wait.as_ref().map(|before| Line::of(before.obstacle, session));
-            session.wait = wait.map(Box::new);
-            waiters.index_session(slot, session, true);
-            // The next in that line may have a turn now.
-            if let Some(line) = left_line {
-                waiters.touch_line(line);
-            }
-        });
-    }
-
-    pub(crate) fn change_wait(&mut self, slot: SessionSlot, change: impl FnOnce(&mut Wait)) {
-        let Some(mut wait) = self.wait_of(slot).cloned() else { return };
-        change(&mut wait);
-        self.set_wait(slot, Some(wait));
-    }
-}
-
 /// The limit of a queue, if other queues count towards it too.
-pub(crate) fn shared_limit(obstacle: Obstacle) -> Option<Limit> {
+fn shared_limit(obstacle: Obstacle) -> Option<Limit> {
     match obstacle {
         Obstacle::Queue(_, limit) if limit.is_shared_budget() || limit == Limit::UserQueue => Some(limit),
         Obstacle::Queue(..)
