@@ -75,18 +75,7 @@ fn no_view_shows_a_payload_that_the_acl_does_not_allow() -> Result<()> {
     story(LIMIT, async {
         let plant = strict_cluster().await?;
         let mut client = plant.connect(0, &Connect::clean(Version::V5, "")).await?;
-        client
-            .send(&quartet_tests::frame::publish_with(
-                Version::V5,
-                "devices/7",
-                "0",
-                0,
-                None,
-                false,
-                true,
-                &[],
-            ))
-            .await?;
+        client.send(&frame::publish_with(Version::V5, "devices/7", "0", 0, None, false, true, &[])).await?;
         let list = async || {
             anyhow::Ok(plant.ask(0, "GET retained?values=true", Value::Null, 200).await?.to_string())
         };

@@ -276,7 +276,7 @@ fn messages_that_come_back_can_be_taken_ahead_of_packets_and_in_order() {
         let publish = Publish {
             connection: ConnectionId { node: NodeId(1), boot: Boot(1), serial: 1 },
             session: SessionSlot(0),
-            packet_id: quartet_packet::PacketId::new(id),
+            packet_id: PacketId::new(id),
             message: Message::lost(),
             verdict: PublishVerdict::Admit,
             dup: false,
