@@ -20,7 +20,7 @@ use core::time::Duration;
 
 use quartet_broker::{
     Capability, ConnectionCommand, Credit, Delay, LineTurn, Message, Publish, PublishVerdict, ServerPacket,
-    SessionSlot,
+    SessionSlot, mutant,
 };
 use quartet_packet::ReasonCode;
 
@@ -47,8 +47,8 @@ pub(crate) struct Waiting {
     turn_size: u16,
     /// Whether the PUBLISH at the front of the read buffer may be read to its end.
     is_next_admitted: bool,
-    /// Whether the client has acknowledged anything since it was last reported as stalled.
-    may_stall: bool,
+    /// How often the client was reported as stalled since it last acknowledged anything.
+    stalls: u8,
     line: Option<Box<Line>>,
 }
 
@@ -59,7 +59,7 @@ impl Default for Waiting {
             on_their_way: 0,
             turn_size: SMALLEST_TURN,
             is_next_admitted: false,
-            may_stall: true,
+            stalls: 0,
             line: None,
         }
     }
@@ -370,7 +370,9 @@ impl Connection {
         }
         line.return_place = 0;
         line.bound.look_again();
-        if line.step == LineStep::Open && !line.bound.has_reservation() {
+        // Once a PUBLISH was skipped, all later ones have to be, or they would overtake its resend.
+        let skips = line.bound.has_client_left() && !mutant!(self.config.mutants, SkippedOvertaken);
+        if line.step == LineStep::Open && !line.bound.has_reservation() && !skips {
             waiting.line = None;
         }
     }

@@ -15,7 +15,8 @@
 //! The target checks that:
 //!
 //! - nothing panics, and the core's invariants hold;
-//! - the healthy subscriber gets each message of the healthy publisher once and in order;
+//! - the healthy subscriber gets each message of the healthy publisher once and in order. Under the rule `keep`, a hostile session
+//!   may hold that up until it has expired;
 //! - only the end of its node's boot closes a healthy client;
 //! - when all clients are gone and their sessions have expired, only retained messages are left.
 
@@ -25,11 +26,11 @@ mod world;
 
 use std::time::Duration;
 
-use quartet_broker::ConnectionId;
+use quartet_broker::{ConnectionId, WhenQueueFull};
 
 use crate::choices::Choices;
 use healthy::Healthy;
-use world::TwoNodes;
+use world::{LONGEST_SESSION, TwoNodes};
 
 pub(crate) use hostile::packets_of;
 
@@ -70,18 +71,23 @@ struct TwoClients {
     publisher: Healthy,
     subscriber: Healthy,
     published: u32,
+    /// Whether full queues make publishers wait. Otherwise they drop.
+    keeps: bool,
 }
 
 impl TwoClients {
     fn new(options: u8) -> Self {
-        let mut world = TwoNodes::new(options & 4 != 0);
+        let keeps = options & 8 == 0;
+        let rule = if keeps { WhenQueueFull::Keep } else { WhenQueueFull::Drop };
+        let mut world = TwoNodes::new(options & 4 != 0, rule);
         let publisher = Healthy::new("healthy-publisher-5d1c", options & 1 == 0);
         let mut subscriber = Healthy::new("healthy-subscriber-77e0", options & 2 == 0);
         subscriber.connect(&mut world, 1, false);
         world.commit_all();
         subscriber.turn(&mut world);
         subscriber.subscribe(&mut world);
-        let mut run = Self { world, hostile: [None; CONNECTIONS], publisher, subscriber, published: 0 };
+        let mut run =
+            Self { world, hostile: [None; CONNECTIONS], publisher, subscriber, published: 0, keeps };
         run.publisher.connect(&mut run.world, 0, false);
         run.world.commit_all();
         run.turn();
@@ -186,9 +192,14 @@ impl TwoClients {
 
     fn end(mut self) {
         self.world.check();
-        self.settle("beside hostile connections");
+        if !self.keeps {
+            self.settle("beside hostile connections");
+        }
         for id in self.hostile.into_iter().flatten() {
             self.world.peer_closed(id);
+        }
+        if self.keeps {
+            self.pass(Duration::from_secs(u64::from(LONGEST_SESSION) + 1));
         }
         self.settle("after hostile connections");
         self.publisher.disconnect(&mut self.world);
@@ -205,6 +216,8 @@ impl TwoClients {
         }
         for _ in 0..200 {
             self.connect_again();
+            // The state checks its waiters only so often.
+            self.world.pass(Duration::from_millis(100));
             let done = self.subscriber.received() == self.published;
             if done && self.publisher.is_idle() && self.subscriber.is_idle() {
                 return;
@@ -221,7 +234,7 @@ impl TwoClients {
 }
 
 /// The seed inputs: a run that uses every packet type, and variants of it with lost connections and node restarts, with a flood of packets,
-/// and with queueing of QoS 0.
+/// with queueing of QoS 0, and with queues that drop.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut usual = vec![0];
@@ -240,5 +253,6 @@ pub fn seeds() -> Vec<Vec<u8>> {
     torn.extend([21, 0, 20, 1, 1, 0, 18, 3, 13, 0, 13, 1, 17, 22, 22]);
     let flood = [&usual[..], &[0, 0, 2, 1, 2, 1, 1, 2, 0, 1, 0].repeat(80)].concat();
     let queues = [&[4][..], &torn[1..]].concat();
-    vec![usual, torn, flood, queues]
+    let drops = [&[8][..], &flood[1..]].concat();
+    vec![usual, torn, flood, queues, drops]
 }

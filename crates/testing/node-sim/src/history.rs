@@ -30,8 +30,8 @@ pub struct History {
     pub(crate) last_acknowledgement: BTreeMap<Machine, Duration>,
     /// The nodes that no client can connect to just now.
     pub(crate) cut_from_clients: Vec<Machine>,
-    /// Whether the cluster is strict. Any of its queues may then be full, and only wills may be dropped for that.
-    pub(crate) is_strict: bool,
+    /// Whether queues may be full before the upgrade. The last release drops wills then.
+    pub(crate) may_drop_wills: bool,
     /// When the cluster went on from one disk, by `--accept-loss`.
     pub(crate) accepted_losses: Vec<Duration>,
     /// When a node has begun or ceased to serve.

@@ -2,6 +2,7 @@
 
 pub(crate) mod careless;
 pub(crate) mod chores;
+pub(crate) mod limits;
 mod machines;
 pub(crate) mod set_up;
 pub(crate) mod upgrade;

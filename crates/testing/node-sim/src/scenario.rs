@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::faults::{Fault, KINDS, Kind, lines};
 use crate::history;
 use crate::node::addresses::use_host_names;
-use crate::operator::{Change, careless, chores, upgrade};
+use crate::operator::{Change, careless, chores, limits, upgrade};
 use crate::world::machine::Machine;
 use crate::world::network::{self, Line};
 use crate::world::random::{chance, millis, number, pick};
@@ -50,7 +50,11 @@ pub(crate) fn run() {
     let is_strict = !is_upgraded && chance(30);
     if is_strict {
         keys.push("settings.strict = true");
-        history::with(|history| history.is_strict = true);
+    }
+    let has_limits = chance(45);
+    if has_limits && is_upgraded {
+        keys.push("settings.when_queue_full = 'keep'");
+        history::with(|history| history.may_drop_wills = true);
     }
     // A simulated machine has one core, so this stands for the defaults of a larger one.
     if chance(50) {
@@ -63,6 +67,7 @@ pub(crate) fn run() {
         has_standby,
         has_host_names,
         is_upgraded,
+        has_limits,
         "{seeds} seeds and {joining} more nodes, with {keys:?}"
     );
     let kinds = (0..number(2..=5)).map(|_| pick(KINDS)).collect();
@@ -70,12 +75,15 @@ pub(crate) fn run() {
     let mut scenario =
         Scenario { cluster: Cluster::forming_at(first_version, seeds, has_standby, &keys.join("\n")), kinds };
     scenario.form(joining);
-    workload::draw(&mut scenario.cluster);
+    workload::draw(&mut scenario.cluster, !is_strict && !has_limits);
     if chance(30) {
         scenario.cluster.spawn(chores::run(scenario.cluster.voters.clone()));
     }
     if is_strict {
         scenario.cluster.spawn(careless::run(scenario.cluster.voters.clone()));
+    }
+    if has_limits {
+        scenario.cluster.spawn(limits::run(scenario.cluster.voters.clone()));
     }
     if is_upgraded {
         scenario.cluster.spawn(upgrade::run());

@@ -1,7 +1,8 @@
 //! The correctness checks of a simulation run, with one file for each property.
 //!
 //! [`session_present`] and [`wills`] check during the run. So do [`node`](crate::node) and [`log`](crate::log), which verify the core's
-//! invariants and that equal entries give equal states. All other checks run at the end, on the clients' history and the final state.
+//! invariants and that equal entries give equal states. [`waiting`] judges a quiet cluster. All other checks run at the end,
+//! on the clients' history and the final state.
 
 pub(crate) mod agreement;
 pub(crate) mod collected;
@@ -14,6 +15,7 @@ pub(crate) mod second_tries;
 pub(crate) mod session_present;
 pub(crate) mod shared;
 pub(crate) mod subscribed;
+pub(crate) mod waiting;
 pub(crate) mod wills;
 
 use crate::cluster::Cluster;

@@ -5,19 +5,20 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quartet_packet::QoS;
+use quartet_packet::{QoS, Version};
 
 use crate::collectors::Collected;
 use crate::finding::Finding;
-use crate::history::{ClientHistory, Delivery, SubscriptionEvent};
+use crate::history::{ClientHistory, Delivery, MessageRecord, SubscriptionEvent};
 use crate::options::ClientPlan;
 use crate::publisher::SenderState;
 use crate::seed::Random;
 use crate::socket::{
-    BrokerPacket, ClientPacket, Filter, MessageId, Socket, SocketId, WILL_TOPIC, WorkloadMessage,
-    WorkloadWill,
+    ANSWER_TOPICS, BrokerPacket, ClientPacket, Filter, MessageId, Socket, SocketId, WILL_TOPIC,
+    WorkloadMessage, WorkloadWill,
 };
 use crate::subscriber::{ReceivedPublish, ReceiverState};
+use crate::withholding::Withheld;
 
 /// The lowest packet identifier for SUBSCRIBE and UNSUBSCRIBE. It is above all identifiers that PUBLISH uses.
 const FIRST_SUBSCRIBE_ID: u16 = 100;
@@ -38,10 +39,13 @@ pub(crate) struct SimulatedClient {
     clean: bool,
     pub(crate) publisher: SenderState,
     pub(crate) subscriber: ReceiverState,
+    pub(crate) withheld: Withheld,
     /// Packets that the client will write, in order.
     to_write: VecDeque<ClientPacket>,
     /// Unanswered subscription requests, by packet identifier. The flag is true for SUBSCRIBE and false for UNSUBSCRIBE.
     asking: BTreeMap<u16, (Filter, QoS, bool)>,
+    /// Those among `asking` that the broker has refused on this connection, because a disk was short.
+    refused: Vec<u16>,
     /// The subscriptions that the client wants to have.
     wanted: BTreeMap<Filter, QoS>,
     next_ask: u16,
@@ -65,7 +69,9 @@ impl SimulatedClient {
             clean: false,
             publisher: SenderState::default(),
             subscriber: ReceiverState::default(),
+            withheld: Withheld::default(),
             to_write: VecDeque::new(),
+            refused: Vec::new(),
             asking: BTreeMap::new(),
             wanted,
             next_ask: FIRST_SUBSCRIBE_ID,
@@ -172,6 +178,7 @@ impl SimulatedClient {
     pub(crate) fn is_idle(&self) -> bool {
         self.connected
             && self.to_write.is_empty()
+            && self.withheld.is_empty()
             && self.asking.is_empty()
             && self.publisher.is_idle()
             // If the session can expire, do not wait for outstanding PUBRELs: the broker sends none for an expired session.
@@ -185,13 +192,28 @@ impl SimulatedClient {
         step: u64,
         history: &mut ClientHistory,
         message: impl FnOnce(u32) -> WorkloadMessage,
-    ) -> bool {
-        let Some((message, packet)) = self.publisher.publish(random, &self.plan, message) else {
-            return false;
-        };
+    ) -> Option<MessageId> {
+        let (message, packet) = self.publisher.publish(random, &self.plan, message)?;
         history.made(step, message);
         self.to_write.push_back(packet);
-        true
+        Some(message.id)
+    }
+
+    /// Publishes the answers that the client owes, and acknowledges the deliveries that it is done with.
+    pub(crate) fn work_on_deliveries(&mut self, random: &mut Random, step: u64, history: &mut ClientHistory) {
+        self.publish_answers(random, step, history);
+        while let Some(acknowledgement) = self.withheld.take_due(history) {
+            self.to_write.push_back(acknowledgement);
+        }
+    }
+
+    /// Asks again for the subscriptions that were refused.
+    pub(crate) fn repeat_refused_subscriptions(&mut self, step: u64, history: &mut ClientHistory) {
+        for id in core::mem::take(&mut self.refused) {
+            if let Some((filter, qos, subscribe)) = self.asking.remove(&id) {
+                self.ask(filter, qos, subscribe, step, history);
+            }
+        }
     }
 
     /// Writes the client's next packet, and returns whether it did. Before CONNACK, it writes only on a socket that is marked `eager`.
@@ -222,6 +244,8 @@ impl SimulatedClient {
         self.socket = None;
         self.connected = false;
         self.to_write.clear();
+        self.withheld.clear();
+        self.refused.clear();
     }
 
     fn session_gone(&mut self) {
@@ -267,7 +291,13 @@ impl SimulatedClient {
                 if received.new {
                     history.delivered(self.index, Delivery { step, message, qos, identifiers, message_id });
                 }
-                self.to_write.extend(received.answer);
+                let is_answer = |record: &MessageRecord| ANSWER_TOPICS.contains(&record.message.topic);
+                let needs_answer = received.new
+                    && self.plan.answers_on.is_some()
+                    && !history.messages.get(&message).is_some_and(is_answer);
+                if let Some(acknowledgement) = received.answer {
+                    self.withheld.add(acknowledgement, needs_answer);
+                }
             }
             BrokerPacket::PubAck(id, refused) => {
                 if let Some(message) = self.publisher.pub_ack(id) {
@@ -292,7 +322,8 @@ impl SimulatedClient {
             BrokerPacket::PubComp(id) => {
                 self.publisher.pub_comp(id);
             }
-            BrokerPacket::SubAck(id) | BrokerPacket::UnsubAck(id) => {
+            BrokerPacket::SubAck(id, true) => self.refused.push(id),
+            BrokerPacket::SubAck(id, false) | BrokerPacket::UnsubAck(id) => {
                 if let Some((filter, _, subscribe)) = self.asking.remove(&id) {
                     let asked =
                         if subscribe { SubscriptionEvent::SubAck } else { SubscriptionEvent::UnsubAck };
@@ -313,7 +344,8 @@ impl SimulatedClient {
     ) -> Result<(), Finding> {
         let wrong = match session_present {
             true => self.clean,
-            false => self.known && self.plan.lasting(),
+            // MQTT 3.1 has no such flag.
+            false => self.known && self.plan.lasting() && self.plan.version != Version::V3_1,
         };
         if wrong {
             return Err(Finding::new(

@@ -23,11 +23,13 @@ use crate::node::SimulatedNode;
 use crate::options::{RunOptions, StepKind};
 use crate::planted_bug::PlantedBug;
 use crate::proposing::Flight;
+use crate::quiet::WaitTally;
 use crate::raft::{RaftOptions, SimulatedRaft};
 use crate::seed::Random;
 use crate::snapshot::Snapshot;
 use crate::socket::{
-    DENIED_TOPIC, FIRST_RETAINED, MessageId, RETAINED_TOPICS, Socket, SocketId, Sockets, WorkloadMessage,
+    DELETED_TOPIC, DENIED_TOPIC, FIRST_RETAINED, MessageId, RETAINED_TOPICS, Socket, SocketId, Sockets,
+    WorkloadMessage,
 };
 use crate::trace::RunTrace;
 use crate::upgrade::{Rollout, UpgradeTally};
@@ -73,6 +75,9 @@ pub(crate) struct Cluster {
     pub(crate) has_broadcasts: bool,
     pub(crate) rollout: Rollout,
     pub(crate) upgrades: UpgradeTally,
+    pub(crate) waits: WaitTally,
+    /// How often a client has connected, written or read.
+    pub(crate) traffic: u64,
     /// Whether the second phase has begun, in which faults have stopped.
     pub(crate) is_healing: bool,
 }
@@ -102,10 +107,14 @@ impl Cluster {
         let mutants =
             planted.and_then(PlantedBug::shipped).into_iter().fold(Mutants::default(), Mutants::with);
         options.member.mutants = if options.alike { mutants.with(Mutant::AlikeContents) } else { mutants };
+        let has_link = planted.map_or(seed.is_multiple_of(3), PlantedBug::needs_link);
         // Some planted bugs are in code that only the newest cluster version runs.
         if planted.is_none() {
             options.draw_upgrade(seed);
             options.draw_strict(seed);
+        }
+        if planted.is_none_or(PlantedBug::needs_limits) {
+            options.draw_limits(seed, has_link, planted.is_some());
         }
         let mut broker = match options.upgrades_from {
             Some(_) => broker_of_last_release(&options.settings),
@@ -114,7 +123,6 @@ impl Cluster {
         // A new cluster has none of the retired choices that may have been drawn.
         options.settings = broker.settings().clone();
         broker.set_mutants(options.member.mutants);
-        let has_link = planted.map_or(seed.is_multiple_of(3), PlantedBug::needs_link);
         if has_link {
             broker.apply(link::add(&broker), &mut Effects::all());
         }
@@ -157,6 +165,8 @@ impl Cluster {
             formatted,
             database: has_link.then(Database::default),
             upgrades: UpgradeTally::default(),
+            waits: WaitTally::default(),
+            traffic: 0,
             is_healing: false,
         };
         for at in 0..cluster.nodes.len() {
@@ -169,6 +179,7 @@ impl Cluster {
     pub(crate) fn chaos(&mut self) -> Result<(), Finding> {
         self.step += 1;
         self.now += self.random.between(1, 5) as u64;
+        self.set_clocks();
         self.raft_moves()?;
         self.link_moves()?;
         self.upgrade_moves()?;
@@ -260,10 +271,20 @@ impl Cluster {
             StepKind::OperatorLimits => self.operator_limits()?,
             StepKind::OperatorRemoves => self.operator_removes()?,
             StepKind::OperatorWithdraws => self.operator_withdraws()?,
+            StepKind::DiskChanges => self.disk_changes()?,
             StepKind::TimePasses => self.now += self.random.between(1, self.options.time_step) as u64,
         }
         self.sockets.sweep();
         Ok(())
+    }
+
+    /// Lets the clocks of connections follow the simulation in a run with limits, since waiting has timers. In other runs they stand still.
+    pub(crate) fn set_clocks(&mut self) {
+        if self.options.has_limits {
+            for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
+                process.set_clock(self.now);
+            }
+        }
     }
 
     /// Lets a client take one action: connect, write a pending packet, or publish.
@@ -288,6 +309,7 @@ impl Cluster {
         let id = self.sockets.open(index, self.nodes[node].id, process.applied(), self.step);
         let Some(socket) = self.sockets.get(id) else { return };
         self.clients[index].connect(socket, &mut self.random, self.step, &mut self.history);
+        self.traffic += 1;
         self.trace.note(self.step, &("connects", index, node, id, socket.eager));
     }
 
@@ -296,6 +318,7 @@ impl Cluster {
         let Some(socket) = self.sockets.get(socket) else { return false };
         let wrote = self.clients[index].write(socket);
         if wrote {
+            self.traffic += 1;
             self.trace.note(self.step, &("client", index, socket.id, "writes", socket.up.back()));
         }
         wrote
@@ -314,6 +337,8 @@ impl Cluster {
             DENIED_TOPIC
         } else if self.options.has_collectors && random.chance(20) {
             DELAYED_TOPIC
+        } else if self.options.deletes_retained && random.chance(15) {
+            DELETED_TOPIC
         } else if self.options.keeps && random.chance(30) {
             FIRST_RETAINED + random.below(usize::from(RETAINED_TOPICS)) as u8
         } else {
@@ -331,7 +356,7 @@ impl Cluster {
             has_key,
         };
         self.history.time = self.log.tip().time().0;
-        let made = client.publish(&mut self.random, self.step, &mut self.history, make);
+        let made = client.publish(&mut self.random, self.step, &mut self.history, make).is_some();
         if made {
             self.trace.note(self.step, &("client", index, "publishes"));
         }
@@ -382,6 +407,8 @@ impl Cluster {
             Some(packet) => {
                 self.trace.note(self.step, &("client", socket.client, id, "reads", &packet));
                 client.receive(packet, socket.eager, self.step, &mut self.history)?;
+                client.work_on_deliveries(&mut self.random, self.step, &mut self.history);
+                self.traffic += 1;
                 self.withdrawals.check(client, (id, socket.opened), &self.history)?;
                 Ok(true)
             }

@@ -188,6 +188,7 @@ fn plan(random: &mut Random, role: Role, qos: QoS) -> ClientPlan {
         has_user: false,
         begins: random.below(if role == Role::Worker { 1000 } else { 2500 }) as u64,
         is_program: false,
+        answers_on: None,
     }
 }
 

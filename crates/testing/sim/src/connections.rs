@@ -11,26 +11,22 @@ use quartet_broker::{
     PublishVerdict, ServerPacket,
 };
 use quartet_connection::{
-    Config, ConnectRefusal, DisconnectReason, Input, MonotonicTime, NodeFacts, Output, Reading, StopReason,
+    Config, ConnectRefusal, DisconnectReason, Error, HeldReport, Input, MonotonicTime, NodeFacts, Output,
+    Reading, StopReason,
 };
 use quartet_fuzz_support::memory::DrivenConnection;
 use quartet_packet::{ReasonCode, Utf8String, Version};
 use quartet_replica_core::{CloseAllReason, Ticket};
 
 use crate::finding::{ACCOUNTS, Finding};
-use crate::node::NodeProcess;
+use crate::node::{AMPLE_ACCOUNT, NodeProcess};
 use crate::options::ClientPlan;
 use crate::socket::{Socket, SocketId, Sockets};
 use crate::wire::{bytes_of, client_id, packets_of};
 use crate::withdrawals::log_in;
 
-/// The time at which each connection's clock starts. The clock need not follow the simulation, because keep alive is off and clients send
-/// CONNECT at once.
-const BEGINNING: MonotonicTime = MonotonicTime(0);
-
-/// How far a connection's clock is advanced to end a pause. A publisher is paused when it hits a full queue and its message cannot be
-/// refused.
-const HELD_UP: Duration = Duration::from_secs(1);
+/// For so long a client may leave its deliveries unacknowledged before the state hears of it. It is short enough to pass in a run.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connection state machine, with the data that the simulated node keeps about it.
 pub(crate) struct NodeConnection {
@@ -42,10 +38,8 @@ pub(crate) struct NodeConnection {
     driven: DrivenConnection,
     /// The connection's CONNECT, until CONNACK.
     pending: Option<PendingConnect>,
-    /// The connection's own clock. It advances only while the connection is paused or has a deferred message.
-    now: MonotonicTime,
-    /// Whether the broker has deferred a message of this connection since the connection's timer last fired.
-    has_deferred: bool,
+    /// The clock of the connection's node.
+    pub(crate) now: MonotonicTime,
 }
 
 /// A CONNECT that the broker has not answered yet.
@@ -60,7 +54,12 @@ pub(crate) struct PendingConnect {
 
 /// The configuration of simulated connections. Receive Maximum is 4, exactly the most packet identifiers that a simulated publisher uses.
 pub(crate) fn config(mutants: Mutants) -> Config {
-    Config { receive_maximum: NonZeroU16::new(4).expect("4 is not 0"), mutants, ..Config::default() }
+    Config {
+        receive_maximum: NonZeroU16::new(4).expect("4 is not 0"),
+        write_timeout: WRITE_TIMEOUT,
+        mutants,
+        ..Config::default()
+    }
 }
 
 /// What a node tells its connections of the state that it has applied. An upgrade changes it while they are open.
@@ -68,6 +67,7 @@ fn facts_of(broker: &Broker) -> NodeFacts {
     NodeFacts {
         cluster_version: broker.cluster_version(),
         uses_keys: broker.settings().idempotency_keys,
+        is_short_of_disk: broker.is_short_of_disk(),
         ..NodeFacts::default()
     }
 }
@@ -84,15 +84,15 @@ impl NodeProcess {
         let (has_room, applied) = (self.has_room(), self.applied());
         let Some(connection) = self.connections.get_mut(&serial) else { return Ok(false) };
         connection.driven.connection.set_facts(facts_of(&self.broker));
-        let reading = connection.driven.connection.reading();
-        let is_idle = reading == Reading::Open && socket.up.is_empty() && !socket.end_arrived;
-        if reading == Reading::Paused || is_idle && connection.has_deferred {
-            (connection.now, connection.has_deferred) = (connection.now.plus(HELD_UP), false);
-            let outputs = connection.handle(Input::Timer { drained: true });
-            if outputs.iter().any(|output| matches!(output, Output::Propose(_))) {
-                return self.carry_out(serial, Some(socket), outputs).map(|()| true);
-            }
+        if socket.end_arrived && connection.leaves_publish_unread() {
+            connection.driven.connection.skip_unread_publishes();
         }
+        let now = connection.now;
+        if connection.driven.alarm.take_if(|alarm| *alarm <= now).is_some() {
+            let outputs = connection.handle(Input::Timer { drained: socket.up.is_empty() });
+            self.carry_out(serial, Some(socket), outputs)?;
+        }
+        let Some(connection) = self.connections.get_mut(&serial) else { return Ok(true) };
         let reading = connection.driven.connection.reading();
         let outputs = match reading {
             Reading::Closed | Reading::Paused => return Ok(false),
@@ -120,7 +120,8 @@ impl NodeProcess {
         self.serials += 1;
         socket.serial = Some(self.serials);
         let (id, config) = (self.connection_id(self.serials), Arc::clone(&self.connection_config));
-        let mut driven = DrivenConnection::new(id, Utf8String::default(), config, BEGINNING);
+        let mut driven = DrivenConnection::new(id, Utf8String::default(), config, self.clock);
+        driven.connection.set_held_account(Arc::clone(&self.held_account));
         driven.connection.set_applied_index_at_arrival(socket.arrived);
         let ClientPlan { version, takes_large, has_user, .. } = *plan;
         let connection = NodeConnection {
@@ -131,8 +132,7 @@ impl NodeProcess {
             has_user,
             driven,
             pending: None,
-            now: BEGINNING,
-            has_deferred: false,
+            now: self.clock,
         };
         self.connections.insert(self.serials, connection);
         socket.serial
@@ -193,8 +193,6 @@ impl NodeProcess {
         connection.driven.connection.set_facts(facts_of(&self.broker));
         let mut socket = sockets.get(connection.socket).filter(|socket| socket.node_open);
         let mut outputs = Vec::new();
-        connection.has_deferred |=
-            matches!(input, Input::Delivered { packet: ServerPacket::Deferred { .. }, .. });
         if let Input::Delivered { packet: ServerPacket::ConnAck { .. }, .. } = &input {
             connection.pending = None;
             // Like a real node, check whether the client has closed the socket before the connection handles CONNACK.
@@ -333,7 +331,10 @@ impl NodeProcess {
         if !faults.is_empty() {
             return Err(Finding::new(ACCOUNTS, format!("{id:?} found {faults}")));
         }
-        if let Some(DisconnectReason::Broken(error)) = &driven.disconnect_reason {
+        let may_be_unheard = self.held_account.limit() < AMPLE_ACCOUNT;
+        if let Some(DisconnectReason::Broken(error)) = &driven.disconnect_reason
+            && !(*error == Error::WaitedUnheard && may_be_unheard)
+        {
             return Err(Finding::new(
                 "no connection of a correct client is broken",
                 format!("{id:?}: {error}"),
@@ -371,6 +372,15 @@ impl NodeConnection {
     pub(crate) fn end_wait(&mut self, ticket: Ticket) -> Option<ConnectionId> {
         let pending = self.pending.as_mut()?;
         pending.ticket.take_if(|own| *own == ticket).and(pending.finished)
+    }
+
+    /// Describes the messages that wait for room, if any do.
+    pub(crate) fn waiting_report(&self) -> Option<HeldReport> {
+        self.driven.connection.held()
+    }
+
+    pub(crate) fn leaves_publish_unread(&self) -> bool {
+        self.driven.connection.leaves_publish_unread()
     }
 
     fn handle(&mut self, input: Input<'_>) -> Vec<Output> {

@@ -54,6 +54,9 @@ impl Cluster {
         if let Some(raft) = &mut self.raft {
             raft.network.calm();
         }
+        if self.options.has_limits {
+            self.pass_standstills()?;
+        }
         let mut left: Vec<usize> = self
             .clients
             .iter()
@@ -63,6 +66,7 @@ impl Cluster {
         for round in 0..rounds {
             self.step += 1;
             self.now += ROUND_TIME.min(10 * round);
+            self.operator_makes_room()?;
             self.round(&mut left)?;
             let is_at_rest = left.iter().all(|left| *left == 0) && self.at_rest();
             if is_at_rest && self.log.tip().receivers().link_count() == 0 {
@@ -74,10 +78,10 @@ impl Cluster {
     }
 
     pub(crate) fn round(&mut self, left: &mut [usize]) -> Result<(), Finding> {
+        self.set_clocks();
         self.maintain_members()?;
         self.operator_admits()?;
         if self.options.has_collectors {
-            self.operator_makes_room()?;
             self.operator_frees_jobs()?;
         }
         for node in 0..self.nodes.len() {
@@ -108,6 +112,10 @@ impl Cluster {
                     self.client_connects(client, node);
                 }
                 Some(socket) => {
+                    if !self.log.tip().is_short_of_disk() {
+                        self.clients[client].repeat_refused_subscriptions(self.step, &mut self.history);
+                    }
+                    self.clients[client].work_on_deliveries(&mut self.random, self.step, &mut self.history);
                     if *left > 0 && self.client_publishes(client, socket) {
                         *left -= 1;
                     }
@@ -157,9 +165,10 @@ impl Cluster {
             .collect();
         format!(
             "after {rounds} rounds: clients {clients:?} not idle, {left:?} messages not made, {nodes:?}, last entry {}, \
-             cluster version {}, {:?}",
+             cluster version {}, {:?}, {:?}",
             self.log.last().0,
             self.log.tip().cluster_version(),
+            Vec::from_iter(self.log.tip().waiting_lines()),
             self.log.tip().statistics(),
         )
     }

@@ -24,6 +24,12 @@ pub(crate) struct MessageRecord {
     pub(crate) refused: bool,
 }
 
+impl MessageRecord {
+    pub(crate) fn is_answered(&self) -> bool {
+        self.acknowledged.is_some() || self.refused
+    }
+}
+
 /// One delivery to a subscriber's application.
 #[derive(Clone, Debug)]
 pub(crate) struct Delivery {

@@ -33,6 +33,7 @@ mod finding;
 pub mod fork;
 mod heal;
 mod history;
+mod limits;
 mod link;
 mod log;
 mod members;
@@ -45,6 +46,7 @@ mod planted_bug;
 mod programs;
 mod proposing;
 mod publisher;
+mod quiet;
 mod raft;
 #[cfg(feature = "mutants")]
 pub mod repetitions;
@@ -62,9 +64,11 @@ mod underlay;
 mod upgrade;
 mod wire;
 mod withdrawals;
+mod withholding;
 
 pub use finding::Finding;
 pub use planted_bug::{PlantedBug, StandInBug};
+pub use quiet::WaitTally;
 pub use raft::{EntryId, LATER_TERM_ASSERTION, RaftTally, ScriptedFollower};
 pub use run::{DEFAULT_STEPS, RunOutcome, SimulationRun};
 pub use upgrade::UpgradeTally;

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use quartet_broker::{
     Acknowledge, Broker, ChangeLink, ClusterCommand, ConnectionCommand, ConnectionId, LinkChange, LinkView,
-    LogIndex, Relay, RelaySource, ServerPacket, TakeLink, WhenLinkQueueFull, WhenQueueFull,
-    dead_letter_queue_name,
+    LogIndex, Relay, RelaySource, ServerPacket, TakeLink, dead_letter_queue_name,
 };
 use quartet_connection::Input;
 use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Record, Rejection};
@@ -378,9 +377,7 @@ impl Cluster {
     /// `is_at_rest`. If publishers may be blocked by its queue, it is resumed and given a runner earlier.
     pub(crate) fn link_round(&mut self, is_at_rest: bool, round: u64) -> Result<(), Finding> {
         let tip = self.log.tip();
-        let keeps = tip.settings().when_queue_full == WhenQueueFull::Keep
-            || self.options.overflows && tip.settings().when_link_queue_full == WhenLinkQueueFull::Keep;
-        let is_needed = is_at_rest || (keeps && round.is_multiple_of(16));
+        let is_needed = is_at_rest || (self.options.has_limits && round.is_multiple_of(16));
         let Some((database, link)) = self.database.as_mut().zip(tip.inspect().link(NAME)) else {
             return Ok(());
         };

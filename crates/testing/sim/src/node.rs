@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{Boot, Broker, ConnectionCommand, LogIndex, NodeId, Origin, Routes};
+use quartet_connection::{HeldAccount, MonotonicTime};
 use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent, MessageStore};
 use quartet_replica_core::{AppliedEntry, Config, Input, Member, Moment, Outbox, Output, Ticket, WindowCost};
 
@@ -32,6 +33,9 @@ use crate::upgrade::UpgradeAttempt;
 /// The number of unapplied commands at which a node stops reading its sockets. Disconnects are still proposed beyond it. It is small, so
 /// that the limit is often reached.
 const WINDOW: u64 = 24;
+
+/// The bytes of an account for waiting messages that no run fills.
+pub(crate) const AMPLE_ACCOUNT: u64 = 1 << 20;
 
 /// A simulated node: its process, and the data that survives a crash.
 pub(crate) struct SimulatedNode {
@@ -54,6 +58,9 @@ pub(crate) struct NodeProcess {
     /// The copy of the subscriptions that a node uses to route QoS 0 messages. It is updated only by route effects.
     pub(crate) routes: Routes,
     pub(crate) connection_config: Arc<quartet_connection::Config>,
+    pub(crate) held_account: Arc<HeldAccount>,
+    /// The time of its connections.
+    pub(crate) clock: MonotonicTime,
     started: u64,
     has_broadcasts: bool,
     /// Inputs for `member` that wait for the next round of the node's loop.
@@ -94,7 +101,13 @@ impl SimulatedNode {
     }
 
     /// Starts the node's process from its checkpoint. The later log entries are applied in later steps.
-    pub(crate) fn start(&mut self, config: Config, now: u64, has_broadcasts: bool) -> Result<(), Finding> {
+    pub(crate) fn start(
+        &mut self,
+        config: Config,
+        now: u64,
+        has_broadcasts: bool,
+        held_account: Option<u64>,
+    ) -> Result<(), Finding> {
         let (broker, messages) = self.checkpoint.thaw(config.mutants)?;
         self.process = Some(NodeProcess {
             connection_config: Arc::new(connections::config(config.mutants)),
@@ -105,6 +118,8 @@ impl SimulatedNode {
             routes: broker.routes(),
             broker,
             messages,
+            held_account: Arc::new(HeldAccount::new(held_account.unwrap_or(AMPLE_ACCOUNT))),
+            clock: MonotonicTime(0),
             started: now,
             inbox: Vec::new(),
             is_serving: false,
@@ -212,6 +227,14 @@ impl NodeProcess {
     /// Converts the virtual time `now`, in milliseconds, to the time since this process started.
     pub(crate) fn moment(&self, now: u64) -> Moment {
         Moment(Duration::from_millis(now - self.started))
+    }
+
+    /// Sets the clock of all connections to the virtual time `now`.
+    pub(crate) fn set_clock(&mut self, now: u64) {
+        self.clock = MonotonicTime(now - self.started);
+        for connection in self.connections.values_mut() {
+            connection.now = self.clock;
+        }
     }
 
     /// Whether the process accepts a CONNECT.

@@ -2,8 +2,8 @@
 //! version of the state that the operator saw. Like any proposal it may arrive late or twice, and must then change nothing.
 
 use quartet_broker::{
-    ChangeLink, ClusterCommand, CollectorKind, Configure, EndSession, JobAction, JobChange, LinkChange,
-    LoadAccess, QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule, Settings,
+    ChangeLink, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange, LoadAccess,
+    QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
 };
 use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult, BacklogSource};
 
@@ -84,16 +84,6 @@ impl Cluster {
         });
         self.trace.note(self.step, &("operator", &command));
         self.propose_anywhere(&command)
-    }
-
-    /// Lifts the budget of a cluster whose streams hold their publishers, because reading a stream frees nothing.
-    pub(crate) fn operator_makes_room(&mut self) -> Result<(), Finding> {
-        let tip = self.log.tip();
-        if !tip.settings().wait_for_room || tip.settings().backlog_budget == u64::MAX {
-            return Ok(());
-        }
-        let settings = Settings { backlog_budget: u64::MAX, ..tip.settings().clone() };
-        self.propose_anywhere(&ClusterCommand::Configure(Configure::new(settings, tip.cluster_version())))
     }
 
     /// Lets the work queue become empty: its workers get their rights back, and failed jobs are deleted.

@@ -8,11 +8,10 @@ use std::time::Duration;
 use quartet_broker::{LogIndex, Mutants, NodeId, Settings, WhenQueueFull};
 use quartet_packet::{QoS, Version};
 
-use crate::checkers::wills::is_will;
 use crate::collectors::Role;
 use crate::raft::RaftOptions;
 use crate::seed::Random;
-use crate::socket::{FIRST_RETAINED, Filter, MessageId};
+use crate::socket::{FIRST_RETAINED, Filter};
 
 /// The percentage of runs that use openraft rather than the ideal log, which commits at once.
 const OVER_RAFT: usize = 40;
@@ -74,13 +73,20 @@ pub(crate) struct ClientPlan {
     pub(crate) is_program: bool,
     /// The step before which the client does not connect.
     pub(crate) begins: u64,
+    /// The topic on which the client answers each delivery before it acknowledges that (`withholding.rs`).
+    pub(crate) answers_on: Option<u8>,
 }
 
 impl ClientPlan {
-    /// Switches the client to MQTT 3.1.1, which has no Receive Maximum, Maximum Packet Size or Will Delay Interval.
-    fn speak_3_1_1(&mut self) {
-        (self.version, self.receive_maximum, self.takes_large) = (Version::V3_1_1, u16::MAX, true);
+    /// Switches the client to MQTT 3.1 or 3.1.1, which have no Receive Maximum, Maximum Packet Size or Will Delay Interval.
+    pub(crate) fn speak(&mut self, version: Version) {
+        (self.version, self.receive_maximum, self.takes_large) = (version, u16::MAX, true);
         self.will_delays = self.will_delays.first().map_or(&[], |_| &[0]);
+    }
+
+    /// Whether the client needs the properties of MQTT 5.0.
+    pub(crate) fn needs_v5(&self) -> bool {
+        self.is_consumer() || self.role().is_some() || self.is_program
     }
 
     /// Whether the client's QoS 2 messages must come only once: it keeps its session and follows the standard.
@@ -148,11 +154,12 @@ pub(crate) struct Weights {
     pub(crate) operator_takes_jobs: usize,
     pub(crate) operator_withdraws: usize,
     pub(crate) client_returns: usize,
+    pub(crate) disk_changes: usize,
 }
 
 impl Weights {
     /// Each kind of step and its weight.
-    pub(crate) fn table(&self) -> [(StepKind, usize); 26] {
+    pub(crate) fn table(&self) -> [(StepKind, usize); 27] {
         [
             (StepKind::ClientActs, self.client_acts),
             (StepKind::NodeReads, self.node_reads),
@@ -180,6 +187,7 @@ impl Weights {
             (StepKind::ClientReturns, self.client_returns),
             (StepKind::OperatorWithdraws, self.operator_withdraws),
             (StepKind::OperatorTakesJobs, self.operator_takes_jobs),
+            (StepKind::DiskChanges, self.disk_changes),
         ]
     }
 }
@@ -213,6 +221,7 @@ pub(crate) enum StepKind {
     OperatorTakesJobs,
     ClientReturns,
     OperatorWithdraws,
+    DiskChanges,
 }
 
 /// Everything that the seed decides before the first step.
@@ -230,8 +239,12 @@ pub(crate) struct RunOptions {
     /// Whether sessions end in this run, by Clean Start or expiry. Which messages a client must get then depends on timing. So the run
     /// checks only for duplicates, order, and a correct Session Present flag.
     pub(crate) sessions_end: bool,
-    /// Whether queues overflow in this run. Messages may then be missing, up to the broker's count of overflowed messages.
-    pub(crate) overflows: bool,
+    /// Whether the run has limits that are reached. Publishers then wait, unless a rule drops ([`drops`](Self::drops)).
+    pub(crate) has_limits: bool,
+    /// The bytes of each node's account for waiting messages, if it is so small that it fills.
+    pub(crate) held_account: Option<u64>,
+    /// Whether some messages delete a retained value, and so may pass those that wait.
+    pub(crate) deletes_retained: bool,
     /// Percent of messages with an expiry.
     pub(crate) expiring: usize,
     /// Percent of messages that are too large for some clients.
@@ -267,20 +280,11 @@ impl RunOptions {
         plan.version.is_v5() && self.settings.copy_for_each_identifier
     }
 
-    /// Whether the broker may drop this acknowledged message because a queue is full. Even with `WhenQueueFull::Keep`, it may drop a will,
-    /// which nobody has acknowledged. Before an upgrade it may also drop what a client before MQTT 5.0 sends to its own queue.
-    pub(crate) fn may_drop(&self, id: MessageId, receiver: Option<usize>) -> bool {
-        let is_own = self.upgrades_from.is_some()
-            && receiver == Some(usize::from(id.publisher))
-            && !self.clients[usize::from(id.publisher)].version.is_v5();
-        self.overflows && (self.settings.when_queue_full != WhenQueueFull::Keep || is_will(id) || is_own)
-    }
-
     /// Puts some runs under `strict`, and more of those with full queues. It has its own random generator, like an upgrade.
     pub(crate) fn draw_strict(&mut self, seed: u64) {
         let mut own = Random::new(seed ^ u64::from(STRICT).rotate_right(16));
         if self.upgrades_from.is_some()
-            || !own.chance(usize::from(STRICT) * if self.overflows { 5 } else { 1 })
+            || !own.chance(usize::from(STRICT) * if self.has_limits { 5 } else { 1 })
         {
             return;
         }
@@ -288,10 +292,8 @@ impl RunOptions {
         for plan in &mut self.clients {
             // The broker then takes no message for a repetition, so this client's would come twice.
             plan.publishes_again = false;
-            // These clients need the properties of MQTT 5.0.
-            let needs_v5 = plan.is_consumer() || plan.role().is_some() || plan.is_program;
-            if self.overflows && plan.lasting() && !needs_v5 && own.chance(30) {
-                plan.speak_3_1_1();
+            if self.has_limits && plan.lasting() && !plan.needs_v5() && own.chance(30) {
+                plan.speak(Version::V3_1_1);
             }
         }
     }
@@ -308,7 +310,7 @@ impl RunOptions {
     /// Draws the options of a run.
     pub(crate) fn draw(random: &mut Random) -> Self {
         let sessions_end = random.chance(20);
-        let overflows = !sessions_end && random.chance(15);
+        let has_limits = !sessions_end && random.chance(15);
         let topics = random.between(1, 3) as u8;
         let clients = random.between(2, 5);
         let mut clients: Vec<ClientPlan> =
@@ -320,7 +322,7 @@ impl RunOptions {
             work_per_entry: random.between(1, 6) as u32,
             ..if is_upgraded { Settings::default() } else { Settings::of_new_clusters() }
         };
-        if overflows {
+        if has_limits {
             settings.maximum_queued_messages = random.between(2, 6) as u32;
         }
         if sessions_end {
@@ -354,15 +356,15 @@ impl RunOptions {
         let mut own = Random::new(random.clone().next() ^ u64::from(COPIES));
         settings.copy_for_each_identifier = own.chance(usize::from(COPIES));
         let mut own = Random::new(random.clone().next() ^ u64::from(BACKLOGS));
-        draw_backlogs(&mut own, &mut settings, (overflows, sessions_end));
-        if overflows {
+        draw_backlogs(&mut own, &mut settings, (has_limits, sessions_end));
+        if has_limits {
             weights.operator_limits = own.between(1, 6);
         }
-        if overflows && settings.when_queue_full == WhenQueueFull::Keep {
+        if has_limits && settings.when_queue_full == WhenQueueFull::Keep {
             for plan in
                 clients.iter_mut().filter(|plan| plan.lasting() && !plan.is_consumer() && own.chance(50))
             {
-                plan.speak_3_1_1();
+                plan.speak(Version::V3_1_1);
             }
         }
         let mut own = Random::new(random.clone().next() ^ u64::from(WITH_RIGHTS));
@@ -402,7 +404,9 @@ impl RunOptions {
             stores_boot: *random.pick(&[2, 50, 100]).unwrap_or(&50),
             weights,
             sessions_end,
-            overflows,
+            has_limits,
+            held_account: None,
+            deletes_retained: false,
             expiring: if random.chance(15) { 20 } else { 0 },
             // No large messages if the backlog has a byte budget, because a message larger than the whole budget would wait for ever.
             large: if random.chance(15) && !has_budget { 20 } else { 0 },
@@ -422,13 +426,13 @@ impl RunOptions {
 }
 
 /// Draws the queue settings. The in-memory part of each queue is tiny, so that every run spills messages to disk.
-fn draw_backlogs(random: &mut Random, settings: &mut Settings, (overflows, sessions_end): (bool, bool)) {
+fn draw_backlogs(random: &mut Random, settings: &mut Settings, (has_limits, sessions_end): (bool, bool)) {
     settings.queued_in_memory =
         if random.chance(usize::from(BACKLOGS)) { random.between(8, 40) as u32 } else { 0 };
     if sessions_end && random.chance(30) {
         settings.maximum_queued_age = 2;
     }
-    if overflows {
+    if has_limits {
         let rules =
             [WhenQueueFull::Drop, WhenQueueFull::Refuse, WhenQueueFull::DropOldest, WhenQueueFull::Keep];
         settings.when_queue_full = rules[random.below(rules.len() + 1).min(rules.len() - 1)];
@@ -503,9 +507,10 @@ fn draw_plan(random: &mut Random, index: usize, topics: u8, sessions_end: bool) 
         has_user: false,
         begins: 0,
         is_program: false,
+        answers_on: None,
     };
     if plan.lasting() && random.chance(25) {
-        plan.speak_3_1_1();
+        plan.speak(Version::V3_1_1);
     }
     plan
 }
@@ -530,6 +535,7 @@ fn draw_consumer(random: &mut Random, sessions_end: bool) -> ClientPlan {
         has_user: false,
         begins: 0,
         is_program: false,
+        answers_on: None,
     }
 }
 
@@ -567,5 +573,6 @@ fn draw_weights(random: &mut Random) -> Weights {
         operator_takes_jobs: 0,
         operator_withdraws: 0,
         client_returns: 0,
+        disk_changes: 0,
     }
 }

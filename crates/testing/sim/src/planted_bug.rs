@@ -84,6 +84,10 @@ impl PlantedBug {
         self.place().1 == 36
     }
 
+    pub(crate) fn needs_limits(self) -> bool {
+        self.place().1 == 39 || self == Self::Shipped(Mutant::DeferredOvertaken)
+    }
+
     pub(crate) fn needs_broadcasts(self) -> bool {
         matches!(self, Self::Shipped(Mutant::StepsUncounted | Mutant::TurnOvertaken))
     }

@@ -37,6 +37,7 @@ impl RunOptions {
             will_delays: &[],
             has_user: false,
             begins: 0,
+            answers_on: None,
         };
         self.clients.extend([
             program(Version::V5, vec![QoS::AtLeastOnce], Vec::new()),

@@ -41,6 +41,11 @@ impl SenderState {
         self.open.is_empty()
     }
 
+    /// The oldest message that awaits its PUBACK or PUBREC.
+    pub(crate) fn first_unanswered(&self) -> Option<WorkloadMessage> {
+        self.open.iter().find(|open| !open.released).map(|open| open.message)
+    }
+
     /// Creates the next message and its PUBLISH. `None` if no packet identifier is free.
     pub(crate) fn publish(
         &mut self,

@@ -88,7 +88,7 @@ impl Cluster {
     }
 
     /// Reads all remaining packets of a connection. Returns false if that is unfinished, because the node has too many unapplied commands,
-    /// or the connection's commands are still delayed in the outbox.
+    /// a PUBLISH stays unread, or the connection's commands are still delayed in the outbox.
     fn read_to_end(&mut self, at: usize, serial: u64) -> Result<bool, Finding> {
         if let Some(socket) =
             self.nodes[at].running().and_then(|process| Some(process.connections.get(&serial)?.socket))
@@ -96,7 +96,8 @@ impl Cluster {
             while self.node_reads(socket)? {}
         }
         Ok(self.nodes[at].running().is_none_or(|process| {
-            (process.has_room() || !process.connections.contains_key(&serial))
+            let connection = process.connections.get(&serial);
+            connection.is_none_or(|connection| process.has_room() && !connection.leaves_publish_unread())
                 && process.outbox.waiting_bytes_of_connection(serial) == 0
         }))
     }

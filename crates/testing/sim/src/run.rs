@@ -8,6 +8,7 @@ use crate::checkers;
 use crate::cluster::Cluster;
 use crate::finding::{Finding, PANICS};
 use crate::planted_bug::PlantedBug;
+use crate::quiet::WaitTally;
 use crate::raft::{LATER_TERM_ASSERTION, RaftTally};
 use crate::upgrade::UpgradeTally;
 
@@ -43,6 +44,8 @@ pub struct RunOutcome {
     pub raft: RaftTally,
     /// What has happened around the upgrade. All counters are 0 if the run began at the newest cluster version.
     pub upgrades: UpgradeTally,
+    /// What has happened around the waiting line.
+    pub waits: WaitTally,
     /// The first violation, if there is one.
     pub finding: Option<Finding>,
     /// Whether openraft's mistaken debug assertion, [`LATER_TERM_ASSERTION`], has ended the run early. That is not a violation.
@@ -95,6 +98,7 @@ impl SimulationRun {
             boots: cluster.nodes.iter().map(|node| node.boot.0).sum(),
             raft: cluster.raft.as_ref().map(|raft| raft.tally).unwrap_or_default(),
             upgrades: cluster.upgrades,
+            waits: cluster.waits,
             finding: finding.filter(|_| !is_cut_short),
             is_cut_short,
             options: format!("{:#?}", cluster.options),
@@ -145,6 +149,7 @@ impl RunOutcome {
             boots: 0,
             raft: RaftTally::default(),
             upgrades: UpgradeTally::default(),
+            waits: WaitTally::default(),
             finding: Some(finding),
             is_cut_short: false,
             options: String::new(),

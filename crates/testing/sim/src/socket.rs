@@ -42,6 +42,12 @@ pub(crate) const WILL_TOPIC: u8 = 9;
 /// The number of the topic that one of the simulated ACLs forbids all clients to receive. Only [`Filter::All`] matches it.
 pub(crate) const DENIED_TOPIC: u8 = 50;
 
+/// The topics on which clients answer their deliveries. An answer gets no answer.
+pub(crate) const ANSWER_TOPICS: [u8; 2] = [20, 21];
+
+/// The topic of the messages that delete a retained value. No filter matches it, because they have no payload to know them by.
+pub(crate) const DELETED_TOPIC: u8 = 120;
+
 /// A message as its publisher sends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct WorkloadMessage {
@@ -117,7 +123,7 @@ pub(crate) enum BrokerPacket {
     PubRec(u16, IsRefused),
     PubRel(u16),
     PubComp(u16),
-    SubAck(u16),
+    SubAck(u16, IsRefused),
     UnsubAck(u16),
 }
 
@@ -152,7 +158,7 @@ impl Filter {
             Self::One(own) => own == topic,
             Self::All | Self::Shared => topic < FIRST_RETAINED && topic != DELAYED_TOPIC,
             Self::Collector(_) => false,
-            Self::Retained => topic >= FIRST_RETAINED,
+            Self::Retained => topic >= FIRST_RETAINED && topic != DELETED_TOPIC,
         }
     }
 

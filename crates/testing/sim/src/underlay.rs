@@ -63,6 +63,7 @@ impl Cluster {
             quartet_replica_core::Config { node: node.id, log_at_start, ..self.options.member },
             self.now,
             self.has_broadcasts,
+            self.options.held_account,
         )?;
         self.upgrades.old_checkpoints += u64::from(self.is_before_upgrade(at));
         Ok(true)
@@ -118,9 +119,11 @@ impl Cluster {
     pub(crate) fn commit(&mut self, entry: SimulatedEntry) -> Result<(), Finding> {
         let cluster_version = self.log.tip().cluster_version();
         let effects = self.log.commit(entry)?;
-        if self.log.tip().cluster_version() != cluster_version {
+        let is_upgrade = self.log.tip().cluster_version() != cluster_version;
+        if is_upgrade {
             self.note_upgrade()?;
         }
+        self.count_waits(&effects, is_upgrade);
         self.trace.aside(self.step, &(self.log.last(), self.log.last_commands()));
         self.wills.entry(&self.log, &effects, self.step, &mut self.history)?;
         self.second_tries.entry(&self.log, &effects, &self.clients);

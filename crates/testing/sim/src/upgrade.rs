@@ -91,7 +91,7 @@ impl RunOptions {
             self.member.upgrade_after = Duration::from_millis(*own.pick(&[0, 0, 200]).unwrap_or(&0));
             let defaults = Settings::defaults_at(LAST_RELEASE);
             self.settings.wait_for_room = defaults.wait_for_room;
-            if !self.overflows {
+            if !self.has_limits {
                 self.settings.when_queue_full = defaults.when_queue_full;
             }
             self.settings = self.settings.clone().for_formation(LAST_RELEASE);
@@ -146,7 +146,10 @@ impl Cluster {
     /// The members wait for a busy moment at which all answer, because the leader pauses for long after a failed attempt.
     fn is_new_release_due(&self) -> bool {
         let can_upgrade = |at| self.leader_known_to(at).1 == Some(node_id(at)) && self.all_answer(at);
-        self.options.upgrades_from.is_some_and(|from| self.step >= from)
+        // With limits, they wait a while longer for a message that has no room.
+        let awaits_waiter = self.options.has_limits && self.waiting_reports().next().is_none();
+        let delay = if awaits_waiter { LULL / 2 } else { 0 };
+        self.options.upgrades_from.is_some_and(|from| self.step >= from + delay)
             && (0..self.nodes.len()).any(can_upgrade)
             && has_open_handshakes(self.log.tip())
     }

@@ -1,9 +1,9 @@
-//! Converts the simulation's packets to and from the bytes of MQTT 3.1.1 or 5.0.
+//! Converts the simulation's packets to and from the bytes of MQTT 3.1, 3.1.1 or 5.0.
 
 use core::num::{NonZeroU16, NonZeroU32};
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{IDEMPOTENCY_KEY, MESSAGE_ID};
+use quartet_broker::{IDEMPOTENCY_KEY, MESSAGE_ID, Message};
 use quartet_packet::{
     Connect, Decoder, DecoderRole, Disconnect, Packet, PacketId, PubAck, PubComp, PubRec, PubRel, Publish,
     QoS, ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Topic, TopicFilter, Unsubscribe,
@@ -11,7 +11,9 @@ use quartet_packet::{
 };
 
 use crate::collectors::{DELAY, DELAYED_TOPIC, Told};
-use crate::socket::{BrokerPacket, ClientPacket, FIRST_RETAINED, Filter, MessageId, WorkloadMessage};
+use crate::socket::{
+    BrokerPacket, ClientPacket, DELETED_TOPIC, FIRST_RETAINED, Filter, MessageId, WorkloadMessage,
+};
 
 /// Payload bytes of a large message: more than [`SMALL_PACKETS`].
 const LARGE: usize = 300;
@@ -83,7 +85,7 @@ pub(crate) fn bytes_of(
         ClientPacket::Disconnect => Packet::Disconnect(Disconnect::new(ReasonCode::Success)),
     };
     let mut bytes = BytesMut::new();
-    encode(&packet, version, &mut bytes).expect("the workload's packets have a form in both versions");
+    encode(&packet, version, &mut bytes).expect("the workload's packets have a form in all versions");
     bytes
 }
 
@@ -99,6 +101,20 @@ fn with_key(message: WorkloadMessage, is_v5: bool) -> Publish {
         publish.properties = publish.properties.with_user_properties(&[(IDEMPOTENCY_KEY, &key)]);
     }
     publish
+}
+
+/// The message as a connection of this version proposes it, but without an expiry.
+pub(crate) fn message_in_log(message: WorkloadMessage, version: Version) -> Message {
+    Message {
+        topic: topic(message.topic),
+        qos: message.qos,
+        retain: message.topic >= FIRST_RETAINED,
+        message_expiry: None,
+        properties: with_key(message, version.is_v5()).properties,
+        payload: payload(message),
+        published_by: None,
+        id: None,
+    }
 }
 
 /// Decodes the bytes that a node has written. DISCONNECT is dropped, because the client sees the socket close anyway.
@@ -130,7 +146,10 @@ fn down(packet: Packet) -> Option<BrokerPacket> {
         Packet::PubRec(ack) => Some(BrokerPacket::PubRec(ack.packet_id.get(), ack.reason.is_error())),
         Packet::PubRel(ack) => Some(BrokerPacket::PubRel(ack.packet_id.get())),
         Packet::PubComp(ack) => Some(BrokerPacket::PubComp(ack.packet_id.get())),
-        Packet::SubAck(ack) => Some(BrokerPacket::SubAck(ack.packet_id.get())),
+        Packet::SubAck(ack) => Some(BrokerPacket::SubAck(
+            ack.packet_id.get(),
+            ack.reasons.iter().any(|reason| reason.is_error()),
+        )),
         Packet::UnsubAck(ack) => Some(BrokerPacket::UnsubAck(ack.packet_id.get())),
         _ => None,
     }
@@ -140,6 +159,7 @@ fn down(packet: Packet) -> Option<BrokerPacket> {
 pub(crate) fn topic(topic: u8) -> Topic {
     let name = match topic {
         DELAYED_TOPIC => format!("$delayed/{DELAY}/x/late"),
+        DELETED_TOPIC => "deleted".to_owned(),
         ..FIRST_RETAINED => format!("t/{topic}"),
         _ => format!("r/{}", topic - FIRST_RETAINED),
     };
@@ -153,6 +173,9 @@ pub(crate) fn topic_filter(filter: Filter) -> TopicFilter {
 
 /// Builds the payload that identifies a message: the publisher, the `large` flag, the sequence number, and padding if it is large.
 pub(crate) fn payload(message: WorkloadMessage) -> Bytes {
+    if message.topic == DELETED_TOPIC {
+        return Bytes::new();
+    }
     let mut payload = vec![message.id.publisher, u8::from(message.large)];
     payload.extend(message.id.sequence.to_be_bytes());
     if message.large {

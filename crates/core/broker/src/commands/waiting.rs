@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use crate::broker::Broker;
 use crate::commands::{ClusterCommand, Command, ConnectionCommand};
 use crate::gate::inbound::{MAX_COPIES_PER_ENTRY, Publisher};
+use crate::mutant;
 use crate::receivers::ledger::lines::Standing;
 use crate::receivers::waiters::Line;
 use crate::values::capability::Capability;
@@ -117,6 +118,11 @@ impl Broker {
             self.count_limit_reached(limit, &wait.message.topic);
         }
         self.receivers.set_wait(slot, Some(wait));
+        // A check that is under way counts waiters, and would otherwise end before it has reached the last.
+        let sweep = &mut self.receivers.waiters.sweep;
+        if sweep.left > 0 && !mutant!(self.cluster.mutants, NewWaiterUncounted) {
+            sweep.left = sweep.left.saturating_add(1);
+        }
     }
 
     /// What a message would have to wait for. `None` also if it will be refused, which its publisher should learn at once.
@@ -175,6 +181,9 @@ impl Broker {
 
     /// Has background work check every waiter again.
     pub(super) fn recheck_all_waiters(&mut self) {
+        if mutant!(self.cluster.mutants, WaitersNotRechecked) {
+            return;
+        }
         let waiters = &mut self.receivers.waiters;
         waiters.sweep.left = u32::try_from(waiters.in_line().len()).unwrap_or(u32::MAX);
     }
@@ -186,7 +195,9 @@ impl Broker {
         }
         let mut budget = self.cluster.settings.work_per_entry.max(1);
         self.end_late_calls(budget);
-        if self.next_check_of_keys().is_some_and(|at| at <= self.cluster.time) {
+        if self.next_check_of_keys().is_some_and(|at| at <= self.cluster.time)
+            || mutant!(self.cluster.mutants, WaitersAlwaysRechecked)
+        {
             self.recheck_all_waiters();
         }
         self.counts.checked_copies = 0;
@@ -279,6 +290,10 @@ impl Broker {
             return;
         };
         if obstacle == wait.obstacle {
+            // The budget or another store may have kept it from leaving its circle until now.
+            if !mutant!(self.cluster.mutants, CircleSeenOnce) {
+                self.call_if_in_circle(slot, effects);
+            }
             return;
         }
         self.receivers.change_wait(slot, |wait| {

@@ -1,4 +1,4 @@
-//! What a connection and the state tell each other about messages that wait for room (invariant 25).
+//! What a connection and the state tell each other about messages that wait for room (invariant 39).
 //!
 //! A message that finds no room is still its client's. It stays at the client's node, with all later ones of that connection. The state
 //! keeps only a [`Wait`], which describes the first of them.

@@ -45,6 +45,10 @@ impl Bound {
         self.reserved > 0
     }
 
+    pub(super) fn has_client_left(&self) -> bool {
+        self.has_client_left
+    }
+
     pub(super) fn next_look(&self) -> Option<MonotonicTime> {
         self.reached.map(|(_, next_look)| next_look)
     }

@@ -128,12 +128,13 @@ impl HeldMessages {
             && self.messages.iter().take(count).any(|held| held.is_resent_as(publish))
     }
 
-    /// The first message that is still to be tried ahead of the others, with its place.
+    /// The first message that is still to be tried ahead of the others, with its place. The first of all has nobody to pass, and goes
+    /// in its turn, which ends the wait in the state.
     pub(super) fn find_passing(&self) -> Option<(usize, &HeldMessage)> {
         if self.passing == 0 {
             return None;
         }
-        self.messages.iter().enumerate().find(|(_, held)| held.may_pass)
+        self.messages.iter().enumerate().skip(1).find(|(_, held)| held.may_pass)
     }
 
     pub(super) fn insert(&mut self, place: usize, now: MonotonicTime, mut publish: Publish, may_pass: bool) {

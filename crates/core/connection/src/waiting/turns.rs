@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot};
+use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot, mutant};
 
 use super::{Line, LineStep, TRY_INTERVAL};
 use crate::read_budget::COMMAND_COST;
@@ -26,6 +26,12 @@ impl Line {
     fn has_something_to_propose(&self) -> bool {
         self.messages.find_passing().is_some()
             || self.messages.len() > 0 && matches!(self.step, LineStep::MustAsk | LineStep::Called(_))
+            || self.stalled_messages > 0 && self.step == LineStep::MustAsk
+    }
+
+    /// The messages that are known to wait. One that is left unread counts too.
+    fn count_waiting(&self) -> usize {
+        self.messages.len() + usize::from(self.bound.is_reached())
     }
 
     /// How many messages the next turn has.
@@ -81,6 +87,11 @@ impl Connection {
     ) {
         let calls_waiters = self.calls_waiters();
         let Some(line) = &mut self.waiting.line else { return };
+        // The state knows the unread message already, and only has to hear of the stall.
+        if line.step == LineStep::MustAsk && line.messages.len() == 0 {
+            line.step = LineStep::AwaitsCall;
+            return self.ask_for_room(session, None, outputs);
+        }
         if line.step == LineStep::MustAsk
             && let Some(first) = line.messages.first()
         {
@@ -132,6 +143,10 @@ impl Connection {
         if credit == Credit::ANY {
             line.stalled_messages = line.stalled_messages.saturating_sub(count);
         }
+        // The state forgets the stall with the wait.
+        if line.messages.len() == 0 {
+            line.stalled_messages = 0;
+        }
         let next = line.messages.first();
         line.step = match next {
             None => LineStep::Open,
@@ -157,7 +172,7 @@ impl Connection {
 
     /// Records that the client has acknowledged a delivery, and so does not wait for its own answers.
     pub(crate) fn end_stall(&mut self) {
-        self.waiting.may_stall = true;
+        self.waiting.stalls = 0;
         let Some(line) = &mut self.waiting.line else { return };
         if core::mem::take(&mut line.stalled_messages) > 0
             && line.step == LineStep::AwaitsCall
@@ -167,12 +182,19 @@ impl Connection {
         }
     }
 
-    /// When the client counts as stalled. Only the messages that wait then may pass, and no more until it acknowledges something. So a
-    /// client that never does cannot grow its own queue without end.
+    /// When the client counts as stalled. Only the messages that wait then may pass. It may need several answers before it
+    /// acknowledges one delivery, so it can stall again. But that takes twice as long each time, or a client that never acknowledges would
+    /// grow its own queue steadily.
     fn stalls_at(&self, line: &Line) -> Option<MonotonicTime> {
         let silent_since = self.lag.silent_since()?;
-        (self.waiting.may_stall && line.messages.len() > 0)
-            .then(|| silent_since.max(line.moved_at).plus(STALLED_AFTER))
+        let waiting = mutant!(
+            self.config.mutants,
+            UnreadNeverStalls,
+            right = line.count_waiting(),
+            wrong = line.messages.len()
+        );
+        let patience = STALLED_AFTER.saturating_mul(2_u32.saturating_pow(self.waiting.stalls.into()));
+        (line.stalled_messages == 0 && waiting > 0).then(|| silent_since.max(line.moved_at).plus(patience))
     }
 
     /// When the line next has something to do by itself.
@@ -204,8 +226,8 @@ impl Connection {
                 line.step = LineStep::Called(NO_ROOM);
             }
             LineStep::AwaitsCall if has_stalled => {
-                line.stalled_messages = line.messages.len();
-                self.waiting.may_stall = false;
+                line.stalled_messages = line.count_waiting();
+                self.waiting.stalls = self.waiting.stalls.saturating_add(1);
                 line.step = LineStep::MustAsk;
             }
             LineStep::Open

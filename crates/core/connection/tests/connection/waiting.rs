@@ -339,6 +339,21 @@ fn client_that_acknowledges_nothing_while_it_waits_is_reported_as_stalled_once()
 }
 
 #[test]
+fn client_that_needs_several_answers_for_one_delivery_stalls_again_ever_later() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    pair.deliver_message(delivery(1, 1), &message(vec![1]));
+    for (packet_id, patience) in [(1, 2), (2, 4), (3, 8)] {
+        pair.send(saying(1, packet_id, "result"));
+        hold(&mut pair);
+        pair.pass(seconds(patience - 1));
+        assert!(asked(&pair).is_empty());
+        pair.pass(seconds(2));
+        assert!(matches!(asked(&pair)[..], [AwaitRoom { is_stalled: true, .. }]));
+        assert_eq!(drain(&mut pair), ["result"]);
+    }
+}
+
+#[test]
 fn clean_session_that_lags_is_reported_unless_it_waits_for_us() {
     let reports = |is_clean: bool, waits: bool| {
         let mut connect = client(Version::V3_1_1);

@@ -10,7 +10,7 @@ use quartet_broker::{Admission, CommandNumber};
 use quartet_broker::{
     AdvanceTime, Boot, Broker, ClusterCommand, ConnectionCommand, ConnectionId, Effects, LogIndex, Message,
     MessageHandle, NodeDown, NodeId, NodeUp, Origin, ServerPacket, SessionSlot, Settings, Timestamp,
-    invariants,
+    WhenQueueFull, invariants,
 };
 use quartet_connection::{Config, Input, MAX_PIPELINED, MonotonicTime, Output, Reading, StopReason};
 use quartet_packet::{QoS, Utf8String, Version};
@@ -21,7 +21,7 @@ use crate::memory::{DrivenConnection, MemoryReplica, without_acl};
 const BEGINNING: u64 = 1_700_000_000_000;
 
 /// The maximum Session Expiry Interval, in seconds.
-const LONGEST_SESSION: u32 = 60;
+pub(super) const LONGEST_SESSION: u32 = 60;
 
 /// The maximum number of rounds in which `commit_all` appends log entries before it panics. A correct run needs far fewer.
 const MOST_ENTRIES: usize = 100_000;
@@ -49,8 +49,9 @@ pub(super) struct TwoNodes {
 }
 
 /// Broker settings with limits so low that a fuzz run reaches them, but high enough for the two well-behaved clients.
-fn settings(queues_qos0: bool) -> Settings {
+fn settings(queues_qos0: bool, when_queue_full: WhenQueueFull) -> Settings {
     Settings {
+        when_queue_full,
         queue_qos0_messages: queues_qos0,
         maximum_inflight: 4,
         maximum_queued_messages: 48,
@@ -67,11 +68,14 @@ fn settings(queues_qos0: bool) -> Settings {
 }
 
 impl TwoNodes {
-    pub(super) fn new(queues_qos0: bool) -> Self {
+    pub(super) fn new(queues_qos0: bool, when_queue_full: WhenQueueFull) -> Self {
         let before = |node| Origin { node: NodeId(node), boot: Boot(0) };
         let node = |node| NodeStream { origin: before(node), last: 0, waiting: Vec::new(), serials: 0 };
         let mut world = Self {
-            replica: MemoryReplica::new(Broker::of_new_cluster(1, settings(queues_qos0)), BTreeMap::new()),
+            replica: MemoryReplica::new(
+                Broker::of_new_cluster(1, settings(queues_qos0, when_queue_full)),
+                BTreeMap::new(),
+            ),
             nodes: [node(1), node(2)],
             connections: BTreeMap::new(),
             left: BTreeSet::new(),

@@ -60,7 +60,7 @@ pub(super) fn none_is_lost(history: &History) -> Result<(), Finding> {
             let has_died = connection.accepted.is_some()
                 && !matches!(connection.ended, None | Some((_, End::Disconnected(_) | End::Left)));
             let is_due_will = message.is_will && message.qos != QoS::AtMostOnce && has_died;
-            message.is_acknowledged() || (is_due_will && !history.is_strict)
+            message.is_acknowledged() || (is_due_will && !history.may_drop_wills)
         };
         let lost = Vec::from_iter(receiver.missed(history).filter(|(_, message)| is_owed(message)));
         let Some((first, _)) = lost.first() else { continue };

@@ -3,20 +3,18 @@
 use std::time::Duration;
 
 use quartet_admin::access::{GetAccessList, LoadAccessList, NewAccessList, ReplaceAccessList};
-use quartet_admin::backlog::{ChangeQueueRule, Holder, RuleValues};
-use quartet_admin::settings::ChangeSettings;
 use quartet_admin::{Address, Error};
 use tokio::time::{sleep, timeout};
 
 use super::address;
+use crate::history;
 use crate::process::fail;
 use crate::world::machine::Machine;
 use crate::world::now;
 use crate::world::random::{millis, number, pick};
-use crate::{client, history};
 
 /// The operator interrupts a command after this time.
-const PATIENCE: Duration = Duration::from_secs(4);
+pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 
 /// The time in which a subscription reaches each node that serves. A real operator's node catches up as it commits the audit record,
 /// but the simulation's requests have no login name, and so get none.
@@ -40,7 +38,7 @@ async fn any(node: Address) -> Result<(), Error> {
     let is_known = |subscribed: Duration| subscribed + SPREADING < now();
     let has_subscriber =
         history::with(|history| history.clients.iter().any(|client| client.subscribed.is_some_and(is_known)));
-    match number(1..=4) {
+    match number(1..=2) {
         1 if has_subscriber => {
             let body = NewAccessList { text: pick(&MISTYPED).to_owned(), replaces: None };
             node.ask(LoadAccessList { dry_run: false, body }).await?;
@@ -53,20 +51,7 @@ async fn any(node: Address) -> Result<(), Error> {
                 fail("only force opens a strict cluster", "the ACL is cleared");
             }
         }
-        3 => {
-            let limit = pick(&["2", "10", "40", "default"]);
-            node.ask(ChangeSettings {
-                assignments: vec![format!("maximum_queued_messages={limit}")],
-                force: false,
-            })
-            .await?;
-        }
-        _ => {
-            let client = number(0..=history::with(|history| history.clients.len() as u64)) as usize;
-            let body =
-                RuleValues { messages: Some(pick(&["1", "5", "100"]).to_owned()), ..RuleValues::default() };
-            node.ask(ChangeQueueRule { holder: Holder::Session, name: client::name(client), body }).await?;
-        }
+        _ => {}
     }
     Ok(())
 }

@@ -7,12 +7,12 @@ use quartet_packet::{QoS, Version};
 
 use crate::client::{Audience, Farewell, Hopping, Plan, Publishing, Subscription};
 use crate::cluster::Cluster;
-use crate::history;
 use crate::world::random::{chance, millis, number, pick};
 
 const ANY_QOS: [QoS; 4] = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce, QoS::ExactlyOnce];
 
-pub(super) fn draw(cluster: &mut Cluster) {
+/// One queue may get a rule that drops, if the seed `may_drop`.
+pub(super) fn draw(cluster: &mut Cluster, may_drop: bool) {
     let (voters, largest) = (cluster.voters.clone(), pick(&[0, 0, 3000, 3000, 40_000, 600_000]));
     let (has_login, has_link) = (chance(25), chance(20));
     if has_login {
@@ -61,7 +61,7 @@ pub(super) fn draw(cluster: &mut Cluster) {
         });
         cluster.add_client(Plan { subscription: Plan::SUBSCRIBER.subscription, hopping, ..any() });
     }
-    if chance(15) && !history::with(|history| history.is_strict) {
+    if chance(15) && may_drop {
         let limited = cluster.add_client(Plan { subscription: Plan::SUBSCRIBER.subscription, ..any() });
         cluster.limit_queue(limited, pick(&[3, 30]), pick(&["drop-oldest", "drop-newest"]));
     }

@@ -25,6 +25,7 @@ mod slowness;
 mod status;
 mod stops;
 mod subscribing;
+mod waiting;
 mod wills;
 
 use std::time::Duration;

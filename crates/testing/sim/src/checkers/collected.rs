@@ -16,8 +16,8 @@ use crate::socket::{DENIED_TOPIC, Filter, MessageId};
 /// Checks the deliveries to stream readers and queue workers. In a `finished` run, also checks that no delivery is missing.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let options = &cluster.options;
-    let may_drop = options.overflows && !options.settings.is_strict();
-    let may_lose = may_drop || options.expiring > 0 || options.settings.maximum_queued_age != u32::MAX;
+    let may_lose =
+        options.collectors_drop() || options.expiring > 0 || options.settings.maximum_queued_age != u32::MAX;
     let run = Run { cluster, is_whole: finished && !may_lose };
     let mut at_position = BTreeMap::new();
     for client in &cluster.clients {
@@ -47,7 +47,7 @@ struct Run<'a> {
 impl Run<'_> {
     /// Whether a message was accepted, and no full queue may drop it.
     fn is_promised(&self, record: &MessageRecord) -> bool {
-        record.acknowledged.is_some() && !self.cluster.options.may_drop(record.message.id, None)
+        record.acknowledged.is_some() && !self.cluster.options.collector_may_drop(record.message.id)
     }
 
     /// Whether a stream that holds its publishers may be full, and nobody can refuse this message. Readers get it without a position.
@@ -59,7 +59,7 @@ impl Run<'_> {
             .messages
             .get(&id)
             .is_some_and(|record| record.message.qos == QoS::AtMostOnce);
-        options.overflows && (is_will(id) || is_qos0)
+        options.may_drop_will(id) || options.has_limits && is_qos0
     }
 
     fn reader(&self, role: Role, qos: QoS, got: &[&Collected]) -> Result<(), Finding> {

@@ -112,7 +112,7 @@ fn judge(
             && owed(cluster, &client.plan, disposition, filters)
         {
             missing += 1;
-            if !cluster.options.may_drop(*id, Some(client.index)) {
+            if !cluster.options.may_drop(*id) {
                 return Err(Finding::new("no acknowledged message is lost", who("never got")));
             }
         }

@@ -44,6 +44,10 @@ pub(crate) fn check(cluster: &mut Cluster) -> Result<(), Finding> {
     }
     for (index, node) in cluster.nodes.iter().enumerate() {
         let Some(process) = &node.process else { continue };
+        let held = (process.held_account.messages(), process.held_account.bytes());
+        if held != (0, 0) {
+            return Err(Finding::new(PROPERTY, format!("node {index} counts {held:?} as waiting")));
+        }
         let (kept, open) = (process.connections.len(), cluster.sockets.open_at(node.id));
         if kept != open {
             return Err(Finding::new(

@@ -56,7 +56,7 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
         .filter(|(_, disposition)| !cluster.withdrawals.may_have_denied(disposition));
     let has_age_limit = cluster.options.settings.maximum_queued_age < u32::MAX;
     match owed.find(|(id, _)| {
-        finished && !has_age_limit && !cluster.options.may_drop(**id, None) && !written.contains(id)
+        finished && !has_age_limit && !cluster.options.collector_may_drop(**id) && !written.contains(id)
     }) {
         Some((_, disposition)) => Err(Finding::new(
             "no acknowledged message is lost",

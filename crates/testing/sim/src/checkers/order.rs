@@ -95,7 +95,7 @@ fn first_copy_was_due(
     delivery.qos != QoS::AtMostOnce
         // On `DENIED_TOPIC` the first copy may have been denied, because the ACL changes during the run.
         && topic != DENIED_TOPIC
-        && !cluster.options.overflows
+        && !cluster.options.drops()
         && !cluster.options.sessions_end
         && cluster.options.expiring == 0
         && subscribed(&cluster.history, client, filters, topic, made, acknowledged) == Subscribed::Surely

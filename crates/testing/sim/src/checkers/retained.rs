@@ -12,7 +12,7 @@ use crate::wire::{from_payload, topic};
 /// Checks the last deliveries of every client that is surely subscribed to retained topics.
 pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
     let options = &cluster.options;
-    if !options.keeps || options.overflows || options.sessions_end || options.expiring > 0 {
+    if !options.keeps || options.drops() || options.sessions_end || options.expiring > 0 {
         return Ok(());
     }
     for client in &cluster.clients {

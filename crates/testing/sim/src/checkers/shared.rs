@@ -42,7 +42,7 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
             && consumers.iter().any(|consumer| owed(cluster, &consumers, consumer, disposition))
         {
             missing += 1;
-            if !cluster.options.may_drop(*id, None) {
+            if !cluster.options.may_drop(*id) {
                 let detail = format!("no member got {disposition:?}");
                 return Err(Finding::new("no shared message is lost", detail));
             }

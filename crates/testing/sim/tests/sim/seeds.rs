@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use quartet_sim::{RaftTally, RunOutcome, SimulationRun, UpgradeTally};
+use quartet_sim::{RaftTally, RunOutcome, SimulationRun, UpgradeTally, WaitTally};
 
 /// The default number of seeds, which take a few seconds of CPU time. `make test-all` asks for 10,000.
 const SEEDS: u64 = 300;
@@ -18,7 +18,7 @@ const MANY_SEEDS: u64 = 100_000;
 /// The number of seeds, starting at 1, over which the injected faults are counted.
 const COUNTED: u64 = 400;
 
-/// Returns the outcome of a seed. The outcomes of the first `COUNTED` seeds are cached, because four tests use them.
+/// Returns the outcome of a seed. The outcomes of the first `COUNTED` seeds are cached, because five tests use them.
 fn outcome_of(seed: u64) -> RunOutcome {
     static FIRST: [OnceLock<RunOutcome>; COUNTED as usize + 1] = [const { OnceLock::new() }; _];
     let run = || SimulationRun::new(seed).run();
@@ -139,4 +139,17 @@ fn simulation_upgrades_amid_open_handshakes_and_faults() {
     assert!(raised > COUNTED / 5 && amid_handshakes > raised / 2, "{tally:?}");
     let faults = [over_raft, unfinished_attempts, old_checkpoints, skipped_by_snapshot];
     assert!(faults.iter().all(|count| *count > 5), "{tally:?}");
+}
+
+/// The checks of the waiting line would hold in a cluster in which nobody waits.
+#[test]
+fn simulation_makes_publishers_wait() {
+    let mut tally = WaitTally::default();
+    for seed in (1..=COUNTED).rev() {
+        tally.add(&outcome_of(seed).waits);
+    }
+    eprintln!("{tally:?}");
+    let WaitTally { held, calls, tries, stalls, at_bound, upgrades, standstills } = tally;
+    assert!([held, calls, tries, at_bound].iter().all(|count| *count > COUNTED), "{tally:?}");
+    assert!(stalls > COUNTED / 8 && standstills > COUNTED / 4 && upgrades > 3, "{tally:?}");
 }

@@ -9,6 +9,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
+use crate::mutant;
 use crate::receivers::ledger::lines::Standing;
 use crate::values::effect::effects::Effects;
 use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
@@ -21,6 +22,9 @@ impl Broker {
     pub(super) fn call_if_in_circle(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(wait) = self.receivers.wait_of(slot) else { return };
         if !wait.is_stalled || wait.step != WaitStep::InLine || !self.waits_for_itself(slot) {
+            return;
+        }
+        if mutant!(self.cluster.mutants, CircleUnnoticed) {
             return;
         }
         let message = wait.message.clone();

@@ -7,7 +7,7 @@ mod searches;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use quartet_sim::{DEFAULT_STEPS, PlantedBug, RaftTally, SimulationRun, UpgradeTally};
+use quartet_sim::{DEFAULT_STEPS, PlantedBug, RaftTally, SimulationRun, UpgradeTally, WaitTally};
 
 /// Simulate clusters and check the model.
 #[derive(Debug, Parser)]
@@ -79,6 +79,7 @@ fn main() -> ExitCode {
 fn run(first: u64, seeds: u64, steps: u64, planted: Option<PlantedBug>, trace: bool) -> ExitCode {
     let (mut messages, mut deliveries, mut entries, mut raft) = (0, 0, 0, RaftTally::default());
     let mut upgrades = UpgradeTally::default();
+    let mut waits = WaitTally::default();
     for seed in first..first + seeds {
         let run = SimulationRun { seed, steps, planted, trace };
         let outcome = run.run();
@@ -99,12 +100,14 @@ fn run(first: u64, seeds: u64, steps: u64, planted: Option<PlantedBug>, trace: b
         entries += outcome.entries;
         raft.add(&outcome.raft);
         upgrades.add(&outcome.upgrades);
+        waits.add(&outcome.waits);
     }
     println!(
         "{seeds} seeds from {first}, {steps} steps each: {entries} entries, {messages} messages, {deliveries} deliveries, nothing found"
     );
     println!("{raft:?}");
     println!("{upgrades:?}");
+    println!("{waits:?}");
     ExitCode::SUCCESS
 }
 
