@@ -180,8 +180,9 @@ impl Cluster {
                 self.waits.tries += u64::from(publish.marks.turn != LineTurn::None);
             }
         }
-        self.waits.at_bound += u64::from(self.waiting_reports().any(|report| report.is_at_bound));
-        self.waits.upgrades += u64::from(is_upgrade && self.waiting_reports().next().is_some());
+        let reports = Vec::from_iter(self.waiting_reports());
+        self.waits.at_bound += u64::from(reports.iter().any(|report| report.is_at_bound));
+        self.waits.upgrades += u64::from(is_upgrade && !reports.is_empty());
     }
 
     /// What each connection with waiting messages says of them.
