@@ -40,6 +40,8 @@ pub(crate) struct NodeConnection {
     pending: Option<PendingConnect>,
     /// The clock of the connection's node.
     pub(crate) now: MonotonicTime,
+    /// Whether it was told that its socket has ended behind an unread PUBLISH. Telling it again would end each later pause too.
+    skips_publishes: bool,
 }
 
 /// A CONNECT that the broker has not answered yet.
@@ -84,7 +86,8 @@ impl NodeProcess {
         let (has_room, applied) = (self.has_room(), self.applied());
         let Some(connection) = self.connections.get_mut(&serial) else { return Ok(false) };
         connection.driven.connection.set_facts(facts_of(&self.broker));
-        if socket.end_arrived && connection.leaves_publish_unread() {
+        if socket.end_arrived && connection.leaves_publish_unread() && !connection.skips_publishes {
+            connection.skips_publishes = true;
             connection.driven.connection.skip_unread_publishes();
         }
         let now = connection.now;
@@ -133,6 +136,7 @@ impl NodeProcess {
             driven,
             pending: None,
             now: self.clock,
+            skips_publishes: false,
         };
         self.connections.insert(self.serials, connection);
         socket.serial
