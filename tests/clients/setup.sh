@@ -90,6 +90,12 @@ if [ ! -e "$directory/installed" ]; then
         ln -sfn "$GOROOT" "$directory/root"
         "$GOROOT/bin/go" mod download >&2
         "$GOROOT/bin/go" build -o "$directory/" ./... >&2
+        # A new module, as the guide makes one, takes the oldest versions that its libraries allow.
+        mkdir -p "$directory/guide"
+        rm -f "$directory/guide/go.mod"
+        "$GOROOT/bin/go" -C "$directory/guide" mod init lines >&2
+        read -ra modules < <(sed -n 's/^go get //p' "$examples/README.md")
+        "$GOROOT/bin/go" -C "$directory/guide" get "${modules[@]}" >&2
         for file in "${files[@]}"; do "$GOROOT/bin/go" build -o "$directory/" "$directory/$file" >&2; done
         ;;
       habits)
