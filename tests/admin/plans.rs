@@ -65,7 +65,8 @@ const CASES: [Case; 42] = [
     ("removeRetained", "DELETE retained?filter=kept", "null", Some(("deleted", 1, true))),
     ("cancelDelayed", "POST delayed/cancel?", r#"{"numbers": [DELAYED]}"#, Some(("deleted", 1, true))),
     ("removeTenant", "DELETE tenants/acme?", "null", Some(("removed", 1, true))),
-    ("changeTenant", "PATCH tenants/acme?", r#"{"stored_bytes": "1B"}"#, Some(("over-budget", 1, true))),
+    // The tenant's queue keeps its message, so the quota only costs later ones.
+    ("changeTenant", "PATCH tenants/acme?", r#"{"stored_bytes": "1B"}"#, Some(("over-budget", 0, true))),
     ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"messages": "4", "when_full": "drop-oldest"}"#, Some(("over-limit", 6, true))),
     ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest"}"#, Some(("over-limit", 4, true))),
     ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),

@@ -185,15 +185,19 @@ fn error_of_a_link_is_hidden_if_its_topics_begin_with_a_dollar_that_the_viewer_m
 }
 
 #[test]
-fn plan_of_the_switch_names_a_stream_that_will_stop_its_publishers() -> Result<()> {
+fn plan_of_a_lower_budget_names_a_stream_that_will_stop_its_publishers() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         plant.run("settings set backlog_budget=100KiB").await?;
         plant.run("stream add all --filter devices/#").await?;
-        ensure!(publish_many(&plant.cluster, "devices/7", 90, 1024).await? == 0);
-        plant.tries("settings set strict=true").await?.expect_code(0)?.says(&["all", "has no room"])?;
+        ensure!(publish_many(&plant.cluster, "devices/7", 80, 1024).await? == 0);
+        plant
+            .tries("settings set backlog_budget=85KiB")
+            .await?
+            .expect_code(0)?
+            .says(&["all", "has no room"])?;
         ensure!(publish_many(&plant.cluster, "devices/7", 5, 1024).await? == 5);
-        plant.run("stream change all --maximum 98KiB --force").await?;
+        plant.run("stream change all --maximum 83KiB --force").await?;
         ensure!(publish_many(&plant.cluster, "devices/7", 1, 1024).await? == 0);
         Ok(())
     })
