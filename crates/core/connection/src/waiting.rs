@@ -20,7 +20,7 @@ use core::time::Duration;
 
 use quartet_broker::{
     Capability, ConnectionCommand, Credit, Delay, LineTurn, Message, Publish, PublishVerdict, ServerPacket,
-    SessionSlot, mutant,
+    SessionSlot,
 };
 use quartet_packet::ReasonCode;
 
@@ -371,8 +371,7 @@ impl Connection {
         line.return_place = 0;
         line.bound.look_again();
         // Once a PUBLISH was skipped, all later ones have to be, or they would overtake its resend.
-        let skips = line.bound.has_client_left() && !mutant!(self.config.mutants, SkippedOvertaken);
-        if line.step == LineStep::Open && !line.bound.has_reservation() && !skips {
+        if line.step == LineStep::Open && !line.bound.has_reservation() && !line.bound.has_client_left() {
             waiting.line = None;
         }
     }

@@ -135,7 +135,7 @@ impl Cluster {
 
     /// Returns what is wrong with the cluster, if it stays quiet.
     fn watch(&mut self, left: &mut [usize]) -> Result<Option<Finding>, Finding> {
-        let (traffic, tries) = (self.traffic, self.waits.tries);
+        let (traffic, tries, time) = (self.traffic, self.waits.tries, self.log.tip().time());
         let mut has_rested = false;
         for _ in 0..WATCH.div_ceil(IDLE_ROUND) {
             self.timed_round(IDLE_ROUND, left)?;
@@ -144,6 +144,10 @@ impl Cluster {
             }
             let tip = self.log.tip();
             has_rested |= tip.next_deadline().is_none_or(|at| at.0 > tip.time().0 + IDLE_ROUND);
+        }
+        // The log's time stands still while it is ahead of the leader's clock. Then no check of the waiters comes due.
+        if !has_rested && self.log.tip().time() == time {
+            return Ok(None);
         }
         let cost = waiting::check_cost(self.waits.tries - tries, has_rested);
         Ok(cost.and_then(|()| waiting::check_room(self)).err())

@@ -120,7 +120,7 @@ impl Broker {
         self.receivers.set_wait(slot, Some(wait));
         // A check that is under way counts waiters, and would otherwise end before it has reached the last.
         let sweep = &mut self.receivers.waiters.sweep;
-        if sweep.left > 0 && !mutant!(self.cluster.mutants, NewWaiterUncounted) {
+        if sweep.left > 0 {
             sweep.left = sweep.left.saturating_add(1);
         }
     }
@@ -291,10 +291,7 @@ impl Broker {
         };
         if obstacle == wait.obstacle {
             // The budget or another store may have kept it from leaving its circle until now.
-            if !mutant!(self.cluster.mutants, CircleSeenOnce) {
-                self.call_if_in_circle(slot, effects);
-            }
-            return;
+            return self.call_if_in_circle(slot, effects);
         }
         self.receivers.change_wait(slot, |wait| {
             wait.obstacle = obstacle;

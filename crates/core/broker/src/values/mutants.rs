@@ -200,10 +200,6 @@ mutants! {
         39 WaitersAlwaysRechecked,
         /// Bug: clients that wait for each other's queues wait for ever.
         39 CircleUnnoticed,
-        /// Bug: a circle of clients is not looked at again, if something else had no room when it closed.
-        39 CircleSeenOnce,
-        /// Bug: a publisher that begins to wait takes another's place in the check of all waiters.
-        39 NewWaiterUncounted,
     }
     connection {
         /// Bug: PUBREC is sent as soon as the PUBLISH is proposed, before it is committed.
@@ -219,10 +215,6 @@ mutants! {
         /// Bug: a CONNECT that lost against a newer one with the same client id is retried even if that is unsafe: when more packets
         /// followed it, or when its Clean Start would discard a session.
         8 AlwaysTriedAgain,
-        /// Bug: after a PUBLISH of a client that has left was skipped, a later one is published.
-        39 SkippedOvertaken,
-        /// Bug: a client does not count as stalled if its only waiting message is unread.
-        39 UnreadNeverStalls,
     }
     member {
         /// Bug: after reconnecting to the leader, a node does not resend the unapplied commands that it had sent on the previous

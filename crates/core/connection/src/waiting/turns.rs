@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot, mutant};
+use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot};
 
 use super::{Line, LineStep, TRY_INTERVAL};
 use crate::read_budget::COMMAND_COST;
@@ -187,14 +187,9 @@ impl Connection {
     /// grow its own queue steadily.
     fn stalls_at(&self, line: &Line) -> Option<MonotonicTime> {
         let silent_since = self.lag.silent_since()?;
-        let waiting = mutant!(
-            self.config.mutants,
-            UnreadNeverStalls,
-            right = line.count_waiting(),
-            wrong = line.messages.len()
-        );
         let patience = STALLED_AFTER.saturating_mul(2_u32.saturating_pow(self.waiting.stalls.into()));
-        (line.stalled_messages == 0 && waiting > 0).then(|| silent_since.max(line.moved_at).plus(patience))
+        (line.stalled_messages == 0 && line.count_waiting() > 0)
+            .then(|| silent_since.max(line.moved_at).plus(patience))
     }
 
     /// When the line next has something to do by itself.
