@@ -224,10 +224,10 @@ impl Publisher {
             {
                 AtFullQueue::Drop(Leeway::None)
             }
-            // These are stored already, or belong to a message that is.
-            Self::Will(_) | Self::Certificate { .. } | Self::Imported(_) => AtFullQueue::Exceed,
-            // Nothing can wait for an event, and nothing bounds their number.
-            Self::Event => AtFullQueue::Drop(Leeway::UpToBudget),
+            // These are stored already.
+            Self::Will(_) | Self::Imported(_) => AtFullQueue::Exceed,
+            // Nobody waits for these, and nothing bounds their number.
+            Self::Event | Self::Certificate { .. } => AtFullQueue::Drop(Leeway::UpToBudget),
             // The next value replaces it.
             Self::System => AtFullQueue::Drop(Leeway::None),
         }
