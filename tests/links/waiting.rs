@@ -45,7 +45,7 @@ async fn log_rests(cluster: &Cluster) -> Result<()> {
 }
 
 /// Waits until the link has delivered all. Fails if it has ever connected again, or given a message up.
-async fn has_only_waited(stage: &Stage, name: &str) -> Result<()> {
+async fn expect_only_waiting(stage: &Stage, name: &str) -> Result<()> {
     let link = stage.drained(name).await?;
     let node = (0..3).find(|node| link["node"] == Cluster::name(*node)).context("the link's node")?;
     let failures =
@@ -67,7 +67,7 @@ fn link_waits_at_another_cluster_on_one_connection() -> Result<()> {
             log_rests(&hub).await?;
         }
         ensure!(read_all(hub.addresses_from(1), "up").await? == numbers(0..150));
-        has_only_waited(&stage, "hub").await
+        expect_only_waiting(&stage, "hub").await
     })
 }
 
@@ -114,7 +114,7 @@ fn incoming_messages_wait_here_while_outgoing_ones_go_on() -> Result<()> {
         ensure!(there.take().await?.payload == b"out");
 
         ensure!(read_all(stage.cluster.addresses_from(1), "down").await? == numbers(0..60));
-        has_only_waited(&stage, "hub").await
+        expect_only_waiting(&stage, "hub").await
     })
 }
 
@@ -146,7 +146,7 @@ fn republishing_link_waits_in_line_between_two_clients() -> Result<()> {
         waiting[1].receive_ack(AckKind::PubAck, 1).await?;
         stage.send("a", numbers(8..40).into_iter().chain(["last".to_owned()])).await?;
         ensure!(read_all(stage.cluster.addresses_from(1), "copy").await? == numbers(0..40));
-        has_only_waited(&stage, "copy").await
+        expect_only_waiting(&stage, "copy").await
     })
 }
 

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
 
-use super::{cluster_version, replace_all, start_all, upgrade};
+use super::{cluster_version, replace_all, start_all, upgrade, upgraded};
 use crate::storage::backlog_budget::{
     fill_the_small_disk, finds_its_budget, nothing_is_lost, with_a_small_disk,
 };
@@ -90,7 +90,11 @@ fn full_streams_and_work_queues_of_0_4_keep_working_after_the_upgrade() -> Resul
             );
         }
         replace(&mut cluster).await?;
-        upgrade(&cluster).await?;
+        // The stream has dropped messages at the budget, where its publishers would wait from now on.
+        cluster.command(&["upgrade"]).await?.expect_code(1)?;
+        cluster.command(&["upgrade", "--force"]).await?.expect_code(0)?;
+        upgraded(&cluster).await?;
+        run(&cluster, "stream change plant --maximum 512KiB --force", 0).await?;
         ensure!(publish_many(&cluster, "jobs/stuck", 10, 1000).await? == 10, "the limit counts all keys now");
         ensure!(publish_many(&cluster, "plant/1", 2000, 1000).await? == 0);
         let mut worker = Client::connect(cluster.address(1), &connect).await?;
