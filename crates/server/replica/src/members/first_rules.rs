@@ -54,14 +54,16 @@ pub(crate) async fn note(formed: &Formed, gates: &Gates, cluster_version: u16) -
 pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, cluster_version: u16) -> Result<(), Error> {
     // Upgrade first, because a setting applies only once its cluster version is in force.
     upgrade::propose(formed, cluster_version).await?;
-    propose_settings(formed, cluster_version).await?;
+    propose_settings(formed).await?;
     gates.first_rules.store(false, Ordering::Release);
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[]).await?)
 }
 
-/// Proposes the configured settings until others than those of an empty state are in force. An operator may have set others since, and those must not
-/// be overwritten.
-async fn propose_settings(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
+/// Proposes the configured settings until others than those of an empty state are in force. An operator may have set others since, and
+/// those must not be overwritten.
+async fn propose_settings(formed: &Formed) -> Result<(), Error> {
+    // The cluster may have been upgraded since the note was written.
+    let cluster_version = formed.applier.read(|applier| applier.broker.cluster_version());
     let settings = formed.config.settings.clone().for_formation(cluster_version);
     // The upgrade of an empty state may have migrated its settings.
     let migration = Broker::new(0, Settings::default()).migration_to(cluster_version);
