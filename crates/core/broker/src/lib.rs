@@ -233,7 +233,7 @@ pub use values::message::{Message, MessageHandle, PublishedBy};
 pub use values::mutants::{Mutant, Mutants};
 pub use values::principal::{Principal, Revocation};
 pub use values::publish::{
-    BlockedMessage, KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, SavedOutcome,
+    KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, SavedOutcome,
 };
 pub use values::receiver::{
     GroupId, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,

@@ -34,7 +34,7 @@ use self::leader_log::LeaderLog;
 use self::return_log::ReturnLog;
 use crate::applying::undelivered_log::UndeliveredLog;
 use crate::formed::{Formed, Leadership};
-use crate::members::recent_drops;
+use crate::members::held_upgrade;
 use crate::members::{reach, upgrade};
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
@@ -108,7 +108,7 @@ impl Driver {
                 let is_out = *self.formed.view.serving.borrow() == Serving::Sick(Sickness::ShortOfDisk);
                 contact.is_full.store(is_out && self.gates.shortage.lock().of_reserve, Ordering::Relaxed);
                 self.undelivered.lock().write_due();
-                recent_drops::watch(&self.formed);
+                held_upgrade::watch(&self.formed);
                 if self.formed.peers.transfers.wants_checkpoint() {
                     self.perform_output(Output::Checkpoint, &mut work).await?;
                 }

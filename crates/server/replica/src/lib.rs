@@ -31,6 +31,7 @@ mod members;
 mod peers;
 mod proposing;
 mod raft_rules;
+mod recent_drops;
 mod replica;
 mod role_watch;
 mod service;

@@ -10,8 +10,8 @@ use quartet_replica_core::next_cluster_version;
 
 use crate::Error;
 use crate::formed::Formed;
+use crate::members::held_upgrade;
 use crate::members::membership_view::MembershipView;
-use crate::members::recent_drops;
 use crate::peers::hello::ask;
 use crate::peers::release::Release;
 
@@ -87,9 +87,9 @@ pub(crate) async fn at_once(formed: &Formed, is_forced: bool) -> Result<UpgradeO
     if !hindering.is_empty() {
         return Err(hindered(cluster_version, &hindering));
     }
-    if !is_forced && let Some(why) = recent_drops::look(formed, cluster_version) {
+    if !is_forced && let Some(why) = held_upgrade::look(formed, cluster_version) {
         let what = format!("behaviour {cluster_version} waits, because {why}");
-        return Err(Error::Members { what, remedy: recent_drops::REMEDY });
+        return Err(Error::Members { what, remedy: held_upgrade::REMEDY });
     }
     let migration = formed.applier.read(|applier| applier.broker.migration_to(cluster_version));
     let migrated = Vec::from_iter(migration.iter().flat_map(|it| &it.changes).map(ToString::to_string));

@@ -1,26 +1,18 @@
-//! Holds back the upgrade to cluster version 9 while the budget, a quota or a retained limit drops messages, because from then on those
-//! limits stop publishers instead.
+//! When the budget, a quota or a retained limit has last dropped a message.
 //!
 //! The state has only totals, and older cluster versions cannot store more. So each node notes when it sees them rise, in case it comes to
 //! lead. What was dropped before its start counts as dropped then: in doubt, the upgrade waits.
 
 use std::time::Duration;
 
-use quartet_broker::{Capability, NEWEST_CLUSTER_VERSION, SharedLimitCounts};
+use quartet_broker::SharedLimitCounts;
 use quartet_replica_core::Moment;
-
-use crate::formed::Formed;
-use crate::{Serving, tick};
 
 /// A day covers a load that comes once a night.
 const QUIET: Duration = Duration::from_hours(24);
 
 /// The time between two looks, each of which visits all streams.
 const LOOK: Duration = Duration::from_secs(1);
-
-/// What an operator can do about an upgrade that is held back.
-pub(crate) const REMEDY: &str = "publishers would wait there instead, so make room (see quartet backlog show and quartet settings), \
-                                 then run quartet cluster upgrade --force; it follows by itself after a day without drops";
 
 /// When this node has last seen the shared limits drop a message.
 #[derive(Debug, Default)]
@@ -50,7 +42,11 @@ impl RecentDrops {
         }
     }
 
-    fn compare(&mut self, counts: SharedLimitCounts, now: Moment) {
+    pub(crate) fn is_look_due(&self, now: Moment) -> bool {
+        self.next_look <= now
+    }
+
+    pub(crate) fn compare(&mut self, counts: SharedLimitCounts, now: Moment) {
         let earlier = self.counts.unwrap_or_default();
         self.note(
             [counts.has_storage_dropped_since(&earlier), counts.has_retained_dropped_since(&earlier)],
@@ -60,7 +56,7 @@ impl RecentDrops {
         self.next_look = now + LOOK;
     }
 
-    fn reason(&self, now: Moment) -> Option<String> {
+    pub(crate) fn reason(&self, now: Moment) -> Option<String> {
         let mut reasons = Vec::new();
         for (what, last) in [
             ("the disk budget or a tenant's quota", self.of_storage),
@@ -76,41 +72,6 @@ impl RecentDrops {
         }
         (!reasons.is_empty()).then(|| reasons.join(", and "))
     }
-}
-
-/// Whether an upgrade to `cluster_version` would make the shared limits stop publishers.
-fn is_switch(formed: &Formed, cluster_version: u16) -> bool {
-    let in_force = formed.view.roster.read().cluster_version();
-    Capability::KeepsByDefault.is_in(cluster_version) && !Capability::KeepsByDefault.is_in(in_force)
-}
-
-/// Looks at the counters if that is due. A node that does not serve may be applying old entries.
-pub(crate) fn watch(formed: &Formed) {
-    let is_due = formed.recent_drops.lock().next_look <= tick::now();
-    if is_due && *formed.view.serving.borrow() == Serving::Yes {
-        look(formed, NEWEST_CLUSTER_VERSION);
-    }
-}
-
-/// Looks at the counters now, and says why an upgrade to `cluster_version` has to wait. `None` if it need not.
-pub(crate) fn look(formed: &Formed, cluster_version: u16) -> Option<String> {
-    if !is_switch(formed, cluster_version) {
-        return None;
-    }
-    let counts = formed.applier.read(|applier| applier.broker.shared_limit_counts());
-    let now = tick::now();
-    let mut drops = formed.recent_drops.lock();
-    drops.compare(counts, now);
-    drops.reason(now)
-}
-
-/// Why the upgrade waits as of the last look, and what to do.
-pub(crate) fn advice(formed: &Formed) -> Option<String> {
-    if !is_switch(formed, NEWEST_CLUSTER_VERSION) {
-        return None;
-    }
-    let why = formed.recent_drops.lock().reason(tick::now())?;
-    Some(format!("{why}; {REMEDY}"))
 }
 
 #[cfg(test)]
