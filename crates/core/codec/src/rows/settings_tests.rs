@@ -3,7 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use quartet_broker::{
-    Broker, BrokerBuilder, ClusterCommand, Configure, Effects, NEWEST_CLUSTER_VERSION, Row, Settings, Upgrade,
+    Broker, BrokerBuilder, Capability, ClusterCommand, Configure, Effects, NEWEST_CLUSTER_VERSION, Row,
+    Settings, Upgrade,
 };
 
 use crate::command::{decode_cluster_command, strategy};
@@ -60,9 +61,16 @@ proptest! {
             }
             let Ok(Row::Header(header)) = decode_row(&[1], stored(&broker)) else { panic!("no header") };
             prop_assert_eq!(&BrokerBuilder::new(header)?.finish()?, &broker);
+            let has_migrated = Capability::KeepsByDefault.is_in(cluster_version);
+            if proposed_for <= applied_in && applied_in <= cluster_version && !has_migrated {
+                prop_assert_eq!(broker.settings(), &settings.clone().known_to(proposed_for));
+            }
         }
-        if proposed_for <= applied_in {
-            prop_assert_eq!(broker.settings(), &settings.known_to(proposed_for));
+        if proposed_for <= applied_in && Capability::KeepsByDefault.is_in(applied_in) {
+            // Only the retired choices differ from what was proposed.
+            let Settings { when_queue_full, when_link_queue_full, wait_for_room, .. } = *broker.settings();
+            let proposed = settings.known_to(proposed_for);
+            prop_assert_eq!(broker.settings(), &Settings { when_queue_full, when_link_queue_full, wait_for_room, ..proposed });
         }
     }
 }
