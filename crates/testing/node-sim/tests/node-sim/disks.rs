@@ -43,9 +43,9 @@ fn leader_with_a_full_disk_steps_down_and_serves_again_when_space_is_freed() {
     });
 }
 
-/// The limit of guarantee 4: the resend of a refused message is a new message, so it follows those that were accepted meanwhile.
+/// A short disk refuses nothing, so no resend can follow messages that were accepted meanwhile.
 #[test]
-fn message_whose_refusal_is_lost_arrives_once_but_late() {
+fn messages_that_wait_for_a_short_disk_keep_their_order_although_answers_are_lost() {
     process::test(1, || {
         let mut cluster = Cluster::start(3, "");
         let all @ [leader, node, _] = cluster.roles();
@@ -55,7 +55,7 @@ fn message_whose_refusal_is_lost_arrives_once_but_late() {
         let publisher = cluster.add_client(Plan { keep_alive: 60, ..Plan::publisher(publishing).at(node) });
         cluster.run_for(SECOND);
         all.into_iter().for_each(|node| cluster.inject(Fault::FullDisk(node, 100 << 20)));
-        cluster.until("messages are refused", |_| !log::said("the cluster is short of disk").is_empty());
+        cluster.until("messages wait", |_| !log::said("the cluster is short of disk").is_empty());
 
         let answers = vec![(node, Machine::CLIENTS)];
         cluster.inject(Fault::Lines(answers.clone(), Line::CUT));
@@ -73,7 +73,7 @@ fn message_whose_refusal_is_lost_arrives_once_but_late() {
         history::with(|history| {
             let got = history.clients[subscriber].deliveries.iter().map(|delivery| delivery.message);
             let sender = |message: &usize| history.connections[history.messages[*message].connection].client;
-            assert!(!got.filter(|message| sender(message) == publisher).is_sorted());
+            assert!(got.filter(|message| sender(message) == publisher).is_sorted());
         });
     });
 }
