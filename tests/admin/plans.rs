@@ -182,6 +182,9 @@ fn each_costly_change_loses_what_its_plan_counts() -> Result<()> {
             let (plant, mut client) = filled().await?;
             plan_and_make(&plant, case).await?;
             if cause == "over-limit" {
+                // The link and the work queue drop nothing, so the publisher would wait for them.
+                plant.run("backlog limit --link l --messages 100").await?;
+                plant.run("backlog limit --queue q --messages 100").await?;
                 client.publish("t/even", "11", 1, 12).await?;
                 // Each of the full queues also evicts one for the new message.
                 let dropped = plant
@@ -189,7 +192,7 @@ fn each_costly_change_loses_what_its_plan_counts() -> Result<()> {
                     .metric(0, "quartet_messages_undelivered_total{reason=\"queue_full\"}")
                     .await?;
                 ensure!(
-                    dropped as u64 == messages + if request.contains("settings") { 4 } else { 1 },
+                    dropped as u64 == messages + if request.contains("settings") { 2 } else { 1 },
                     "{request}: {dropped}"
                 );
                 continue;
