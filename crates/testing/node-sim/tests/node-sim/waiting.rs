@@ -4,6 +4,7 @@ use quartet_node_sim::client::{Farewell, Hopping, Plan, Publishing};
 use quartet_node_sim::cluster::Cluster;
 use quartet_node_sim::faults::Fault;
 use quartet_node_sim::history::{self, History};
+use quartet_node_sim::process;
 use quartet_packet::{QoS, Version};
 
 use crate::SECOND;
@@ -36,41 +37,43 @@ fn until_all_wait(cluster: &mut Cluster, publishers: &[usize]) {
 /// `judge` brings the subscriber back, and requires that it gets every message once and in order.
 #[test]
 fn waiting_messages_outlast_kills_stops_and_a_power_cut() {
-    let mut cluster = Cluster::start(3, &format!("settings.maximum_queued_messages = {LIMIT}"));
-    let hopping = Hopping { stays: SECOND, away: 3600 * SECOND, farewell: Farewell::Disconnect };
-    let absent = cluster.add_client(Plan::SUBSCRIBER);
-    cluster.until("it has subscribed", |_| {
-        history::with(|history| history.clients[absent].subscribed.is_some())
-    });
-    history::with(|history| history.clients[absent].plan.hopping = Some(hopping));
-    cluster.until("it has left", |_| history::with(|history| !history.is_connected(absent)));
-    cluster.run_for(SECOND);
+    process::test(1, || {
+        let mut cluster = Cluster::start(3, &format!("settings.maximum_queued_messages = {LIMIT}"));
+        let hopping = Hopping { stays: SECOND, away: 3600 * SECOND, farewell: Farewell::Disconnect };
+        let absent = cluster.add_client(Plan::SUBSCRIBER);
+        cluster.until("it has subscribed", |_| {
+            history::with(|history| history.clients[absent].subscribed.is_some())
+        });
+        history::with(|history| history.clients[absent].plan.hopping = Some(hopping));
+        cluster.until("it has left", |_| history::with(|history| !history.is_connected(absent)));
+        cluster.run_for(SECOND);
 
-    let mut publishers = Vec::new();
-    for node in cluster.voters.clone() {
-        for version in [Version::V3_1_1, Version::V5] {
-            let publishing = Publishing { burst: BURST, ..Publishing::every(500, QoS::ExactlyOnce) };
-            publishers.push(cluster.add_client(Plan { version, ..Plan::publisher(publishing).at(node) }));
+        let mut publishers = Vec::new();
+        for node in cluster.voters.clone() {
+            for version in [Version::V3_1_1, Version::V5] {
+                let publishing = Publishing { burst: BURST, ..Publishing::every(500, QoS::ExactlyOnce) };
+                publishers.push(cluster.add_client(Plan { version, ..Plan::publisher(publishing).at(node) }));
+            }
         }
-    }
-    until_all_wait(&mut cluster, &publishers);
-    cluster.run_for(3 * SECOND);
-    assert_eq!(history::with(answered), LIMIT);
-
-    let [leader, first, second] = cluster.roles();
-    for fault in [
-        Fault::Kill(leader),
-        Fault::Kill(first),
-        Fault::Stop(second),
-        Fault::PowerCut(vec![leader, first, second]),
-    ] {
-        cluster.inject(fault);
-        cluster.run_for(3 * SECOND);
-        cluster.heal();
-        cluster.until_all_serve();
         until_all_wait(&mut cluster, &publishers);
+        cluster.run_for(3 * SECOND);
         assert_eq!(history::with(answered), LIMIT);
-    }
-    cluster.judge();
-    assert!(history::with(answered) >= LIMIT + BURST * publishers.len());
+
+        let [leader, first, second] = cluster.roles();
+        for fault in [
+            Fault::Kill(leader),
+            Fault::Kill(first),
+            Fault::Stop(second),
+            Fault::PowerCut(vec![leader, first, second]),
+        ] {
+            cluster.inject(fault);
+            cluster.run_for(3 * SECOND);
+            cluster.heal();
+            cluster.until_all_serve();
+            until_all_wait(&mut cluster, &publishers);
+            assert_eq!(history::with(answered), LIMIT);
+        }
+        cluster.judge();
+        assert!(history::with(answered) >= LIMIT + BURST * publishers.len());
+    });
 }
