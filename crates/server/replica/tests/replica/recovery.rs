@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use quartet_broker::{CloseReason, Settings};
+use quartet_broker::{Broker, CloseReason, NEWEST_CLUSTER_VERSION, Settings};
 use quartet_replica::{CloseAllReason, Error, Replica, Role, recover, restore, summarise_disk};
 
 use crate::harness::{self, Client, Cluster, until};
@@ -55,9 +55,10 @@ async fn pending_initial_settings_are_proposed_after_a_restart() {
     let sessions = Arc::new(AtomicU32::new(Settings::default().maximum_sessions));
     let configured = Arc::clone(&sessions);
     let mut cluster = Cluster::start(1, move |config| {
-        // Default settings are not proposed.
-        config.settings =
-            Settings { maximum_sessions: configured.load(Ordering::Relaxed), ..Settings::default() };
+        // The settings that an empty state has after its upgrade are not proposed.
+        let empty =
+            Broker::new(0, Settings::default()).migration_to(NEWEST_CLUSTER_VERSION).unwrap().settings;
+        config.settings = Settings { maximum_sessions: configured.load(Ordering::Relaxed), ..empty };
     })
     .await;
     sessions.store(1111, Ordering::Relaxed);
