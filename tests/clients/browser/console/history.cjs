@@ -69,7 +69,12 @@ run({
     await tab.isUsable();
   },
 
-  async "a budget below the stream shows its plan, and asks"() {
+  async "a budget that evicts from a queue shows its plan, and asks"() {
+    const away = await connect("away");
+    await away.subscribeAsync("old", { qos: 1 });
+    await away.endAsync();
+    await quartet("backlog limit --session away --when-full drop-oldest");
+    await device.publishAsync("old", "x".repeat(20000), { qos: 1 });
     await tab.go("settings");
     await tab.press("Change backlog_budget");
     await tab.fill({ "New value": "10KiB" });
