@@ -56,6 +56,15 @@ impl Migration {
     }
 }
 
+impl Settings {
+    /// The settings that a state without any has after its upgrade to `cluster_version`.
+    #[must_use]
+    pub fn of_empty_state_at(cluster_version: u16) -> Self {
+        let migration = Broker::new(0, Self::default()).migration_to(cluster_version);
+        migration.map(|migration| migration.settings).unwrap_or_default()
+    }
+}
+
 impl Broker {
     /// What an upgrade to `cluster_version` would change now. `None` if that upgrade migrates nothing.
     #[must_use]

@@ -11,7 +11,7 @@
 
 use std::sync::atomic::Ordering;
 
-use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
+use quartet_broker::{ClusterCommand, Configure, Settings};
 use quartet_raft_log::RaftLog;
 
 use crate::Error;
@@ -65,9 +65,7 @@ async fn propose_settings(formed: &Formed) -> Result<(), Error> {
     // The cluster may have been upgraded since the note was written.
     let cluster_version = formed.applier.read(|applier| applier.broker.cluster_version());
     let settings = formed.config.settings.clone().for_formation(cluster_version);
-    // The upgrade of an empty state may have migrated its settings.
-    let migration = Broker::new(0, Settings::default()).migration_to(cluster_version);
-    let none = migration.map(|migration| migration.settings).unwrap_or_default();
+    let none = Settings::of_empty_state_at(cluster_version);
     if settings == none {
         return Ok(());
     }

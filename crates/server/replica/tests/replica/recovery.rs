@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use quartet_broker::{Broker, CloseReason, NEWEST_CLUSTER_VERSION, Settings};
+use quartet_broker::{CloseReason, NEWEST_CLUSTER_VERSION, Settings};
 use quartet_replica::{CloseAllReason, Error, Replica, Role, recover, restore, summarise_disk};
 
 use crate::harness::{self, Client, Cluster, until};
@@ -56,8 +56,7 @@ async fn pending_initial_settings_are_proposed_after_a_restart() {
     let configured = Arc::clone(&sessions);
     let mut cluster = Cluster::start(1, move |config| {
         // The settings that an empty state has after its upgrade are not proposed.
-        let empty =
-            Broker::new(0, Settings::default()).migration_to(NEWEST_CLUSTER_VERSION).unwrap().settings;
+        let empty = Settings::of_empty_state_at(NEWEST_CLUSTER_VERSION);
         config.settings = Settings { maximum_sessions: configured.load(Ordering::Relaxed), ..empty };
     })
     .await;
