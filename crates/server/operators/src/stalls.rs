@@ -72,6 +72,10 @@ pub(super) fn in_words(replica: &Replica, name: &str, queue: &WorkView) -> Optio
         replica.message(job.job.handle).and_then(|message| key_of(queue.rules.key, &message)),
     );
     let holder = job.holder.as_ref().map(|(worker, is_connected)| (cut(worker.as_str()), *is_connected));
+    let waits_for_room = job
+        .holder
+        .as_ref()
+        .is_some_and(|(worker, _)| replica.read(|broker| broker.wait_of_client(worker.as_str()).is_some()));
     let purge = format!("quartet queue purge {name} {id} deletes the job");
     let (state, remedy) = match (job.stage, holder) {
         (Stage::Open(_), Some((worker, false))) => (
@@ -80,6 +84,10 @@ pub(super) fn in_words(replica: &Replica, name: &str, queue: &WorkView) -> Optio
                 "bring that worker back, or give the job to another with quartet queue retry {name} {id}; \
                  a worker that has restarted may leave it in doubt"
             ),
+        ),
+        (Stage::Open(_), Some((worker, true))) if waits_for_room => (
+            format!("is held by the worker {worker:?}, whose own message waits for room"),
+            "quartet why CLIENT names the full queue or store that the worker waits for".to_owned(),
         ),
         (Stage::Open(open), Some((worker, true))) if open.is_resumed => (
             format!("is held by the worker {worker:?}, which has reconnected and may have forgotten it"),
