@@ -7,7 +7,8 @@
 //! ```
 
 use quartet_broker::{
-    Leeway, Limit, LogIndex, MessageOutline, Obstacle, StateHeader, Timestamp, Wait, WaitStep, WaiterSweep,
+    Leeway, Limit, LogIndex, MessageOutline, Obstacle, RecentWills, StateHeader, Timestamp, Wait, WaitStep,
+    WaiterSweep,
 };
 use quartet_packet::QoS;
 
@@ -148,18 +149,25 @@ pub(crate) fn put_header_part(out: &mut Writer<'_>, header: &StateHeader) {
     out.u32(left);
     out.u64(due.0);
     out.length(header.flapping.0.len());
-    for (client, (wills, last)) in &header.flapping.0 {
-        out.raw(&client.to_be_bytes());
-        out.u8(*wills);
-        out.u64(last.0);
+    for (device, RecentWills { count, last_at, last_in }) in &header.flapping.0 {
+        out.raw(&device.to_be_bytes());
+        out.u8(*count);
+        out.u64(last_at.0);
+        out.u64(last_in.0);
     }
 }
 
 pub(crate) fn read_header_part(reader: &mut Reader, header: &mut StateHeader) -> Result<(), Malformed> {
     header.waiter_sweep =
         WaiterSweep { next_slot: reader.u32()?, left: reader.u32()?, due: Timestamp(reader.u64()?) };
-    let clients =
-        reader.list(10, |reader| Ok((reader.fixed_u64()?, (reader.u8()?, Timestamp(reader.u64()?)))))?;
-    header.flapping.0.extend(clients);
+    let devices = reader.list(11, |reader| {
+        let device = reader.fixed_u64()?;
+        let count = reader.u8()?;
+        Ok((
+            device,
+            RecentWills { count, last_at: Timestamp(reader.u64()?), last_in: LogIndex(reader.u64()?) },
+        ))
+    })?;
+    header.flapping.0.extend(devices);
     Ok(())
 }

@@ -122,6 +122,9 @@ impl Broker {
         let sweep = &mut self.receivers.waiters.sweep;
         if sweep.left > 0 {
             sweep.left = sweep.left.saturating_add(1);
+        } else if self.store.budget.has_eviction_backoff(self.cluster.time) {
+            // Nobody may have searched for what could be evicted for this message.
+            self.recheck_all_waiters();
         }
     }
 
@@ -247,6 +250,8 @@ impl Broker {
         self.receivers.waiters.sweep.due =
             Timestamp(self.cluster.time.0.saturating_add(SWEEP_PAUSE_MILLISECONDS));
         self.counts.checked_copies = 0;
+        // This may be the last check, so it must not rest on a search from before the last change.
+        self.store.budget.end_eviction_backoffs();
         let mut budget = self.cluster.settings.work_per_entry.max(1);
         while budget > 0
             && self.receivers.waiters.sweep.left > 0

@@ -7,18 +7,24 @@
 //! bounded steps of `commands/background.rs`, at one work unit for each receiver. Delays are exact to about a second, like replicated time.
 
 use alloc::boxed::Box;
+use core::num::NonZeroU64;
+
+use quartet_packet::QoS;
 
 use crate::broker::Broker;
 use crate::commands::connect::Will;
 use crate::gate::fan_out::FanOut;
 use crate::gate::inbound::{Content, Publisher};
+use crate::receivers::session::inbound::content_hash;
 use crate::receivers::session::will::SessionWill;
+use crate::stores::flapping::Device;
 use crate::stores::retained::publisher as client_hash;
 use crate::values::capability::Capability;
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::faults::FaultKind;
 use crate::values::limit::Limit;
+use crate::values::message::Message;
 use crate::values::message::stored::StoredMessage;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
@@ -39,13 +45,19 @@ impl Broker {
         {
             message.record_publisher(session.as_publisher());
         }
+        let fingerprint = self
+            .receivers
+            .sessions
+            .get(slot)
+            .and_then(|session| self.fingerprint_of_will(session.principal.0.as_bytes(), &message));
         let handle = self.store.messages.allocate_handle();
         let stored = StoredMessage::new(handle, &message);
         self.store.messages.add_references(handle, stored.size, 1);
         message.id = self.cluster.message_id(handle);
         effects.push(Effect::Store { handle, message });
         self.receivers.sessions.change(slot, |session| {
-            session.will = Some(Box::new(SessionWill { message: stored, delay_interval, due_at: None }));
+            session.will =
+                Some(Box::new(SessionWill { message: stored, delay_interval, due_at: None, fingerprint }));
         });
     }
 
@@ -86,38 +98,61 @@ impl Broker {
         };
         // The will may be denied now: the ACL may have changed since CONNECT, or the will was not checked then.
         let handle = will.message.handle;
+        let fingerprint = will.fingerprint;
         let Ok(accepted) = self.admit_message(Publisher::Will(slot), Content::Stored(will.message), effects)
         else {
             self.counts.counters.wills_denied += 1;
             self.store.messages.release(handle, effects);
             return 0;
         };
-        self.note_will_at_limit(slot, accepted.exceeds_limit);
+        self.note_will_at_limit(slot, fingerprint, accepted.exceeds_limit);
         let work = accepted.copy_count();
         accepted.publish(self, effects);
         self.counts.counters.wills_published += 1;
         work
     }
 
-    fn note_will_at_limit(&mut self, slot: SessionSlot, exceeds_limit: bool) {
+    fn note_will_at_limit(
+        &mut self,
+        slot: SessionSlot,
+        fingerprint: Option<NonZeroU64>,
+        exceeds_limit: bool,
+    ) {
         if !exceeds_limit && self.receivers.flapping.0.is_empty() {
             return;
         }
         let Some(session) = self.receivers.sessions.get(slot) else { return };
-        let client = client_hash(self.cluster.seed, session.client_id.as_bytes());
-        if exceeds_limit {
-            self.receivers.flapping.count_will(client, self.cluster.time);
-        } else {
-            self.receivers.flapping.forget_client(client);
+        let connected_in = session.last_connect;
+        let by_id = Device::ClientId(client_hash(self.cluster.seed, session.client_id.as_bytes()));
+        let by_will = fingerprint.map(|fingerprint| Device::UserAndWill(fingerprint.get()));
+        let now = self.cluster.time;
+        let flapping = &mut self.receivers.flapping;
+        if !exceeds_limit {
+            for device in by_will.into_iter().chain([by_id]) {
+                flapping.forget_device(device);
+            }
+            return;
         }
+        if let Some(by_will) = by_will
+            && !flapping.has_recent_will(by_id, now)
+            && !flapping.has_will_after(by_will, connected_in)
+        {
+            flapping.count_will(by_will, now, self.cluster.index);
+        }
+        flapping.count_will(by_id, now, self.cluster.index);
+    }
+
+    fn fingerprint_of_will(&self, user: &[u8], message: &Message) -> Option<NonZeroU64> {
+        let may_pass_limits = message.qos > QoS::AtMostOnce && self.cluster.has(Capability::WaitingLine);
+        may_pass_limits.then(|| content_hash(client_hash(self.cluster.seed, user), message))
     }
 
     /// Whether so many wills of this client have lately passed a limit that it has to pause before it connects with another.
     #[must_use]
     pub fn has_to_pause_for_wills(&self, client_id: &[u8]) -> bool {
-        let flapping = &self.receivers.flapping;
-        !flapping.0.is_empty()
-            && flapping.has_to_pause(client_hash(self.cluster.seed, client_id), self.cluster.time)
+        self.receivers
+            .flapping
+            .has_to_pause(Device::ClientId(client_hash(self.cluster.seed, client_id)), self.cluster.time)
     }
 
     /// The limit at which a client has to pause before it connects with this will again (`stores/flapping.rs`). One whose own queue is full
@@ -125,10 +160,20 @@ impl Broker {
     pub(super) fn limit_for_will(
         &self,
         client_id: &[u8],
+        user: &[u8],
         session: Option<SessionSlot>,
         will: &Will,
     ) -> Option<Limit> {
-        if !self.has_to_pause_for_wills(client_id)
+        let flapping = &self.receivers.flapping;
+        if flapping.0.is_empty() {
+            return None;
+        }
+        // A client that has a session has not changed its id.
+        let is_flapping_with_new_ids = session.is_none()
+            && self.fingerprint_of_will(user, &will.message).is_some_and(|fingerprint| {
+                flapping.has_to_pause(Device::UserAndWill(fingerprint.get()), self.cluster.time)
+            });
+        if !(is_flapping_with_new_ids || self.has_to_pause_for_wills(client_id))
             || session.is_some_and(|slot| {
                 self.ledger().limit_that_holds_publishers(QueueName::Session(slot)).is_some()
             })

@@ -131,6 +131,15 @@ impl BudgetState {
         }
     }
 
+    pub(crate) fn has_eviction_backoff(&self, now: Timestamp) -> bool {
+        self.search_pause.iter().chain(self.tenant_pauses.values()).any(|pause| now < pause.until)
+    }
+
+    pub(crate) fn end_eviction_backoffs(&mut self) {
+        self.search_pause = None;
+        self.tenant_pauses.clear();
+    }
+
     /// The estimated bytes of all on-disk queues: the last measurement, plus the change since then.
     pub(crate) fn estimated_backlog_bytes(&self) -> u64 {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())

@@ -315,7 +315,7 @@ fn inflight(reader: &mut Reader) -> Result<(PacketId, InflightMessage), Malforme
 }
 
 fn put_will(out: &mut Writer<'_>, will: &SessionWill) {
-    let SessionWill { message, delay_interval, due_at } = will;
+    let SessionWill { message, delay_interval, due_at, fingerprint: _ } = will;
     put_stored_message(out, message);
     out.u32(*delay_interval);
     out.option(*due_at, |out, at| out.u64(at.0));
@@ -326,6 +326,7 @@ fn will(reader: &mut Reader) -> Result<SessionWill, Malformed> {
         message: stored_message(reader)?,
         delay_interval: reader.u32()?,
         due_at: reader.option(|reader| reader.u64().map(Timestamp))?,
+        fingerprint: None,
     })
 }
 

@@ -52,6 +52,7 @@ const HABITS: u8 = 23;
 const WINDOW_CLOSED_TO_JOBS: u8 = 24;
 const ANSWER_WINDOW: u8 = 25;
 const WAIT: u8 = 26;
+const WILL_FINGERPRINT: u8 = 27;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -156,6 +157,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(WAIT);
         put_wait(out, wait);
     }
+    if let Some(fingerprint) = session.will.as_ref().and_then(|will| will.fingerprint) {
+        out.u8(WILL_FINGERPRINT);
+        out.raw(&fingerprint.get().to_be_bytes());
+    }
     bytes
 }
 
@@ -180,6 +185,9 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             BACKLOG => session.backlog = Some(backlog(reader)?),
             DEFERRED => session.deferred = Some(reader.packet_id()?),
             WAIT => session.wait = Some(Box::new(wait(reader)?)),
+            WILL_FINGERPRINT if let Some(will) = &mut session.will => {
+                will.fingerprint = NonZeroU64::new(reader.fixed_u64()?)
+            }
             CURSOR => session.cursors.push(cursor(reader)?),
             UNFREED_IDS => session.unfreed_ids = (reader.u16()?, reader.list(2, Reader::packet_id)?),
             LOGIN => session.login = login(reader)?,

@@ -286,7 +286,8 @@ impl Inbound {
 
 /// Hashes the parts of a message that a client must not change in a resend. The expiry interval may change, and a topic alias is already
 /// resolved. `seed` is the hash seed of the replicated state, which clients do not know.
-pub(crate) fn content_hash(seed: u64, message: &Message) -> NonZeroU64 {
+#[must_use]
+pub fn content_hash(seed: u64, message: &Message) -> NonZeroU64 {
     let Message { topic, qos: _, retain, message_expiry: _, properties, payload, published_by: _, id: _ } =
         message;
     let mut hasher = SipHasher13::new_with_keys(seed, u64::from(*retain));

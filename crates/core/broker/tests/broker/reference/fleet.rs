@@ -4,6 +4,7 @@
 //! own estimate.
 
 mod tenants;
+mod waiting;
 
 use quartet_broker::*;
 use quartet_packet::{QoS, Version};
@@ -71,10 +72,16 @@ impl Fleet {
 
     fn connect(&mut self, device: usize) -> commands::Peer {
         let connection = self.connection();
-        let seen = self.run(ConnectionCommand::Connect(Connect {
-            connection,
+        let seen = self.run(ConnectionCommand::Connect(self.connect_command(&device.to_string())));
+        let [(_, Seen::Connected(slot))] = seen[..] else { panic!("{seen:?}") };
+        (connection, slot)
+    }
+
+    fn connect_command(&self, client_id: &str) -> Connect {
+        Connect {
+            connection: self.connection(),
             read_at: self.subject.broker.index(),
-            client_id: text(&device.to_string()),
+            client_id: text(client_id),
             principal: Principal(text("")),
             version: Version::V5,
             clean_start: false,
@@ -85,9 +92,7 @@ impl Fleet {
             maximum_packet_size: None,
             login: Login::default(),
             grants: Default::default(),
-        }));
-        let [(_, Seen::Connected(slot))] = seen[..] else { panic!("{seen:?}") };
-        (connection, slot)
+        }
     }
 
     /// Adds `count` offline devices that subscribe to the topics at QoS 1.
