@@ -323,7 +323,7 @@ fn tenant_that_cannot_take_in_what_another_broker_sends_holds_up_no_other() -> R
 }
 
 #[test]
-fn tenant_for_which_the_other_broker_stays_full_holds_up_no_other() -> Result<()> {
+fn on_request_a_tenant_for_which_the_other_broker_stays_full_holds_up_no_other() -> Result<()> {
     on_stage(async |stage| {
         let hub = Cluster::start().await?;
         absent_reader(hub.address(0), "acme/#", Connect::kept(Version::V5, "erp")).await?;
@@ -334,7 +334,7 @@ fn tenant_for_which_the_other_broker_stays_full_holds_up_no_other() -> Result<()
         bolt.subscribe(1, &[("bolt/#", 1)]).await?;
         add_tenants(&stage).await?;
         stage.run("tenant change acme --stored-bytes unlimited").await?;
-        stage.add("hub", &format!("--filter +/orders --to mqtt://{}", hub.address(0))).await?;
+        stage.add("hub", &format!("--filter +/orders --order tenant --to mqtt://{}", hub.address(0))).await?;
         // More than the other broker takes in flight.
         stage.send("acme/orders", numbers(0..1100)).await?;
         stage.send("bolt/orders", ["1"]).await?;

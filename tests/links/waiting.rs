@@ -58,15 +58,19 @@ async fn expect_only_waiting(stage: &Stage, name: &str) -> Result<()> {
 fn link_waits_at_another_cluster_on_one_connection() -> Result<()> {
     on_stage(async |stage| {
         let hub = Cluster::start().await?;
-        small_queue(&hub, "up").await?;
-        stage.add("hub", &format!("--filter up --to mqtt://{}", hub.address(0))).await?;
-        stage.send("up", large_payloads(150)).await?;
+        small_queue(&hub, "acme/up").await?;
+        stage.run("tenant add acme").await?;
+        stage.run("tenant add bolt").await?;
+        stage.add("hub", &format!("--filter +/up --to mqtt://{}", hub.address(0))).await?;
+        stage.send("acme/up", large_payloads(150)).await?;
+        // That another tenant waits behind them makes them no dead letters.
+        stage.send("bolt/up", ["behind"]).await?;
         stage.fails("hub", "the other broker makes the link wait").await?;
         // With this, the wait is longer than the link's time-out.
         for _ in 0..3 {
             log_rests(&hub).await?;
         }
-        ensure!(read_all(hub.addresses_from(1), "up").await? == numbers(0..150));
+        ensure!(read_all(hub.addresses_from(1), "acme/up").await? == numbers(0..150));
         expect_only_waiting(&stage, "hub").await
     })
 }

@@ -126,7 +126,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("replica-core", &["broker", "codec", "packet"]),
         ("raft-log", &["host", "replica-core"]),
         ("import", &["acl", "broker", "link", "packet"]),
-        ("link", &["broker", "packet", "sparkplug"]),
+        ("link", &["broker", "connection", "packet", "sparkplug"]),
         ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress"]),
         ("replica", &["host", "acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
         ("text-file", &["acl"]),

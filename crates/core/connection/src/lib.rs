@@ -97,4 +97,6 @@ pub use response_information::ResponseInformation;
 pub use tenancy::Tenancy;
 pub use tenant_rate::TenantRate;
 pub use traffic::ConnectionTraffic;
-pub use waiting::{HeldAccount, HeldBytes, HeldReport};
+pub use waiting::{
+    HeldAccount, HeldBytes, HeldMessage, HeldMessages, HeldReport, MESSAGE_OVERHEAD, OnTheirWay, TurnSize,
+};

@@ -268,12 +268,12 @@ impl Connection {
         dup: bool,
         outputs: &mut Vec<Output>,
     ) {
-        if message.retain {
-            self.note_retained_qos0(&message);
-        }
         // While disk space is short, a retained message goes through the log only if it makes an existing one obsolete. Only the node can
         // look that up, so the message is handed to it for routing.
         let retains = message.retain && (!self.facts.is_short_of_disk || message.payload.is_empty());
+        if message.retain {
+            self.note_retained_qos0(&message, retains);
+        }
         // Use the log if the message changes the state (retained or delayed), or if direct routing would overtake an unanswered command.
         if retains || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();

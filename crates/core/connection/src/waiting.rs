@@ -10,7 +10,9 @@
 
 mod account;
 mod bound;
+mod departed;
 mod messages;
+mod on_their_way;
 mod turns;
 
 use alloc::boxed::Box;
@@ -24,45 +26,27 @@ use quartet_broker::{
 };
 use quartet_packet::ReasonCode;
 
-use self::account::Charge;
 pub use self::account::{HeldAccount, HeldBytes};
 use self::bound::Bound;
-use self::messages::HeldMessages;
+pub use self::messages::{HeldMessage, HeldMessages, MESSAGE_OVERHEAD, TurnSize};
+pub use self::on_their_way::OnTheirWay;
 use crate::handshakes::History;
 use crate::{Connection, MonotonicTime, Output};
 
 /// Before cluster version 9 nobody is called, so the first message is tried after this time. Each try writes it to the log.
 const TRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The size of a turn after a message has come back. It doubles with each turn that gets in, so that few messages are written in vain.
-const SMALLEST_TURN: u16 = 2;
-
 /// A connection's part in waiting for room. Most connections never wait, so the line itself is boxed.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Waiting {
     account: Option<Arc<HeldAccount>>,
-    /// The QoS 1 and 2 messages that are proposed, and have neither been answered nor come back.
-    on_their_way: u32,
-    /// The most messages of the next turn.
-    turn_size: u16,
+    on_their_way: OnTheirWay,
+    turn_size: TurnSize,
     /// Whether the PUBLISH at the front of the read buffer may be read to its end.
     is_next_admitted: bool,
     /// How often the client was reported as stalled since it last acknowledged anything.
     stalls: u8,
     line: Option<Box<Line>>,
-}
-
-impl Default for Waiting {
-    fn default() -> Self {
-        Self {
-            account: None,
-            on_their_way: 0,
-            turn_size: SMALLEST_TURN,
-            is_next_admitted: false,
-            stalls: 0,
-            line: None,
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -115,15 +99,29 @@ impl Waiting {
         self.line.as_ref().map_or(0, |line| line.messages.len())
     }
 
-    /// Whether this PUBLISH is a resend of a waiting message. The answer to that message is then also its answer: a second PUBACK could
-    /// be taken for that of a later message with the same identifier.
+    /// Whether this PUBLISH needs no answer of its own ([`HeldMessages::is_resend`]).
     pub(crate) fn has_original_of(&self, publish: &Publish) -> bool {
-        self.line.as_ref().is_some_and(|line| line.messages.has_original_of(publish, usize::MAX))
+        self.line.as_ref().is_some_and(|line| line.messages.is_resend(publish))
     }
 
     /// Drops the waiting messages, which the client still has.
     pub(crate) fn clear(&mut self) {
         self.line = None;
+    }
+
+    /// Drops what the line no longer needs, and the line itself if it is idle. No message may be on its way.
+    fn tidy_line(&mut self, now: MonotonicTime) {
+        let Some(line) = &mut self.line else { return };
+        if line.bound.is_paused() {
+            line.messages.note_unread(now);
+        }
+        line.messages.forget_departed(now);
+        if line.step == LineStep::Open
+            && line.bound.is_idle()
+            && line.messages.forgets_departed_at().is_none()
+        {
+            self.line = None;
+        }
     }
 }
 
@@ -160,9 +158,8 @@ impl Connection {
         let account =
             self.waiting.account.get_or_insert_with(|| Arc::new(HeldAccount::new(bound::OWN_ACCOUNT)));
         let line = self.waiting.line.get_or_insert_with(|| {
-            let tenant = Arc::clone(tenant.unwrap_or(account.share_without_tenant()));
             Box::new(Line {
-                messages: HeldMessages::new(Charge::new(Arc::clone(account), tenant)),
+                messages: HeldMessages::new(account, tenant),
                 step: LineStep::Open,
                 return_place: 0,
                 is_first_on_its_way: false,
@@ -213,8 +210,8 @@ impl Connection {
             return self.propose_message(session, publish, outputs);
         }
         // A client that only had to ask, since the account is full, has not waited.
-        if !matches!(line.step, LineStep::Called(_)) || line.messages.len() > 0 {
-            line.messages.charge.count_new_message();
+        if !matches!(line.step, LineStep::Called(_)) || !line.messages.is_empty() {
+            line.messages.count_new_message();
         }
         let qos = publish.message.qos;
         let packet_id = publish.packet_id;
@@ -223,27 +220,24 @@ impl Connection {
     }
 
     fn propose_message(&mut self, session: SessionSlot, publish: Publish, outputs: &mut Vec<Output>) {
-        self.waiting.on_their_way += 1;
+        self.waiting.on_their_way.add_message();
         self.in_flight.owe_command();
         self.propose(session, ConnectionCommand::Publish(publish), outputs);
     }
 
-    /// A deletion may be what makes room for the others. It passes them, unless it would overtake a message for its own topic.
     fn may_pass_line(&self, publish: &Publish) -> bool {
-        let Some(line) = &self.waiting.line else { return false };
-        self.calls_waiters()
-            && publish.marks.turn == LineTurn::None
-            && publish.message.retain
-            && publish.message.payload.is_empty()
-            && line.messages.len() > 0
-            && !line.messages.has_topic(&publish.message.topic)
+        self.calls_waiters() && self.waiting.line.as_ref().is_some_and(|line| line.messages.may_pass(publish))
     }
 
     /// QoS 0 never waits, so a retained one overtakes the line. The older values there must not replace it.
-    pub(crate) fn note_retained_qos0(&mut self, message: &Message) {
-        if self.calls_waiters()
-            && let Some(line) = &mut self.waiting.line
-        {
+    pub(crate) fn note_retained_qos0(&mut self, message: &Message, is_proposed: bool) {
+        if !self.calls_waiters() {
+            return;
+        }
+        if is_proposed {
+            self.waiting.on_their_way.note_retained_qos0(&message.topic);
+        }
+        if let Some(line) = &mut self.waiting.line {
             line.messages.outdate_retained(&message.topic);
         }
     }
@@ -302,33 +296,38 @@ impl Connection {
         if let Some(line) = &mut self.waiting.line {
             line.moved_at = now;
         }
-        self.note_message_arrived();
+        self.note_message_arrived(now);
         answer
     }
 
     /// Takes a message back for which there is no room.
     #[cold]
-    fn take_back(&mut self, now: MonotonicTime, publish: Publish, step: LineStep) {
+    fn take_back(&mut self, now: MonotonicTime, mut publish: Publish, step: LineStep) {
         self.in_flight.command_answered(&mut self.faults);
         let Some(packet_id) = publish.packet_id else { return };
         let qos = publish.message.qos;
         let has_waited = self.handshakes.history(publish.packet_id, qos) != History::New;
         if publish.marks.turn != LineTurn::Aside {
-            self.waiting.turn_size = SMALLEST_TURN;
+            self.waiting.turn_size = TurnSize::default();
         }
+        self.waiting.on_their_way.outdate_if_overtaken(&mut publish);
         let may_pass = self.may_pass_line(&publish);
+        let begins_wait = !has_waited && !self.waiting.is_stopped();
         let line = self.stop_line(now, step);
+        if begins_wait {
+            line.moved_at = now;
+        }
         if line.messages.has_original_of(&publish, line.return_place) {
             self.forget_resend(packet_id, qos);
         } else {
             if !has_waited {
-                line.messages.charge.count_new_message();
+                line.messages.count_new_message();
             }
             line.messages.insert(line.return_place, now, publish, may_pass);
             line.return_place += 1;
             self.handshakes.note_history(Some(packet_id), qos, History::Returned);
         }
-        self.note_message_arrived();
+        self.note_message_arrived(now);
     }
 
     /// Like `take_back`, before cluster version 9. The state then knows the first message only by its packet identifier.
@@ -343,7 +342,7 @@ impl Connection {
         }
         self.take_back(now, publish, LineStep::Open);
         if goes_first
-            && self.waiting.on_their_way > 0
+            && !self.waiting.on_their_way.is_empty()
             && let Some(line) = &mut self.waiting.line
         {
             line.return_place = place + 1;
@@ -360,19 +359,18 @@ impl Connection {
     }
 
     /// Call this when a proposed message has been answered or has come back.
-    fn note_message_arrived(&mut self) {
+    fn note_message_arrived(&mut self, now: MonotonicTime) {
         let waiting = &mut self.waiting;
-        waiting.on_their_way = waiting.on_their_way.saturating_sub(1);
+        waiting.on_their_way.note_arrival();
         let Some(line) = &mut waiting.line else { return };
         line.is_first_on_its_way = false;
-        if waiting.on_their_way > 0 {
+        if !waiting.on_their_way.is_empty() {
             return;
         }
         line.return_place = 0;
-        line.bound.look_again();
-        // Once a PUBLISH was skipped, all later ones have to be, or they would overtake its resend.
-        if line.step == LineStep::Open && !line.bound.has_reservation() && !line.bound.has_client_left() {
-            waiting.line = None;
+        waiting.tidy_line(now);
+        if let Some(line) = &mut waiting.line {
+            line.bound.look_again();
         }
     }
 

@@ -102,6 +102,7 @@ pub(crate) async fn carry(
         free,
         marks,
         std::mem::take(history),
+        &session.held_account(),
     );
     let (awaited, doubt, answers_unwritten, has_closed, is_silent) = Default::default();
     let mut connected = Connected {

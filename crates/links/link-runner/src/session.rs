@@ -1,12 +1,14 @@
 //! The interface through which a link's runner reads the replicated state and proposes commands.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_broker::{
     Ack, LinkNote, LinkView, MessageHandle, NoteKey, NoteValue, RelayStep, Relayed, Timestamp,
 };
 use quartet_link::error::ForbiddenMessage;
-use quartet_link::mqtt::BridgeCommand;
+use quartet_link::mqtt::{BridgeCommand, HeldAccount};
 use quartet_link::sparkplug::Scope;
 use quartet_link::{Record, SessionEvent};
 use quartet_packet::{PacketId, PublishProperties, Topic};
@@ -62,6 +64,9 @@ pub trait LinkSession: Send {
 
     /// The tenants for which the link has a side queue, each with the number of messages in it.
     fn side_queues(&self) -> Vec<(String, u64)>;
+
+    /// The node's account for messages that wait for room.
+    fn held_account(&self) -> Arc<HeldAccount>;
 
     /// The cluster's replicated wall-clock time.
     fn date(&self) -> Timestamp;

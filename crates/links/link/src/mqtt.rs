@@ -17,10 +17,8 @@ pub use awaited::Awaited;
 pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
 pub use line::Incoming;
 pub use outgoing::BridgeHistory;
+pub use quartet_connection::HeldAccount;
 use remote_filters::disjoint;
-
-/// The memory that a message takes beside its bytes while it waits for room, here or at another Quartet.
-const MESSAGE_OVERHEAD: u64 = 512;
 
 /// The validated settings of a link to another MQTT broker.
 #[derive(Clone, Debug)]
@@ -47,6 +45,8 @@ pub struct MqttPlan {
     pub state_topic: Option<Topic>,
     /// Whether the messages of a tenant for which the other broker stays full become dead letters.
     pub(crate) isolates_tenants: bool,
+    /// Whether that also holds at a broker which makes the link wait. An operator has to ask for it, since those messages are good.
+    pub(crate) spares_other_tenants: bool,
 }
 
 impl MqttPlan {
@@ -86,6 +86,7 @@ impl MqttPlan {
             remote_prefix: prefix(&definition.remote_prefix)?,
             remote_filters,
             isolates_tenants: false,
+            spares_other_tenants: definition.order.as_deref() == Some("tenant"),
         })
     }
 

@@ -173,13 +173,7 @@ impl Cluster {
         if settings.maximum_retained_messages == 1 {
             settings.maximum_retained_messages = Settings::of_new_clusters().maximum_retained_messages;
         }
-        // At the bound of the account, a client's acknowledgements stay unread behind its waiting message, as if it withheld them.
-        let may_be_unheard = self.options.held_account.is_some();
-        let has_circle = self.clients.iter().map(|client| &client.plan).any(|plan| {
-            plan.answers_on.is_some()
-                || may_be_unheard && !plan.publishes.is_empty() && !plan.filters.is_empty()
-        });
-        if self.options.has_collectors || has_circle {
+        if self.options.has_collectors || self.clients.iter().any(|client| client.plan.answers_on.is_some()) {
             settings.backlog_budget = u64::MAX;
         }
         if settings == *tip.settings() {

@@ -85,6 +85,9 @@ pub struct Credit {
 impl Credit {
     /// The credit if no limit is near.
     pub const ANY: Self = Self { messages: u32::MAX, bytes: u64::MAX };
+
+    /// The credit of a turn that is only for messages which need no room.
+    pub const NONE: Self = Self { messages: 0, bytes: 0 };
 }
 
 /// What has no room for a message.

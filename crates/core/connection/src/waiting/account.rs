@@ -98,6 +98,10 @@ impl Charge {
         self.bytes
     }
 
+    pub(super) fn has_room_for_returns(&self) -> bool {
+        self.account.has_room_for_returns(&self.tenant)
+    }
+
     /// Whether the connection may read a message of this size only to hold it.
     pub(super) fn has_room_for(&self, bytes: u64) -> bool {
         self.account.bytes() + self.tenant.get() / 2 + self.bytes + bytes <= self.account.limit / 4 * 3

@@ -1,7 +1,8 @@
 //! Decides whether a connection may read its next QoS 1 or 2 PUBLISH, by its first bytes.
 //!
 //! Where the node's account has no room for it, the packet stays in the socket, and so does all behind it. The state is then told of it by
-//! its header. Such a client is not heard, so its connection ends if none of its messages gets in for its Keep Alive.
+//! its header. Such a client is not heard, so its connection ends if none of its messages gets in for its Keep Alive. If it
+//! owes acknowledgements, they are read first: they may be what makes room, and would lie behind the same messages on each connection.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -9,8 +10,8 @@ use core::time::Duration;
 use quartet_broker::MessageOutline;
 use quartet_packet::{Packet, QoS, announced_size};
 
-use super::LineStep;
 use super::messages::MESSAGE_OVERHEAD;
+use super::{Line, LineStep};
 use crate::phase::Phase;
 use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output};
 
@@ -23,6 +24,9 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// In place of the Keep Alive, for a client that has none.
 const WITHOUT_KEEP_ALIVE: Duration = Duration::from_secs(60);
 
+/// For so long, a connection that has waited too long is read for its acknowledgements.
+const LAST_READ: Duration = Duration::from_secs(2);
+
 /// How a line stands to the bound of the account.
 #[derive(Debug, Default)]
 pub(super) struct Bound {
@@ -32,8 +36,10 @@ pub(super) struct Bound {
     reached: Option<(MonotonicTime, MonotonicTime)>,
     /// The bytes that are charged for the PUBLISH that is being read.
     reserved: u64,
-    /// Whether the client has closed its socket. What it has published is then skipped, to reach the packets behind that.
-    has_client_left: bool,
+    /// Whether the connection is about to end. What the client has published is then skipped, to reach the packets behind that.
+    skips_publishes: bool,
+    /// The end of `LAST_READ`.
+    ends_at: Option<MonotonicTime>,
 }
 
 impl Bound {
@@ -41,20 +47,28 @@ impl Bound {
         self.reached.is_some()
     }
 
-    pub(super) fn has_reservation(&self) -> bool {
-        self.reserved > 0
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
-    pub(super) fn has_client_left(&self) -> bool {
-        self.has_client_left
+    /// Whether it may be forgotten. Once a PUBLISH was skipped, all later ones have to be, or they would overtake its resend.
+    pub(super) fn is_idle(&self) -> bool {
+        self.reserved == 0 && !self.skips_publishes
     }
 
-    pub(super) fn next_look(&self) -> Option<MonotonicTime> {
-        self.reached.map(|(_, next_look)| next_look)
+    pub(super) fn deadline(&self) -> Option<MonotonicTime> {
+        self.ends_at.or(self.reached.map(|(_, next_look)| next_look))
     }
 
     pub(super) fn look_again(&mut self) {
         self.is_paused = false;
+    }
+}
+
+impl Line {
+    fn pause_reading(&mut self, now: MonotonicTime) {
+        self.bound.is_paused = true;
+        self.messages.note_unread(now);
     }
 }
 
@@ -69,7 +83,7 @@ impl Connection {
     /// Call this if the socket has ended while a PUBLISH is left unread. Reading then goes on to that end.
     pub fn skip_unread_publishes(&mut self) {
         if let Some(line) = &mut self.waiting.line {
-            line.bound.has_client_left = true;
+            line.bound.skips_publishes = true;
             line.bound.look_again();
         }
     }
@@ -82,7 +96,7 @@ impl Connection {
         line.messages.charge.subtract(0, core::mem::take(&mut line.bound.reserved));
         if let Packet::Publish(publish) = packet
             && publish.qos > QoS::AtMostOnce
-            && line.bound.has_client_left
+            && line.bound.skips_publishes
         {
             self.inbound_aliases.note_skipped(publish);
             return true;
@@ -104,10 +118,10 @@ impl Connection {
         let is_stopped = self.waiting.is_stopped();
         // Until it is known which of them come back, a resend could not be told from a new message.
         if is_stopped
-            && self.waiting.on_their_way > 0
+            && !self.waiting.on_their_way.is_empty()
             && (!self.waiting.is_next_admitted || is_complete(buffer))
         {
-            self.stop_line(now, LineStep::Open).bound.is_paused = true;
+            self.stop_line(now, LineStep::Open).pause_reading(now);
             return true;
         }
         if self.waiting.is_next_admitted {
@@ -140,7 +154,7 @@ impl Connection {
             return false;
         };
         let bytes = u64::try_from(size).unwrap_or(u64::MAX) + MESSAGE_OVERHEAD;
-        let turn_size = usize::from(self.waiting.turn_size);
+        let turn_size = usize::from(self.waiting.turn_size.0);
         let first_step = self.first_step(now);
         let is_short_of_disk = self.facts.is_short_of_disk;
         let line = self.stop_line(now, LineStep::Open);
@@ -149,10 +163,10 @@ impl Connection {
         let is_in_turn = matches!(line.step, LineStep::Called(credit)
             if line.messages.len() < turn_size.min(usize::try_from(credit.messages).unwrap_or(usize::MAX)).max(1));
         let may_hold = (!is_open || is_short_of_disk) && line.messages.charge.has_room_for(bytes);
-        if may_hold || is_in_turn || line.bound.has_client_left {
+        if may_hold || is_in_turn || line.bound.skips_publishes {
             line.messages.charge.add(0, bytes);
             line.bound.reserved = bytes;
-            if !line.bound.has_client_left {
+            if !line.bound.skips_publishes {
                 line.bound.reached = None;
             }
             self.waiting.is_next_admitted = true;
@@ -164,9 +178,9 @@ impl Connection {
             self.stop_line(now, LineStep::AwaitsCall);
             self.ask_for_room(session, Some(outline), outputs);
         }
-        let bound = &mut self.stop_line(now, first_step).bound;
-        bound.is_paused = true;
-        bound.reached.get_or_insert((now, now.plus(LOOK_INTERVAL)));
+        let line = self.stop_line(now, first_step);
+        line.pause_reading(now);
+        line.bound.reached.get_or_insert((now, now.plus(LOOK_INTERVAL)));
         true
     }
 
@@ -185,13 +199,21 @@ impl Connection {
             seconds => Duration::from_secs(seconds),
         };
         let Some(line) = &mut self.waiting.line else { return };
-        let Some((since, next_look)) = &mut line.bound.reached else { return };
-        if (*since).max(line.moved_at).plus(patience) <= now {
-            return self.end(DisconnectReason::Broken(Error::WaitedUnheard), outputs);
+        if line.bound.ends_at.is_none()
+            && let Some((since, next_look)) = &mut line.bound.reached
+        {
+            if (*since).max(line.moved_at).plus(patience) <= now {
+                let owes_acknowledgements = self.lag.silent_since().is_some();
+                line.bound.ends_at = Some(if owes_acknowledgements { now.plus(LAST_READ) } else { now });
+                line.bound.skips_publishes = true;
+                line.bound.look_again();
+            } else if *next_look <= now {
+                *next_look = now.plus(LOOK_INTERVAL);
+                line.bound.look_again();
+            }
         }
-        if *next_look <= now {
-            *next_look = now.plus(LOOK_INTERVAL);
-            line.bound.look_again();
+        if line.bound.ends_at.is_some_and(|at| at <= now) {
+            self.end(DisconnectReason::Broken(Error::WaitedUnheard), outputs);
         }
     }
 }

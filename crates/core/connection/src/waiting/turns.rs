@@ -5,54 +5,24 @@ use core::time::Duration;
 
 use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot};
 
-use super::{Line, LineStep, TRY_INTERVAL};
+use super::{Line, LineStep, TRY_INTERVAL, TurnSize};
 use crate::read_budget::COMMAND_COST;
 use crate::{Connection, MonotonicTime, Output};
-
-/// The most bytes of one turn, unless its first message has more. It is what a connection may have in the node's fair queue.
-const MAX_TURN_BYTES: u64 = 256 << 10;
-
-/// The most messages of one turn.
-const MAX_TURN_SIZE: u16 = 1024;
 
 /// A client that waits, and has left its deliveries unacknowledged for so long, is reported as stalled. It may be waiting for its own
 /// answer, and the state then lets its messages pass (`commands/waiting/circles.rs` there).
 const STALLED_AFTER: Duration = Duration::from_secs(2);
 
-/// The credit of a turn that is only for messages which need no room.
-const NO_ROOM: Credit = Credit { messages: 0, bytes: 0 };
-
 impl Line {
     fn has_something_to_propose(&self) -> bool {
         self.messages.find_passing().is_some()
-            || self.messages.len() > 0 && matches!(self.step, LineStep::MustAsk | LineStep::Called(_))
+            || !self.messages.is_empty() && matches!(self.step, LineStep::MustAsk | LineStep::Called(_))
             || self.stalled_messages > 0 && self.step == LineStep::MustAsk
     }
 
     /// The messages that are known to wait. One that is left unread counts too.
     fn count_waiting(&self) -> usize {
         self.messages.len() + usize::from(self.bound.is_reached())
-    }
-
-    /// How many messages the next turn has.
-    fn count_turn(&self, now: MonotonicTime, credit: Credit, turn_size: u16) -> usize {
-        let mut left = Credit { messages: credit.messages.min(turn_size.into()), ..credit };
-        let mut bytes = 0;
-        let mut count = 0;
-        for held in self.messages.iter().take(MAX_TURN_SIZE.into()) {
-            bytes += held.size();
-            let needs_room = held.needs_room(now);
-            let has_credit = !needs_room || left.messages > 0 && held.size() <= left.bytes;
-            if count > 0 && (!has_credit || bytes > MAX_TURN_BYTES) {
-                break;
-            }
-            if needs_room {
-                left.messages = left.messages.saturating_sub(1);
-                left.bytes = left.bytes.saturating_sub(held.size());
-            }
-            count += 1;
-        }
-        count
     }
 }
 
@@ -61,7 +31,9 @@ impl Connection {
     #[inline]
     pub(crate) fn has_turn(&self) -> bool {
         self.waiting.line.as_ref().is_some_and(|line| {
-            self.waiting.on_their_way == 0 && line.has_something_to_propose() && !self.in_flight.is_full()
+            self.waiting.on_their_way.is_empty()
+                && line.has_something_to_propose()
+                && !self.in_flight.is_full()
         })
     }
 
@@ -70,7 +42,9 @@ impl Connection {
     pub fn bytes_of_turn(&self) -> usize {
         let Some(line) = self.waiting.line.as_ref().filter(|_| self.has_turn()) else { return 0 };
         let count = match line.step {
-            LineStep::Called(credit) => line.count_turn(MonotonicTime(0), credit, self.waiting.turn_size),
+            LineStep::Called(credit) => {
+                line.messages.count_turn(MonotonicTime(0), credit, self.waiting.turn_size)
+            }
             LineStep::Open | LineStep::MustAsk | LineStep::AwaitsCall | LineStep::TriesAt(_) => 0,
         };
         let bytes: u64 = line.messages.iter().take(count).map(|held| held.size()).sum();
@@ -88,7 +62,7 @@ impl Connection {
         let calls_waiters = self.calls_waiters();
         let Some(line) = &mut self.waiting.line else { return };
         // The state knows the unread message already, and only has to hear of the stall.
-        if line.step == LineStep::MustAsk && line.messages.len() == 0 {
+        if line.step == LineStep::MustAsk && line.messages.is_empty() {
             line.step = LineStep::AwaitsCall;
             return self.ask_for_room(session, None, outputs);
         }
@@ -100,7 +74,7 @@ impl Connection {
                 let next = Some(first.outline());
                 return self.ask_for_room(session, next, outputs);
             }
-            line.step = LineStep::Called(NO_ROOM);
+            line.step = LineStep::Called(Credit::NONE);
         }
         match line.step {
             LineStep::Called(_) if !calls_waiters && self.facts.is_short_of_disk => {
@@ -108,7 +82,7 @@ impl Connection {
             }
             LineStep::Called(credit) => self.propose_turn(now, session, credit, outputs),
             LineStep::Open | LineStep::MustAsk | LineStep::AwaitsCall | LineStep::TriesAt(_) => {
-                let Some((place, _)) = line.messages.find_passing() else { return };
+                let Some(place) = line.messages.find_passing() else { return };
                 let Some(held) = line.messages.remove(place) else { return };
                 line.return_place = place;
                 self.propose_message(session, held.into_command(now, Some(LineTurn::Aside)), outputs);
@@ -124,12 +98,10 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         let calls_waiters = self.calls_waiters();
-        let turn_size = self.waiting.turn_size;
         let Some(line) = &self.waiting.line else { return };
-        let count = line.count_turn(now, credit, turn_size).min(self.in_flight.answers_left());
-        if count >= turn_size.into() {
-            self.waiting.turn_size = turn_size.saturating_mul(2).min(MAX_TURN_SIZE);
-        }
+        let count =
+            line.messages.count_turn(now, credit, self.waiting.turn_size).min(self.in_flight.answers_left());
+        self.waiting.turn_size.note_turn(count);
         for place in 0..count {
             let Some(held) = self.waiting.line.as_mut().and_then(|line| line.messages.remove(0)) else {
                 break;
@@ -144,7 +116,7 @@ impl Connection {
             line.stalled_messages = line.stalled_messages.saturating_sub(count);
         }
         // The state forgets the stall with the wait.
-        if line.messages.len() == 0 {
+        if line.messages.is_empty() {
             line.stalled_messages = 0;
         }
         let next = line.messages.first();
@@ -176,7 +148,7 @@ impl Connection {
         let Some(line) = &mut self.waiting.line else { return };
         if core::mem::take(&mut line.stalled_messages) > 0
             && line.step == LineStep::AwaitsCall
-            && line.messages.len() > 0
+            && !line.messages.is_empty()
         {
             line.step = LineStep::MustAsk;
         }
@@ -204,7 +176,8 @@ impl Connection {
             }
             LineStep::Open | LineStep::MustAsk | LineStep::Called(_) => None,
         };
-        of_step.into_iter().chain(line.bound.next_look()).min()
+        let forgets_at = line.messages.forgets_departed_at().filter(|_| self.waiting.on_their_way.is_empty());
+        [of_step, line.bound.deadline(), forgets_at].into_iter().flatten().min()
     }
 
     pub(crate) fn wake_line(&mut self, now: MonotonicTime, outputs: &mut Vec<Output>) {
@@ -214,11 +187,11 @@ impl Connection {
         match line.step {
             LineStep::TriesAt(at) if at <= now => {
                 line.step = LineStep::Called(Credit::ANY);
-                self.waiting.turn_size = 1;
+                self.waiting.turn_size = TurnSize(1);
                 line.bound.look_again();
             }
             LineStep::AwaitsCall if line.messages.first().is_some_and(|first| !first.needs_room(now)) => {
-                line.step = LineStep::Called(NO_ROOM);
+                line.step = LineStep::Called(Credit::NONE);
             }
             LineStep::AwaitsCall if has_stalled => {
                 line.stalled_messages = line.count_waiting();
@@ -230,6 +203,9 @@ impl Connection {
             | LineStep::AwaitsCall
             | LineStep::TriesAt(_)
             | LineStep::Called(_) => {}
+        }
+        if self.waiting.on_their_way.is_empty() {
+            self.waiting.tidy_line(now);
         }
         self.wake_bound(now, outputs);
     }

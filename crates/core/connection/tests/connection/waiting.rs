@@ -239,6 +239,72 @@ fn qos_0_never_waits_and_its_retained_value_stays_the_newest() {
 }
 
 #[test]
+fn retained_qos_0_also_stays_newer_than_a_value_that_was_on_its_way() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    pair.send(retained(1, 1, "lamp", "on"));
+    pair.send(retained(1, 2, "door", "open"));
+    pair.send(retained(0, 0, "lamp", "off"));
+    pair.send(retained(1, 3, "lamp", "dim"));
+    pair.proposed.remove(2);
+    hold(&mut pair);
+    let mut outdated = Vec::new();
+    for _ in 0..3 {
+        pair.deliver(ServerPacket::Room(ONE));
+        outdated.push(accept(&mut pair)[0].marks.is_outdated);
+    }
+    assert_eq!(outdated, [true, false, false]);
+}
+
+#[test]
+fn resend_that_lies_unread_until_its_original_is_acknowledged_is_no_second_message() {
+    let account = Arc::new(HeldAccount::new(10_000));
+    let mut pair = with_keep_alive(0, &account);
+    let photo = "x".repeat(2_000);
+    pair.send(saying(1, 1, &photo));
+    hold(&mut pair);
+    for _ in 0..15 {
+        pair.send(resent(saying(1, 1, &photo)));
+        pair.pass(seconds(1));
+    }
+    assert!(pair.connection.leaves_publish_unread());
+    assert_eq!(drain(&mut pair), [photo.as_str()]);
+    assert_eq!((ids(&pair).len(), pair.received.len(), pair.buffer.len()), (0, 1, 0));
+
+    pair.send(saying(1, 1, &photo));
+    assert_eq!(accept(&mut pair).len(), 1, "without DUP it is a new message");
+    pair.pass(seconds(10));
+    assert_eq!(account.bytes(), 0);
+}
+
+/// [MQTT-4.3.2-5]
+#[test]
+fn resend_after_the_puback_is_a_new_message_if_all_before_was_read() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    pair.send(saying(1, 1, "a"));
+    hold(&mut pair);
+    assert_eq!(drain(&mut pair), ["a"]);
+    pair.send(resent(saying(1, 1, "a")));
+    assert_eq!(ids(&pair), [1]);
+}
+
+#[test]
+fn acknowledgements_behind_unread_messages_are_read_before_the_connection_ends() {
+    let account = Arc::new(HeldAccount::new(10_000));
+    let mut pair = with_keep_alive(10, &account);
+    pair.deliver_message(delivery(1, 1), &message(vec![1]));
+    pair.send(saying(1, 1, "a"));
+    hold(&mut pair);
+    pair.send(saying(1, 2, &"x".repeat(10_000)));
+    pair.send(Packet::PubAck(PubAck::new(id(1))));
+    pair.pass(seconds(9));
+    assert!(pair.acks().is_empty());
+    pair.pass(seconds(4));
+    assert!(pair.acks().iter().any(|ack| ack.kind == AckKind::PubAck), "{:?}", pair.proposed);
+    assert_eq!(ids(&pair), [0; 0]);
+    assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::WaitedUnheard)));
+}
+
+#[test]
 fn short_disk_stops_the_line_before_anything_is_written() {
     let short = NodeFacts { is_short_of_disk: true, ..NodeFacts::default() };
     for version in [Version::V3_1_1, Version::V5] {
@@ -316,6 +382,8 @@ fn while_the_account_is_full_a_message_is_read_only_when_there_is_room_for_it() 
     );
     second.forget();
     assert_eq!(drain(&mut second), [photo]);
+    // For a while, the line remembers the message, in case a resend lay unread behind it.
+    second.pass(seconds(5));
     assert_eq!((account.bytes(), account.messages_ever()), (held, 1));
 }
 

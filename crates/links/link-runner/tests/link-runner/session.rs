@@ -11,7 +11,7 @@ use quartet_broker::{
 };
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::message_json::request;
-use quartet_link::mqtt::BridgeCommand;
+use quartet_link::mqtt::{BridgeCommand, HeldAccount};
 use quartet_link::sparkplug::Scope;
 use quartet_link::{DeadLetter, Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
@@ -68,6 +68,10 @@ impl LinkSession for Session {
             dead_letters: self.dead_letters.len() as u64,
             free_packet_id: PacketId::new(u16::MAX).expect("not 0"),
         })
+    }
+
+    fn held_account(&self) -> Arc<HeldAccount> {
+        Arc::new(HeldAccount::new(64 << 20))
     }
 
     fn take(&mut self, _: u16) -> BoxFuture<'_, Result<Vec<PacketId>, LinkLost>> {

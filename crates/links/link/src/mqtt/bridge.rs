@@ -23,7 +23,7 @@ use quartet_packet::{
 
 use super::line::{Incoming, Line};
 use super::outgoing::Outgoing;
-use super::{Awaited, BridgeHistory, MqttPlan, with_prefix};
+use super::{Awaited, BridgeHistory, HeldAccount, MqttPlan, with_prefix};
 use crate::error::{BridgeError, ForbiddenMessage, Stall};
 use crate::plan::BRIDGED;
 use crate::{Record, Refusal, SessionEvent, Shape};
@@ -122,8 +122,12 @@ pub struct Bridge {
 
 impl Bridge {
     /// Creates the bridge after the other broker's CONNACK. `unreleased` are the incoming QoS 2 identifiers that await PUBREL. `free` is an
-    /// unused identifier for SUBSCRIBE and UNSUBSCRIBE.
+    /// unused identifier for SUBSCRIBE and UNSUBSCRIBE. `account` is charged for the incoming messages that wait for room.
     #[must_use]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "they come from the plan, the other broker, the session and the node"
+    )]
     pub fn new(
         plan: MqttPlan,
         shape: Shape,
@@ -132,6 +136,7 @@ impl Bridge {
         free: PacketId,
         marks: Arc<LinkMarks>,
         history: BridgeHistory,
+        account: &Arc<HeldAccount>,
     ) -> Self {
         let (session_present, state_topic) = (connack.session_present, plan.state_topic.clone());
         let retain = plan.retains && connack.retain_available;
@@ -141,7 +146,7 @@ impl Bridge {
             inherited: BTreeSet::new(),
             forgotten: BTreeSet::new(),
             received: BTreeSet::new(),
-            line: Line::default(),
+            line: Line::new(account),
             unanswered: 0,
             full: None,
             output: BridgeOutput::default(),
@@ -174,7 +179,7 @@ impl Bridge {
 
     /// Sets the time by which incoming messages expire while they wait. It may be measured from any start.
     pub fn set_time(&mut self, now: Duration) {
-        self.line.now = now;
+        self.line.set_time(now);
     }
 
     /// The topic of the first incoming message that waits for room here, and for how long none has got in.
@@ -387,12 +392,14 @@ impl Bridge {
         let message =
             Message { topic, qos, retain, message_expiry, properties, payload, published_by: None, id: None };
         let incoming = Incoming { packet_id, dup, message, verdict, key, marks: PublishMarks::default() };
-        if packet_id.is_some() {
-            self.line.propose_or_hold(incoming, &mut self.output.commands);
+        if let Some(packet_id) = packet_id {
+            if !self.line.propose_or_hold(incoming, &mut self.output.commands) {
+                self.received.remove(&packet_id);
+            }
             return Ok(());
         }
         if retain && verdict == PublishVerdict::Admit {
-            self.line.outdate_retained(&incoming.message.topic);
+            self.line.note_retained_qos0(&incoming.message.topic);
         }
         self.unanswered += 1;
         self.output.commands.push(BridgeCommand::Publish(incoming));

@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
+use quartet_connection::MESSAGE_OVERHEAD;
 use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
 
-use super::{BridgeOutput, MESSAGE_OVERHEAD, MqttPlan};
+use super::{BridgeOutput, MqttPlan};
 use crate::content::keys::{Derive, with_key};
 use crate::error::{BridgeError, Stall};
 use crate::search::Search;
@@ -445,7 +446,7 @@ impl Outgoing {
     }
 
     pub(super) fn held_tenant(&self) -> Option<&str> {
-        self.held().filter(|_| self.plan.isolates_tenants && self.plan.version.is_v5())?.tenant()
+        self.held().filter(|_| self.plan.spares_other_tenants && self.plan.version.is_v5())?.tenant()
     }
 
     pub(super) fn spare_other_tenants(&mut self, queued: &[Record]) -> Result<(), BridgeError> {

@@ -1,8 +1,10 @@
 //! Tests of `Bridge`, the state machine for a link's MQTT handshakes with another broker.
 
+use std::sync::Arc;
+
 use quartet_broker::{AckKind, PublishVerdict, ServerPacket};
 use quartet_link::error::BridgeError;
-use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory, Incoming};
+use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory, HeldAccount, Incoming};
 use quartet_link::{LinkPlan, SessionEvent, TargetPlan};
 use quartet_packet::{ConnAck, Packet, PubAck, PubComp, PubRec, Publish, QoS, ReasonCode, SubAck};
 use serde_json::{Value, json};
@@ -14,6 +16,20 @@ pub(crate) fn bridge(more: Value, connack: ConnAck, held: &[u16]) -> Bridge {
 }
 
 pub(crate) fn continued(more: Value, connack: ConnAck, held: &[u16], history: BridgeHistory) -> Bridge {
+    charged(more, connack, held, history, &ample_account())
+}
+
+pub(crate) fn ample_account() -> Arc<HeldAccount> {
+    Arc::new(HeldAccount::new(64 << 20))
+}
+
+pub(crate) fn charged(
+    more: Value,
+    connack: ConnAck,
+    held: &[u16],
+    history: BridgeHistory,
+    account: &Arc<HeldAccount>,
+) -> Bridge {
     let LinkPlan { target: TargetPlan::Mqtt(plan), shape, .. } = plan("mqtt://a", more).expect("a link")
     else {
         panic!("MQTT")
@@ -26,6 +42,7 @@ pub(crate) fn continued(more: Value, connack: ConnAck, held: &[u16], history: Br
         id(100),
         Default::default(),
         history,
+        account,
     )
 }
 

@@ -1,17 +1,18 @@
 //! Tests of a `Bridge` while the other broker, or this cluster, has no room for a message.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{
     ConnectionId, Credit, LineTurn, LogIndex, Message, ServerPacket, SessionSlot, Timestamp,
 };
 use quartet_link::error::BridgeError;
-use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory, Incoming};
+use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory, HeldAccount, Incoming};
 use quartet_link::{LinkPlan, Record, SessionEvent, TargetPlan};
 use quartet_packet::{Disconnect, Packet, PingResp, PubAck, Publish, QoS, ReasonCode, SubAck};
 use serde_json::json;
 
-use crate::bridge::{bridge, continued, output, resumed};
+use crate::bridge::{ample_account, charged, continued, output, resumed};
 use crate::{Outcome, id, plan, record};
 
 fn outgoing(history: BridgeHistory, records: impl IntoIterator<Item = Record>) -> Bridge {
@@ -109,19 +110,27 @@ fn unanswered_bytes_are_bounded_but_one_large_message_always_goes() -> Outcome {
 }
 
 #[test]
-fn link_asks_for_refusals_only_when_another_tenant_waits_behind_a_full_one() -> Outcome {
+fn link_asks_for_refusals_only_on_request_and_when_another_tenant_waits_behind_a_full_one() -> Outcome {
     let of_tenant = |position, topic: &str| -> Outcome<Record> {
         let plain = record(position, "x");
         let message = Message { topic: topic.try_into()?, ..Message::clone(&plain.message) };
         Ok(Record { message: message.into(), tenant_since: Some(Timestamp(0)), ..plain })
     };
-    for (order, asks) in [("tenant", true), ("link", false)] {
+    for (order, asks) in [(Some("tenant"), true), (Some("link"), false), (None, false)] {
         let mut link = plan("mqtt://a", json!({ "order": order }))?;
         link.added_as("test", LogIndex(1), 9);
         let LinkPlan { target: TargetPlan::Mqtt(plan), shape, .. } = link else { panic!("MQTT") };
         let history = BridgeHistory::default();
-        let mut bridge =
-            Bridge::new(plan, shape, resumed(), Vec::new(), id(100), Default::default(), history);
+        let mut bridge = Bridge::new(
+            plan,
+            shape,
+            resumed(),
+            Vec::new(),
+            id(100),
+            Default::default(),
+            history,
+            &ample_account(),
+        );
         bridge.session_event(SessionEvent::Record(of_tenant(1, "acme/a")?));
         assert_eq!(output(&mut bridge), "PUBLISH");
         answer_ping(&mut bridge)?;
@@ -140,7 +149,12 @@ struct Inbound {
 
 impl Inbound {
     fn new() -> Outcome<Self> {
-        let mut bridge = bridge(json!({ "remote_filters": ["#"] }), resumed(), &[]);
+        Self::with_account(&ample_account())
+    }
+
+    fn with_account(account: &Arc<HeldAccount>) -> Outcome<Self> {
+        let mut bridge =
+            charged(json!({ "remote_filters": ["#"] }), resumed(), &[], BridgeHistory::default(), account);
         bridge.packet(Packet::SubAck(SubAck::new(id(100), vec![ReasonCode::Success])))?;
         bridge.take_output();
         Ok(Self { bridge, proposed: Vec::new() })
@@ -185,24 +199,12 @@ impl Inbound {
     /// The cluster takes the first `taken` of the proposed messages, and gives the others back.
     fn apply(&mut self, taken: usize) {
         for (place, incoming) in std::mem::take(&mut self.proposed).into_iter().enumerate() {
-            let Incoming { packet_id, dup, message, verdict, key: _, marks } = incoming;
             let answer = if place < taken {
-                ServerPacket::PubAck(packet_id.expect("QoS 1"), ReasonCode::Success)
+                ServerPacket::PubAck(incoming.packet_id.expect("QoS 1"), ReasonCode::Success)
             } else {
                 let connection =
                     ConnectionId { node: Default::default(), boot: Default::default(), serial: 1 };
-                let session = SessionSlot(0);
-                let publish = quartet_broker::Publish {
-                    connection,
-                    session,
-                    packet_id,
-                    message,
-                    verdict,
-                    dup,
-                    key: None,
-                    marks,
-                };
-                ServerPacket::Held(Box::new(publish))
+                ServerPacket::Held(Box::new(incoming.into_command(connection, SessionSlot(0))))
             };
             self.bridge.session_event(SessionEvent::Answer(answer));
         }
@@ -287,14 +289,61 @@ fn incoming_message_expires_while_it_waits() -> Outcome {
 }
 
 #[test]
-fn waiting_incoming_messages_are_bounded_by_their_bytes() -> Outcome {
+fn value_that_comes_back_is_not_overtaken_by_its_deletion_and_replaces_no_newer_one() -> Outcome {
     let mut link = Inbound::new()?;
-    for number in 1..=16 {
-        assert!(!link.bridge.is_line_full());
-        link.receive(number, "a", |publish| publish.payload = vec![0; 1 << 20].into())?;
-        link.output();
-        link.apply(0);
+    for (number, topic) in (1..).zip(["a", "b", "c"]) {
+        link.receive(number, topic, |publish| publish.retain = true)?;
     }
+    link.receive(4, "b", |publish| {
+        (publish.qos, publish.packet_id, publish.retain) = (QoS::AtMostOnce, None, true)
+    })?;
+    link.output();
+    link.apply(0);
+    link.call(2);
+    assert_eq!(link.output(), "a First, b Next outdated, wait c");
+    link.receive(5, "a", |publish| (publish.retain, publish.payload) = (true, "".into()))?;
+    link.apply(0);
+    assert_eq!(link.output(), "");
+    Ok(())
+}
+
+#[test]
+fn incoming_messages_of_all_links_are_bounded_by_the_account_of_the_node() -> Outcome {
+    let account = Arc::new(HeldAccount::new(32 << 20));
+    let mut links = Vec::new();
+    for _ in 0..4 {
+        let mut link = Inbound::with_account(&account)?;
+        let mut number = 0;
+        while !link.bridge.is_line_full() {
+            number += 1;
+            link.receive(number, "a", |publish| publish.payload = vec![0; 1 << 20].into())?;
+            link.output();
+            link.apply(0);
+        }
+        assert!(number > 0, "each link may wait");
+        links.push(link);
+    }
+    assert!((8 << 20..24 << 20).contains(&account.bytes()), "{account:?}");
+    drop(links);
+    assert_eq!(account.bytes(), 0);
+    Ok(())
+}
+
+#[test]
+fn resend_that_lay_unread_behind_a_full_line_is_no_second_message() -> Outcome {
+    let mut link = Inbound::with_account(&Arc::new(HeldAccount::new(1000)))?;
+    link.receive(1, "a", |_| {})?;
+    link.output();
+    link.apply(0);
     assert!(link.bridge.is_line_full());
+    link.bridge.set_time(Duration::from_secs(60));
+    link.call(1);
+    link.output();
+    link.apply(1);
+    link.bridge.set_time(Duration::from_secs(61));
+    link.receive(1, "a", |resend| resend.dup = true)?;
+    assert_eq!(link.output(), "PUBACK");
+    link.receive(1, "a", |_| {})?;
+    assert_eq!(link.output(), "a");
     Ok(())
 }

@@ -9,7 +9,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
     Ack, Acknowledge, AwaitRoom, Broker, Capability, ClusterCommand, ConnectionCommand, LinkNote, LinkView,
-    LogIndex, MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket,
+    LogIndex, MAX_COPIES_PER_ENTRY, Message, MessageHandle, Relay, RelayStep, Relayed, ServerPacket,
     TakeLink, Timestamp,
 };
 use quartet_broker::{LINK_WINDOW_BYTES, LinkDelivery, QueuedAhead, SessionSlot};
@@ -17,7 +17,7 @@ use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
 use quartet_host::thread::{BlockingWork, spawn_blocking};
 use quartet_link::error::ForbiddenMessage;
-use quartet_link::mqtt::{BridgeCommand, Incoming};
+use quartet_link::mqtt::{BridgeCommand, HeldAccount};
 use quartet_link::sparkplug::Scope;
 use quartet_link::{LinkPlan, OlderRecords, Record, SessionEvent, TargetPlan, side_queue};
 use quartet_link_runner::{LinkLost, LinkSession};
@@ -282,6 +282,10 @@ impl LinkSession for TakenLink {
         view.filter(|view| view.runner == Some(self.connection.id)).ok_or(LinkLost)
     }
 
+    fn held_account(&self) -> Arc<HeldAccount> {
+        Arc::clone(&self.context.held_messages)
+    }
+
     fn take(&mut self, window: u16) -> BoxFuture<'_, Result<Vec<PacketId>, LinkLost>> {
         Box::pin(async move {
             let read_at = self.view()?.taken_at;
@@ -469,17 +473,9 @@ impl LinkSession for TakenLink {
                         }
                         ConnectionCommand::AwaitRoom(AwaitRoom { connection, session, next, is_stalled })
                     }
-                    BridgeCommand::Publish(Incoming { packet_id, dup, message, verdict, key, marks }) => {
-                        ConnectionCommand::Publish(Publish {
-                            connection,
-                            session,
-                            packet_id,
-                            message,
-                            verdict,
-                            dup,
-                            key: key.filter(|_| checks_keys).map(Box::new),
-                            marks,
-                        })
+                    BridgeCommand::Publish(mut incoming) => {
+                        incoming.key.take_if(|_| !checks_keys);
+                        ConnectionCommand::Publish(incoming.into_command(connection, session))
                     }
                 };
                 self.context.replica.propose(&mut permit, &command);
