@@ -133,7 +133,9 @@ impl Cluster {
             let has_unsent = process.member.has_unsent()
                 || process.member.queued_bytes() > 0
                 || process.stream.as_ref().is_some_and(|stream| !stream.is_empty());
-            process.serving() && process.unapplied() == 0 && !has_unsent && process.applied() == last
+            // A line remembers its last messages for some seconds.
+            let is_idle = !has_unsent && process.held_account.bytes() == 0;
+            process.serving() && process.unapplied() == 0 && is_idle && process.applied() == last
         };
         self.flights.is_empty()
             && self.log.tip().cluster_version() == NEWEST_CLUSTER_VERSION
@@ -157,9 +159,13 @@ impl Cluster {
             .filter_map(|node| {
                 let process = node.process.as_ref()?;
                 let (origin, serving, at) = (process.origin(), process.serving(), process.applied());
-                let busy = !serving || process.unapplied() > 0;
+                let held = process.held_account.bytes();
+                let busy = !serving || process.unapplied() > 0 || held > 0;
                 busy.then(|| {
-                    format!("node {} boot {} serving {serving} at {}", origin.node.0, origin.boot.0, at.0)
+                    format!(
+                        "node {} boot {} serving {serving} at {}, holds {held} bytes",
+                        origin.node.0, origin.boot.0, at.0
+                    )
                 })
             })
             .collect();
