@@ -26,7 +26,7 @@ endif
 TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint proto fix \
   test test-all test-long test-kubernetes test-install test-arm64 check-mac \
   bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-tenants bench-bounds \
-  bench-neighbours bench-looks chaos-table habits site screenshots clean
+  bench-neighbours bench-looks bench-waiting chaos-table habits site screenshots clean
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -160,6 +160,9 @@ bench-growth: $(MEASURED) ## The cost of a unit of work at N and at 10 N, from m
 
 bench-small-nodes: $(MEASURED) ## Memory, the budget, replay and wear on nodes of 1 GiB (docs/measurements.md)
 	@benches/small_nodes.py $(QUARTET) $(ARGS)
+
+bench-waiting: $(MEASURED) ## 5,000 publishers that wait for one full queue (docs/measurements.md)
+	@benches/waiting.py $(QUARTET) $(ARGS)
 
 bench-mixed-fleet: $(MEASURED) ## Twenty minutes of firmware, slow lines, broadcasts and kills (docs/measurements.md)
 	@benches/mixed_fleet.py $(QUARTET) $(ARGS)

@@ -239,6 +239,7 @@ impl Connection {
             self.flush_acknowledgements(session, outputs);
             self.end_if_wound_down(outputs);
         }
+        self.waiting.report_bytes();
         self.outbox.flush(outputs);
         self.set_alarm(outputs);
     }

@@ -106,7 +106,7 @@ pub enum Error {
     PublishRate,
     /// The client's messages wait for room, the node could hold no more of them, and none has got in for its Keep Alive.
     #[error(
-        "its messages have waited for room for its whole Keep Alive, and the node can hold no more of them; it still has them, and may send them again"
+        "its messages wait for room, and the node cannot hold them any longer; it still has them, and may send them again"
     )]
     WaitedUnheard,
     /// An alias above the maximum of CONNACK [MQTT-3.3.2-9].

@@ -39,7 +39,6 @@ const TRY_INTERVAL: Duration = Duration::from_secs(2);
 /// A connection's part in waiting for room. Most connections never wait, so the line itself is boxed.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
-    account: Option<Arc<HeldAccount>>,
     on_their_way: OnTheirWay,
     turn_size: TurnSize,
     /// Whether the PUBLISH at the front of the read buffer may be read to its end.
@@ -109,6 +108,12 @@ impl Waiting {
         self.line = None;
     }
 
+    /// Tells the node's account of the messages on their way.
+    #[inline]
+    pub(crate) fn report_bytes(&mut self) {
+        self.on_their_way.report_bytes();
+    }
+
     /// Drops what the line no longer needs, and the line itself if it is idle. No message may be on its way.
     fn tidy_line(&mut self, now: MonotonicTime) {
         let Some(line) = &mut self.line else { return };
@@ -128,7 +133,7 @@ impl Waiting {
 impl Connection {
     /// Charges the messages that wait for room to the account of a node. Without one, only each connection is bounded.
     pub fn set_held_account(&mut self, account: Arc<HeldAccount>) {
-        self.waiting.account = Some(account);
+        self.waiting.on_their_way = OnTheirWay::new(account);
     }
 
     /// Describes the messages that wait for room. `None` if the client's messages do not wait.
@@ -155,8 +160,11 @@ impl Connection {
     /// Returns the line, which is no longer open. If it was, it goes to `step`.
     fn stop_line(&mut self, now: MonotonicTime, step: LineStep) -> &mut Line {
         let tenant = self.tenant.as_ref().map(|client| &client.tenancy.held);
-        let account =
-            self.waiting.account.get_or_insert_with(|| Arc::new(HeldAccount::new(bound::OWN_ACCOUNT)));
+        let account = self
+            .waiting
+            .on_their_way
+            .account
+            .get_or_insert_with(|| Arc::new(HeldAccount::new(bound::OWN_ACCOUNT)));
         let line = self.waiting.line.get_or_insert_with(|| {
             Box::new(Line {
                 messages: HeldMessages::new(account, tenant),
@@ -220,7 +228,7 @@ impl Connection {
     }
 
     fn propose_message(&mut self, session: SessionSlot, publish: Publish, outputs: &mut Vec<Output>) {
-        self.waiting.on_their_way.add_message();
+        self.waiting.on_their_way.add_message(publish.message.size());
         self.in_flight.owe_command();
         self.propose(session, ConnectionCommand::Publish(publish), outputs);
     }
@@ -306,7 +314,8 @@ impl Connection {
         self.in_flight.command_answered(&mut self.faults);
         let Some(packet_id) = publish.packet_id else { return };
         let qos = publish.message.qos;
-        let has_waited = self.handshakes.history(publish.packet_id, qos) != History::New;
+        let history = self.handshakes.history(publish.packet_id, qos);
+        let has_waited = history != History::New;
         if publish.marks.turn != LineTurn::Aside {
             self.waiting.turn_size = TurnSize::default();
         }
@@ -316,6 +325,9 @@ impl Connection {
         let line = self.stop_line(now, step);
         if begins_wait {
             line.moved_at = now;
+        }
+        if history != History::Returned && line.messages.charge.is_overdrawn() {
+            line.bound.end_at(now);
         }
         if line.messages.has_original_of(&publish, line.return_place) {
             self.forget_resend(packet_id, qos);

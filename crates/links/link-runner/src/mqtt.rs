@@ -250,9 +250,13 @@ impl Connected<'_> {
                 "this cluster has no room for the link's next message (on {topic:?}); see quartet backlog show"
             ));
         }
-        let (what, _) = self.awaited.as_ref().filter(|_| self.is_made_to_wait)?;
+        let (Awaited::PubAck { position } | Awaited::PubRec { position }, _) =
+            self.awaited.as_ref().filter(|_| self.is_made_to_wait)?
+        else {
+            return None;
+        };
         Some(format!(
-            "the other broker makes the link wait; look there for a full queue or disk. It answers pings, but not {what}"
+            "the other broker makes the link wait; look there for a full queue or disk. It answers pings, but not the PUBLISH (position {position})"
         ))
     }
 

@@ -45,7 +45,7 @@ reasons! {
     SessionExpired "session_expired", "the session expired while the messages were queued",
         "let the client ask for a longer Session Expiry Interval, and check the setting maximum_session_expiry";
     CleanStart "clean_start", "the client connected with Clean Start, which deleted its queue", "let the client connect without Clean Start or Clean Session";
-    ConnectionEnded "connection_ended", "the client disconnected, and its session was not persistent", "let the client use a persistent session";
+    ConnectionEnded "connection_ended", "the client's connection ended, and its session was not persistent", "let the client use a persistent session";
     Removed "removed", "an operator deleted the session, the link or the jobs while the messages were queued", "wait until the queue is empty before you delete it";
     TooLarge "too_large", "the messages were larger than the subscriber's Maximum Packet Size", "raise the Maximum Packet Size in the subscriber";
     AwayAtQos0 "away_at_qos_0", "the messages or the subscription had QoS 0, and the subscriber was offline", "publish and subscribe at QoS 1 or 2, or set queue_qos0_messages";

@@ -1,12 +1,19 @@
 //! The one account of a node for the bytes of all messages that wait for room.
 //!
 //! A message that comes back from the log cannot be turned away. So the account has two bounds. At the lower one, a connection that waits
-//! stops reading. At the upper one, every connection asks for room before it reads a PUBLISH, so that none comes back. Each tenant and each
+//! stops reading. At the upper one, every connection asks for room before it reads a PUBLISH, so that none comes back. The messages on
+//! their way through the log count towards that, since a whole fleet may have sent one before the first is back. Each tenant and each
 //! connection leaves a part of its own size free for the others.
+//!
+//! No room is kept for a message that has only asked. So many may still come back at once, if they were all told of the same last room.
+//! At twice its size the account is *overdrawn*, and a connection to which a message comes back is ended.
 
 use alloc::sync::Arc;
 use core::sync::atomic::AtomicU64;
 use core::sync::atomic::Ordering::Relaxed;
+
+/// A tiny account may be overdrawn by this much, so that ordinary turns do not end connections.
+const SMALLEST_OVERDRAFT: u64 = 1 << 20;
 
 /// The bytes that wait for the clients of one tenant on a node.
 #[derive(Debug, Default)]
@@ -25,6 +32,8 @@ impl HeldBytes {
 pub struct HeldAccount {
     limit: u64,
     bytes: HeldBytes,
+    /// The memory that the messages on their way would take if they came back.
+    on_their_way: AtomicU64,
     /// The clients without a tenant count as one.
     without_tenant: Arc<HeldBytes>,
     messages: AtomicU64,
@@ -38,6 +47,7 @@ impl HeldAccount {
         Self {
             limit,
             bytes: HeldBytes::default(),
+            on_their_way: AtomicU64::new(0),
             without_tenant: Arc::default(),
             messages: AtomicU64::new(0),
             messages_ever: AtomicU64::new(0),
@@ -72,11 +82,16 @@ impl HeldAccount {
         &self.without_tenant
     }
 
-    /// Whether a client of this tenant may propose a message that might come back.
+    /// Whether a client of this tenant may propose a message that might come back. Those on their way count twice, since the connections
+    /// that wait may read on to the lower bound meanwhile.
     #[inline]
     pub(crate) fn has_room_for_returns(&self, tenant: &HeldBytes) -> bool {
-        let all = self.bytes();
-        all == 0 || all + tenant.get() / 2 < self.limit
+        self.bytes() + tenant.get() / 2 + 2 * self.on_their_way.load(Relaxed) < self.limit
+    }
+
+    /// Replaces one publisher's part of the bytes on their way.
+    pub(super) fn change_on_their_way(&self, before: u64, after: u64) {
+        self.on_their_way.fetch_add(after.wrapping_sub(before), Relaxed);
     }
 }
 
@@ -100,6 +115,10 @@ impl Charge {
 
     pub(super) fn has_room_for_returns(&self) -> bool {
         self.account.has_room_for_returns(&self.tenant)
+    }
+
+    pub(super) fn is_overdrawn(&self) -> bool {
+        self.account.bytes() > self.account.limit.max(SMALLEST_OVERDRAFT).saturating_add(self.account.limit)
     }
 
     /// Whether the connection may read a message of this size only to hold it.

@@ -27,6 +27,9 @@ const WITHOUT_KEEP_ALIVE: Duration = Duration::from_secs(60);
 /// For so long, a connection that has waited too long is read for its acknowledgements.
 const LAST_READ: Duration = Duration::from_secs(2);
 
+/// Of a packet that has come further than this, the rest is read whatever the account holds. The node's memory for large packets bounds those.
+const MOST_LEFT_UNREAD: usize = 32 << 10;
+
 /// How a line stands to the bound of the account.
 #[derive(Debug, Default)]
 pub(super) struct Bound {
@@ -38,7 +41,7 @@ pub(super) struct Bound {
     reserved: u64,
     /// Whether the connection is about to end. What the client has published is then skipped, to reach the packets behind that.
     skips_publishes: bool,
-    /// The end of `LAST_READ`.
+    /// When the connection is ended.
     ends_at: Option<MonotonicTime>,
 }
 
@@ -58,6 +61,13 @@ impl Bound {
 
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.ends_at.or(self.reached.map(|(_, next_look)| next_look))
+    }
+
+    /// Has the connection end at that time. Until then only its other packets are heard.
+    pub(super) fn end_at(&mut self, at: MonotonicTime) {
+        self.ends_at = Some(at);
+        self.skips_publishes = true;
+        self.look_again();
     }
 
     pub(super) fn look_again(&mut self) {
@@ -125,7 +135,12 @@ impl Connection {
             return true;
         }
         if self.waiting.is_next_admitted {
-            return false;
+            // The account may have filled since the first bytes came.
+            let is_reserved = self.waiting.line.as_ref().is_some_and(|line| line.bound.reserved > 0);
+            if is_reserved || buffer.len() > MOST_LEFT_UNREAD || self.has_room_for_returns() {
+                return false;
+            }
+            self.waiting.is_next_admitted = false;
         }
         if !is_stopped && !self.facts.is_short_of_disk && self.has_room_for_returns() {
             self.waiting.is_next_admitted = true;
@@ -139,7 +154,7 @@ impl Connection {
 
     #[inline]
     fn has_room_for_returns(&self) -> bool {
-        let Some(account) = &self.waiting.account else { return true };
+        let Some(account) = &self.waiting.on_their_way.account else { return true };
         let tenant =
             self.tenant.as_ref().map_or(account.share_without_tenant(), |client| &client.tenancy.held);
         // An older cluster cannot be asked.
@@ -204,9 +219,7 @@ impl Connection {
         {
             if (*since).max(line.moved_at).plus(patience) <= now {
                 let owes_acknowledgements = self.lag.silent_since().is_some();
-                line.bound.ends_at = Some(if owes_acknowledgements { now.plus(LAST_READ) } else { now });
-                line.bound.skips_publishes = true;
-                line.bound.look_again();
+                line.bound.end_at(if owes_acknowledgements { now.plus(LAST_READ) } else { now });
             } else if *next_look <= now {
                 *next_look = now.plus(LOOK_INTERVAL);
                 line.bound.look_again();

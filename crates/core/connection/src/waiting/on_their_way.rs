@@ -2,14 +2,23 @@
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 
 use quartet_broker::Publish;
 use quartet_packet::Topic;
 
-/// Counts the messages on their way, and knows which of them a retained QoS 0 message has followed.
+use super::account::HeldAccount;
+use super::messages::MESSAGE_OVERHEAD;
+
+/// Counts the messages on their way, also for the node's account, and knows which of them a retained QoS 0 message has followed.
 #[derive(Debug, Default)]
 pub struct OnTheirWay {
     count: u32,
+    /// The memory that they would take if they came back. An answer does not tell its message's size, so each is taken to have the average.
+    bytes: u64,
+    /// What the account knows of `bytes`. It hears of many messages at once, since all threads share it.
+    reported: u64,
+    pub(super) account: Option<Arc<HeldAccount>>,
     /// Boxed, since few publishers mix the two.
     followers: Option<Box<Followers>>,
 }
@@ -23,6 +32,23 @@ struct Followers {
 }
 
 impl OnTheirWay {
+    /// Begins to count for a publisher whose messages would wait in this account.
+    #[must_use]
+    pub fn new(account: Arc<HeldAccount>) -> Self {
+        Self { count: 0, bytes: 0, reported: 0, account: Some(account), followers: None }
+    }
+
+    /// Brings the account up to date. Call this after each batch of messages or answers.
+    #[inline]
+    pub fn report_bytes(&mut self) {
+        if self.reported != self.bytes
+            && let Some(account) = &self.account
+        {
+            account.change_on_their_way(self.reported, self.bytes);
+            self.reported = self.bytes;
+        }
+    }
+
     /// How many there are.
     #[must_use]
     pub fn count(&self) -> u32 {
@@ -36,8 +62,9 @@ impl OnTheirWay {
     }
 
     /// Call this for each message that is proposed.
-    pub fn add_message(&mut self) {
+    pub fn add_message(&mut self, size: u32) {
         self.count += 1;
+        self.bytes += u64::from(size) + MESSAGE_OVERHEAD;
     }
 
     /// Call this for each retained QoS 0 message that is proposed.
@@ -61,6 +88,7 @@ impl OnTheirWay {
     /// Call this when the oldest message has been answered or has come back.
     #[inline]
     pub fn note_arrival(&mut self) {
+        self.bytes -= self.bytes / u64::from(self.count.max(1));
         self.count = self.count.saturating_sub(1);
         let Some(followers) = &mut self.followers else { return };
         followers.arrived += 1;
@@ -70,5 +98,12 @@ impl OnTheirWay {
         if followers.topics.is_empty() {
             self.followers = None;
         }
+    }
+}
+
+impl Drop for OnTheirWay {
+    fn drop(&mut self) {
+        self.bytes = 0;
+        self.report_bytes();
     }
 }

@@ -388,6 +388,51 @@ fn while_the_account_is_full_a_message_is_read_only_when_there_is_room_for_it() 
 }
 
 #[test]
+fn fleet_that_publishes_at_once_proposes_no_more_than_the_account_could_take_back() {
+    let account = Arc::new(HeldAccount::new(1 << 20));
+    let mut photo = bytes::BytesMut::new();
+    quartet_packet::encode(&saying(1, 1, &"x".repeat(20_000)), Version::V3_1_1, &mut photo)
+        .expect("a packet");
+    let mut fleet = Vec::from_iter((0..200).map(|_| with_keep_alive(0, &account)));
+    // All have begun before the first is complete.
+    for part in [&photo[..4096], &photo[4096..]] {
+        for device in &mut fleet {
+            device.bytes(part);
+        }
+    }
+    for device in &mut fleet {
+        assert_eq!(ids(device).len() + asked(device).len(), 1);
+        hold(device);
+    }
+    assert!((1..=account.limit()).contains(&account.bytes()), "{account:?}");
+
+    drop(fleet);
+    let mut next = with_keep_alive(0, &account);
+    next.bytes(&photo);
+    assert_eq!(ids(&next), [1]);
+}
+
+#[test]
+fn connections_end_if_so_many_were_told_of_the_same_room_that_the_account_is_overdrawn() {
+    let account = Arc::new(HeldAccount::new(1 << 20));
+    let photo = "x".repeat(20_000);
+    let mut fleet = Vec::from_iter((0..200).map(|_| with_keep_alive(0, &account)));
+    for device in &mut fleet {
+        device.send(saying(1, 1, &photo));
+        if !asked(device).is_empty() {
+            device.deliver(ServerPacket::Room(Credit::ANY));
+        }
+    }
+    for device in &mut fleet {
+        hold(device);
+        device.pass(seconds(0));
+    }
+    let waiting = fleet.iter().filter(|device| device.disconnect_reason.is_none()).count();
+    assert_eq!((waiting, account.messages()), (103, 103));
+    assert!(account.bytes() < 2 * account.limit() + 25_000, "{account:?}");
+}
+
+#[test]
 fn client_that_acknowledges_nothing_while_it_waits_is_reported_as_stalled_once() {
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.deliver_message(delivery(1, 1), &message(vec![1]));

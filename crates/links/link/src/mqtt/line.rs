@@ -74,7 +74,7 @@ impl Line {
             messages: HeldMessages::new(account, None),
             publisher: None,
             step: Step::Open,
-            on_their_way: OnTheirWay::default(),
+            on_their_way: OnTheirWay::new(Arc::clone(account)),
             return_place: 0,
             is_first_on_its_way: false,
             turn_size: TurnSize::default(),
@@ -159,6 +159,7 @@ impl Line {
 
     /// Proposes what may be proposed now.
     pub(super) fn advance(&mut self, commands: &mut Vec<BridgeCommand>) {
+        self.on_their_way.report_bytes();
         let Some(first) = self.messages.first().filter(|_| self.on_their_way.is_empty()) else { return };
         if let Step::Called(credit) = self.step {
             self.propose_turn(credit, commands);
@@ -189,7 +190,7 @@ impl Line {
     }
 
     fn propose(&mut self, incoming: Incoming, commands: &mut Vec<BridgeCommand>) {
-        self.on_their_way.add_message();
+        self.on_their_way.add_message(incoming.message.size());
         commands.push(BridgeCommand::Publish(incoming));
     }
 
