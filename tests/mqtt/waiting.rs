@@ -4,11 +4,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use quartet_tests::{
-    AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Publisher, SOON, Step,
-    Subscriber, Version, WillWatcher, frame, numbered, quartet, story, unique, until, with_will,
+    AckKind, BOTH, Client, Cluster, ClusterOptions, Connect, Expected, History, LIMIT, Packet, Publisher,
+    SOON, Step, Subscriber, Version, WillWatcher, frame, numbered, quartet, story, unique, until, with_will,
 };
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::security::users::Plant;
@@ -323,5 +324,39 @@ fn tenant_at_its_quota_waits_while_another_goes_on() -> Result<()> {
 
         archive.join(cluster.address(0)).await?;
         all_arrives(&mut desk, &mut archive, COUNT).await
+    })
+}
+
+/// Acknowledges each message only when the result that it has published for it is acknowledged.
+async fn pass_on(mut worker: Client, to: String, hops: u16) -> Result<Client> {
+    for hop in 1..=hops {
+        let Packet::Publish(job) = worker.receive().await? else { bail!("no job for hop {hop} to {to}") };
+        worker.publish(&to, "result", 1, hop).await?;
+        worker.send(&frame::puback(job.id.context("a job at QoS 1")?)).await?;
+    }
+    Ok(worker)
+}
+
+#[test]
+fn long_ring_of_workers_with_full_queues_keeps_moving() -> Result<()> {
+    const WORKERS: usize = 70;
+    const HOPS: u16 = 10;
+    story(LIMIT, async {
+        let cluster = one_node(SHORT_QUEUES).await?;
+        let mut feeder = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "feeder")).await?;
+        let mut workers = Vec::new();
+        for place in 0..WORKERS {
+            let name = format!("ring-{place}");
+            let connect = Connect { receive_maximum: Some(1), ..Connect::kept(Version::V5, &name) };
+            let mut worker = Client::connect(cluster.address(0), &connect).await?;
+            worker.subscribe(1, &[(&name, 1)]).await?;
+            // One is in flight, and five fill the queue.
+            for id in 1..=6 {
+                feeder.publish(&name, "job", 1, id).await?;
+            }
+            workers.push(pass_on(worker, format!("ring-{}", (place + 1) % WORKERS), HOPS));
+        }
+        let finished = JoinSet::from_iter(workers).join_all().await;
+        finished.into_iter().try_for_each(|worker| worker.map(drop))
     })
 }

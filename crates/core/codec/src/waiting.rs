@@ -68,6 +68,7 @@ pub(crate) fn put_wait(out: &mut Writer<'_>, wait: &Wait) {
         }
         WaitStep::Late => out.u8(2),
         WaitStep::Passing => out.u8(3),
+        WaitStep::Away => out.u8(4),
     }
 }
 
@@ -92,6 +93,7 @@ pub(crate) fn wait(reader: &mut Reader) -> Result<Wait, Malformed> {
             1 => WaitStep::Called { at: Timestamp(reader.u64()?), messages: reader.u32()? },
             2 => WaitStep::Late,
             3 => WaitStep::Passing,
+            4 => WaitStep::Away,
             _ => return Err(reader.malformed("no such step of a wait")),
         },
     })
@@ -151,7 +153,7 @@ pub(crate) fn put_header_part(out: &mut Writer<'_>, header: &StateHeader) {
     out.length(header.flapping.0.len());
     for (device, RecentWills { count, last_at, last_in }) in &header.flapping.0 {
         out.raw(&device.to_be_bytes());
-        out.u8(*count);
+        out.u16(*count);
         out.u64(last_at.0);
         out.u64(last_in.0);
     }
@@ -162,7 +164,7 @@ pub(crate) fn read_header_part(reader: &mut Reader, header: &mut StateHeader) ->
         WaiterSweep { next_slot: reader.u32()?, left: reader.u32()?, due: Timestamp(reader.u64()?) };
     let devices = reader.list(11, |reader| {
         let device = reader.fixed_u64()?;
-        let count = reader.u8()?;
+        let count = reader.u16()?;
         Ok((
             device,
             RecentWills { count, last_at: Timestamp(reader.u64()?), last_in: LogIndex(reader.u64()?) },

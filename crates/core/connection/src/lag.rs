@@ -72,7 +72,8 @@ impl Connection {
 
     fn report_lag(&mut self, kind: AckKind) {
         // A client whose own messages wait may acknowledge only when they are answered.
-        if self.asked_for_no_expiry() && self.facts.has(Capability::WaitingLine) && self.held().is_none() {
+        let is_excused = self.held().is_some() && !self.waiting.was_freed_in_vain();
+        if self.asked_for_no_expiry() && self.facts.has(Capability::WaitingLine) && !is_excused {
             self.acknowledgements.push(kind, PacketId::MIN, ReasonCode::Success);
         }
     }

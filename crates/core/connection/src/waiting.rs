@@ -13,6 +13,7 @@ mod bound;
 mod departed;
 mod messages;
 mod on_their_way;
+mod stalls;
 mod turns;
 
 use alloc::boxed::Box;
@@ -30,6 +31,7 @@ pub use self::account::{HeldAccount, HeldBytes};
 use self::bound::Bound;
 pub use self::messages::{HeldMessage, HeldMessages, MESSAGE_OVERHEAD, TurnSize};
 pub use self::on_their_way::OnTheirWay;
+use self::stalls::Stalls;
 use crate::handshakes::History;
 use crate::{Connection, MonotonicTime, Output};
 
@@ -43,8 +45,7 @@ pub(crate) struct Waiting {
     turn_size: TurnSize,
     /// Whether the PUBLISH at the front of the read buffer may be read to its end.
     is_next_admitted: bool,
-    /// How often the client was reported as stalled since it last acknowledged anything.
-    stalls: u8,
+    stalls: Stalls,
     line: Option<Box<Line>>,
 }
 
@@ -58,7 +59,7 @@ struct Line {
     is_first_on_its_way: bool,
     /// When the line was stopped, or a message last got in.
     moved_at: MonotonicTime,
-    /// How many messages may still pass as those of a stalled client (`waiting/turns.rs`).
+    /// How many messages may still pass as those of a stalled client (`waiting/stalls.rs`).
     stalled_messages: usize,
     bound: Bound,
 }
@@ -106,6 +107,11 @@ impl Waiting {
     /// Drops the waiting messages, which the client still has.
     pub(crate) fn clear(&mut self) {
         self.line = None;
+    }
+
+    /// Whether the client's messages have been let past a limit since it last acknowledged anything, and it has stalled again.
+    pub(crate) fn was_freed_in_vain(&self) -> bool {
+        self.stalls.is_repeated()
     }
 
     /// Tells the node's account of the messages on their way.
@@ -218,13 +224,14 @@ impl Connection {
             return self.propose_message(session, publish, outputs);
         }
         // A client that only had to ask, since the account is full, has not waited.
-        if !matches!(line.step, LineStep::Called(_)) || !line.messages.is_empty() {
-            line.messages.count_new_message();
-        }
+        let waits = !matches!(line.step, LineStep::Called(_));
         let qos = publish.message.qos;
         let packet_id = publish.packet_id;
         line.messages.insert(usize::MAX, now, publish.detach(), may_pass);
-        self.handshakes.note_history(packet_id, qos, History::Held);
+        if waits {
+            line.messages.count_new_message();
+            self.handshakes.note_history(packet_id, qos, History::Held);
+        }
     }
 
     fn propose_message(&mut self, session: SessionSlot, publish: Publish, outputs: &mut Vec<Output>) {

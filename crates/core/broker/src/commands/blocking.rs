@@ -16,8 +16,11 @@ impl Broker {
     pub(super) fn close_if_blocking(&mut self, slot: SessionSlot, is_silent: bool, effects: &mut Effects) {
         let Some(session) = self.receivers.sessions.get(slot) else { return };
         let Some(connection) = session.connection else { return };
-        if !self.cluster.has(Capability::WaitingLine) || session.session_expiry > 0 || session.wait.is_some()
-        {
+        if !self.cluster.has(Capability::WaitingLine) || session.session_expiry > 0 {
+            return;
+        }
+        // It may be silent because it waits for us. That is no excuse if it waits for its own queue, and has been let past that in vain.
+        if self.receivers.wait_of(slot).is_some() && !(is_silent && self.waits_for_own_queue(slot)) {
             return;
         }
         let shared = session.filters.shared().filter_map(|(filter, _)| self.receivers.groups.find(filter));

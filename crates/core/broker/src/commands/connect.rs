@@ -205,8 +205,13 @@ impl Connect {
             return Some(CloseReason::WillNotAuthorized);
         }
         if let Some(will) = &self.will
-            && let Some(limit) =
-                broker.limit_for_will(self.client_id.as_bytes(), self.principal.0.as_bytes(), existing, will)
+            && let Some(limit) = broker.limit_for_will(
+                self.client_id.as_bytes(),
+                self.principal.0.as_bytes(),
+                existing,
+                self.session_expiry > 0,
+                will,
+            )
         {
             return Some(CloseReason::WillsPileUp(limit));
         }

@@ -71,7 +71,7 @@ impl Broker {
         effects.push(Effect::Close { connection, reason });
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
         let loss = self.loss_of_connection(slot);
-        self.receivers.set_wait(slot, None);
+        self.receivers.leave_line(slot);
         self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.unpumped = false;
@@ -102,7 +102,7 @@ impl Broker {
         let (is_awaited, may_give_back) =
             (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
         let loss = self.loss_of_connection(slot);
-        self.receivers.set_wait(slot, None);
+        self.receivers.leave_line(slot);
         let expiry = self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
             session.left_at = (is_awaited

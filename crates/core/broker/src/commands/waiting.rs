@@ -70,7 +70,8 @@ impl AwaitRoom {
                 return broker.call_if_in_circle(slot, effects);
             }
             Some((WaitStep::Called { .. } | WaitStep::Late, _)) => return,
-            Some((WaitStep::Passing, _)) | None => broker.receivers.set_wait(slot, None),
+            Some((WaitStep::Passing, _)) => broker.receivers.set_wait(slot, None),
+            Some((WaitStep::Away, _)) | None => {}
         }
         let Some(message) = self.next else { return };
         if let Some(obstacle) = broker.find_obstacle(slot, &message, Standing::NEWCOMER, effects) {
@@ -102,7 +103,8 @@ impl Broker {
         }
     }
 
-    /// Puts a session into the line of an obstacle. A message that `has_waited` keeps its place.
+    /// Puts a session into the line of an obstacle. A message that `has_waited` keeps its place, and so does one that waited when the
+    /// client's last connection ended.
     pub(crate) fn stand_in_line(
         &mut self,
         slot: SessionSlot,
@@ -114,6 +116,8 @@ impl Broker {
         if has_waited && let Some(before) = self.receivers.wait_of(slot) {
             wait.place = before.place;
             wait.since = before.since;
+        } else if let Some(place) = self.receivers.kept_place(slot, &wait.message) {
+            wait.place = place;
         } else if let Some(limit) = obstacle.limit() {
             self.count_limit_reached(limit, &wait.message.topic);
         }
@@ -289,7 +293,7 @@ impl Broker {
             self.find_obstacle(slot, &wait.message, Standing::of_waiter(slot, &wait), effects)
         else {
             // Otherwise the room is another's, and the end of that one's turn restarts the sweep.
-            if had_room || !is_promised {
+            if had_room || !is_promised || self.ledger().is_obstacle_full(slot) {
                 self.call_waiter(slot, effects);
             }
             return;
@@ -310,7 +314,8 @@ impl Broker {
         self.call_if_in_circle(slot, effects);
     }
 
-    /// Tells a waiter that it may propose its share of the room, and keeps that for it.
+    /// Tells a waiter whose message has room that it may propose its share of that, and keeps it. If its obstacle is full all the same, that
+    /// no longer concerns the message: the queue now drops, or does not get it.
     fn call_waiter(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(session) = self.receivers.sessions.get(slot) else { return };
         let (Some(wait), Some(connection)) = (&session.wait, session.connection) else { return };
@@ -322,7 +327,8 @@ impl Broker {
         {
             messages *= 2;
         }
-        let credit = if wait.leeway == Leeway::UpToBudget || messages == MAX_CREDIT {
+        let is_unhindered = wait.leeway == Leeway::UpToBudget || self.ledger().is_obstacle_full(slot);
+        let credit = if is_unhindered || messages == MAX_CREDIT {
             Credit::ANY
         } else {
             Credit { messages, bytes: u64::from(messages) * u64::from(wait.message.size) }

@@ -162,14 +162,16 @@ impl Broker {
         client_id: &[u8],
         user: &[u8],
         session: Option<SessionSlot>,
+        is_persistent: bool,
         will: &Will,
     ) -> Option<Limit> {
         let flapping = &self.receivers.flapping;
         if flapping.0.is_empty() {
             return None;
         }
-        // A client that has a session has not changed its id.
+        // A client that has or wants a persistent session does not change its id.
         let is_flapping_with_new_ids = session.is_none()
+            && !is_persistent
             && self.fingerprint_of_will(user, &will.message).is_some_and(|fingerprint| {
                 flapping.has_to_pause(Device::UserAndWill(fingerprint.get()), self.cluster.time)
             });
@@ -180,7 +182,7 @@ impl Broker {
         {
             return None;
         }
-        FanOut::exceeded_keep_limit(&will.message.topic, self)
+        FanOut::exceeded_keep_limit(&will.message.topic, self).map(|(_, limit)| limit)
     }
 
     /// Publishes delayed wills that are due, within the budget.

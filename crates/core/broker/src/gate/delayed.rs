@@ -69,7 +69,7 @@ impl Broker {
             .filter(|old| old.by.is_none() || *old.qualified_user_name() == *owner.user)
             .map(|old| old.size);
         if replaced.is_none()
-            && let Some(limit) = FanOut::exceeded_keep_limit(&delay.topic, self)
+            && let Some((_, limit)) = FanOut::exceeded_keep_limit(&delay.topic, self)
         {
             return Err(limit);
         }

@@ -38,8 +38,13 @@ impl Broker {
             None => {}
         }
         if let Some((delay, user)) = delayed {
-            self.admit_delayed(&delay, user.as_str(), message.size, effects).map_err(Obstacle::Delayed)?;
-            return Ok(Room::default());
+            let Err(limit) = self.admit_delayed(&delay, user.as_str(), message.size, effects) else {
+                return Ok(Room::default());
+            };
+            return Err(match FanOut::exceeded_keep_limit(&delay.topic, self) {
+                Some((name, exceeded)) if exceeded == limit => Obstacle::Queue(name, limit),
+                Some(_) | None => Obstacle::Delayed(limit),
+            });
         }
         if self.has_ample_room(message.size) {
             return Ok(Room::default());

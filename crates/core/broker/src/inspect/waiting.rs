@@ -132,7 +132,7 @@ impl Broker {
 
     fn waiting_publisher(&self, slot: SessionSlot) -> Option<WaitingPublisher> {
         let session = self.receivers.sessions.get(slot)?;
-        let wait = session.wait.as_ref()?;
+        let wait = self.receivers.wait_of(slot)?;
         let receiver = match wait.obstacle {
             Obstacle::Queue(QueueName::Session(slot), _) => {
                 self.receivers.sessions.get(slot).map(|owner| owner.receiver())

@@ -14,9 +14,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     rebuilt.sweep = kept.sweep;
     rebuilt.touched = kept.touched.clone();
     for (slot, session) in broker.receivers.sessions.iter() {
-        require(session.wait.is_none() || session.connection.is_some(), INVARIANT.id, || {
-            format!("{slot:?} of {} waits without a connection", session.client_id)
-        })?;
+        require(
+            broker.receivers.wait_of(slot).is_none() || session.connection.is_some(),
+            INVARIANT.id,
+            || format!("{slot:?} of {} waits without a connection", session.client_id),
+        )?;
         rebuilt.add_session(slot, session);
     }
     require(rebuilt == *kept, INVARIANT.id, || format!("the lines are {kept:?}, not {rebuilt:?}"))

@@ -153,7 +153,7 @@ impl Waiters {
                     change_total(&mut self.promised_at_shared_limits, limit, room, is_added);
                 }
             }
-            WaitStep::Late | WaitStep::Passing => {}
+            WaitStep::Late | WaitStep::Passing | WaitStep::Away => {}
         }
     }
 

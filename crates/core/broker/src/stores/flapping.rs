@@ -37,10 +37,10 @@ impl Device {
     }
 
     /// So many of its wills pass a limit before it has to pause.
-    fn free_wills(self) -> u8 {
+    fn free_wills(self) -> u16 {
         match self {
             Self::ClientId(_) => 3,
-            Self::UserAndWill(_) => 100,
+            Self::UserAndWill(_) => 10_000,
         }
     }
 }
@@ -49,7 +49,7 @@ impl Device {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecentWills {
     /// How many there were.
-    pub count: u8,
+    pub count: u16,
     /// When the last one was published.
     pub last_at: Timestamp,
     /// The log entry that published it.
@@ -92,7 +92,7 @@ impl FlappingClients {
         now < wills.last_at.plus_seconds(2_u32.saturating_pow(doublings.into()).min(MAX_PAUSE_SECONDS))
     }
 
-    fn count_recent(&self, hash: u64, now: Timestamp) -> u8 {
+    fn count_recent(&self, hash: u64, now: Timestamp) -> u16 {
         match self.0.get(&hash) {
             Some(wills) if now < wills.last_at.plus_seconds(FORGOTTEN_AFTER_SECONDS) => wills.count,
             Some(_) | None => 0,

@@ -157,6 +157,9 @@ pub enum WaitStep {
     Late,
     /// The messages of its turn are being applied.
     Passing,
+    /// The connection has ended. The session stands in no line, but its client gets the place back for the same message. Otherwise a
+    /// client might never have a turn in a line that takes longer than its patience.
+    Away,
 }
 
 /// The state's record of a connection whose messages wait.
@@ -202,6 +205,7 @@ impl Wait {
             WaitStep::Called { at, messages } => hasher.word(2).word(at.0).word(messages.into()),
             WaitStep::Late => hasher.word(3),
             WaitStep::Passing => hasher.word(4),
+            WaitStep::Away => hasher.word(5),
         };
         obstacle.add_to_digest(hasher).finish()
     }

@@ -121,7 +121,7 @@ impl Connection {
         let (change, mark) = self.handshakes.read_acknowledgement(now, id, is_end);
         self.backed_up.read_acknowledgement();
         self.note_client_heard(now, self.backed_up.awaits_acknowledgement());
-        self.end_stall();
+        self.end_stall(now, is_end && change.before.is_some());
         self.freed_ids.follow(now, change);
         if let Some(window) = &mut self.reader_window {
             window.note_acknowledgement(now, change);

@@ -1,17 +1,12 @@
 //! Proposes a connection's waiting messages when it is their turn, and tells the state what waits next.
 
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use quartet_broker::{AwaitRoom, ConnectionCommand, Credit, LineTurn, MessageOutline, SessionSlot};
 
 use super::{Line, LineStep, TRY_INTERVAL, TurnSize};
 use crate::read_budget::COMMAND_COST;
 use crate::{Connection, MonotonicTime, Output};
-
-/// A client that waits, and has left its deliveries unacknowledged for so long, is reported as stalled. It may be waiting for its own
-/// answer, and the state then lets its messages pass (`commands/waiting/circles.rs` there).
-const STALLED_AFTER: Duration = Duration::from_secs(2);
 
 impl Line {
     fn has_something_to_propose(&self) -> bool {
@@ -99,8 +94,11 @@ impl Connection {
     ) {
         let calls_waiters = self.calls_waiters();
         let Some(line) = &self.waiting.line else { return };
-        let count =
+        let mut count =
             line.messages.count_turn(now, credit, self.waiting.turn_size).min(self.in_flight.answers_left());
+        if line.stalled_messages > 0 {
+            count = count.min(line.stalled_messages);
+        }
         self.waiting.turn_size.note_turn(count);
         for place in 0..count {
             let Some(held) = self.waiting.line.as_mut().and_then(|line| line.messages.remove(0)) else {
@@ -143,8 +141,8 @@ impl Connection {
     }
 
     /// Records that the client has acknowledged a delivery, and so does not wait for its own answers.
-    pub(crate) fn end_stall(&mut self) {
-        self.waiting.stalls = 0;
+    pub(crate) fn end_stall(&mut self, now: MonotonicTime, ends_delivery: bool) {
+        self.waiting.stalls.note_acknowledgement(now, ends_delivery);
         let Some(line) = &mut self.waiting.line else { return };
         if core::mem::take(&mut line.stalled_messages) > 0
             && line.step == LineStep::AwaitsCall
@@ -154,14 +152,11 @@ impl Connection {
         }
     }
 
-    /// When the client counts as stalled. Only the messages that wait then may pass. It may need several answers before it
-    /// acknowledges one delivery, so it can stall again. But that takes twice as long each time, or a client that never acknowledges would
-    /// grow its own queue steadily.
+    /// When the client counts as stalled. Only the messages that wait then may pass.
     fn stalls_at(&self, line: &Line) -> Option<MonotonicTime> {
         let silent_since = self.lag.silent_since()?;
-        let patience = STALLED_AFTER.saturating_mul(2_u32.saturating_pow(self.waiting.stalls.into()));
         (line.stalled_messages == 0 && line.count_waiting() > 0)
-            .then(|| silent_since.max(line.moved_at).plus(patience))
+            .then(|| self.waiting.stalls.due_at(silent_since.max(line.moved_at)))
     }
 
     /// When the line next has something to do by itself.
@@ -194,8 +189,7 @@ impl Connection {
                 line.step = LineStep::Called(Credit::NONE);
             }
             LineStep::AwaitsCall if has_stalled => {
-                line.stalled_messages = line.count_waiting();
-                self.waiting.stalls = self.waiting.stalls.saturating_add(1);
+                line.stalled_messages = self.waiting.stalls.count_stall(now, line.count_waiting());
                 line.step = LineStep::MustAsk;
             }
             LineStep::Open

@@ -452,6 +452,46 @@ fn client_that_acknowledges_nothing_while_it_waits_is_reported_as_stalled_once()
 }
 
 #[test]
+fn client_that_has_stalled_earns_one_quick_pass_for_each_delivery_that_it_finishes() {
+    let mut pair = Pair::usual(Version::V3_1_1);
+    pair.deliver_message(delivery(1, 1), &message(vec![1]));
+    pair.send(saying(1, 1, "result"));
+    hold(&mut pair);
+    pair.pass(seconds(2));
+    assert_eq!(drain(&mut pair), ["result"]);
+
+    pair.send(Packet::PubAck(PubAck::new(id(1))));
+    pair.deliver_message(delivery(1, 2), &message(vec![2]));
+    pair.send(saying(1, 2, "earned"));
+    pair.send(saying(1, 3, "one too many"));
+    hold(&mut pair);
+    pair.pass(Duration::from_millis(10));
+    assert!(matches!(asked(&pair)[..], [AwaitRoom { is_stalled: true, .. }]));
+    pair.deliver(ServerPacket::Room(Credit::ANY));
+    assert_eq!(ids(&pair), [2]);
+    accept(&mut pair);
+    pair.pass(seconds(1));
+    assert!(asked(&pair).is_empty());
+}
+
+#[test]
+fn clean_session_that_waits_is_reported_as_silent_once_it_was_freed_in_vain() {
+    let mut connect = client(Version::V3_1_1);
+    connect.keep_alive = 0;
+    connect.clean_start = true;
+    let mut pair = Pair::connected(Version::V3_1_1, Config::default(), connect);
+    pair.deliver_message(delivery(1, 1), &message(vec![1]));
+    pair.send(saying(1, 1, "heartbeat"));
+    hold(&mut pair);
+    pair.pass(seconds(3));
+    drain(&mut pair);
+    pair.send(saying(1, 2, "heartbeat"));
+    hold(&mut pair);
+    pair.pass(seconds(28));
+    assert_eq!(Vec::from_iter(pair.acks().iter().map(|ack| ack.kind)), [AckKind::Silent]);
+}
+
+#[test]
 fn client_that_needs_several_answers_for_one_delivery_stalls_again_ever_later() {
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.deliver_message(delivery(1, 1), &message(vec![1]));

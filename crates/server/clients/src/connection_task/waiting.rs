@@ -1,6 +1,7 @@
 //! Tells the node's list of waits (`waits.rs`) when this client's messages begin to wait for room, move, or are given up.
 
 use quartet_admin::waiting::HeldMessages;
+use quartet_broker::CloseReason;
 use quartet_connection::{DisconnectReason, MonotonicTime};
 use tokio::time::Instant;
 
@@ -31,9 +32,12 @@ impl Task {
     pub(super) fn end_wait(&mut self) {
         let Some(since) = self.waits_since else { return };
         self.set_wait(None);
-        // If the node has ended the connection, the client has not given up.
-        let is_stopped =
-            matches!(self.connection.disconnect_reason(), None | Some(DisconnectReason::Stopped(_)));
+        // If the node or an operator has ended the connection, the client has not given up.
+        let is_stopped = match self.connection.disconnect_reason() {
+            None | Some(DisconnectReason::Stopped(_)) => true,
+            Some(DisconnectReason::Closed(reason)) => reason != CloseReason::SessionTakenOver,
+            Some(_) => false,
+        };
         if is_stopped || self.context.instant(Instant::now()) < since.plus(LASTING) {
             return;
         }

@@ -94,7 +94,7 @@ impl Broker {
                     steps
                 }
                 WaitStep::Late | WaitStep::Passing => 1,
-                WaitStep::Called { .. } | WaitStep::InLine => return Standing::NEWCOMER,
+                WaitStep::Called { .. } | WaitStep::InLine | WaitStep::Away => return Standing::NEWCOMER,
             };
             *turn = Some(LinkTurn { standing: Standing::of_waiter(slot, wait), steps_left: steps });
             self.receivers.set_wait(slot, None);

@@ -41,13 +41,20 @@ impl Publish {
         if self.marks.is_refused_when_full && session.version.is_v5() {
             return Some(GoesOn { publish: self, room: None });
         }
-        if (session.wait.is_some() || session.deferred.is_some()) && !self.take_turn(packet_id, keyed, broker)
-        {
+        let has_kept_place = session.wait.as_ref().is_some_and(|wait| wait.step == WaitStep::Away);
+        let is_waiting = session.wait.is_some() && !has_kept_place || session.deferred.is_some();
+        if is_waiting && !self.take_turn(packet_id, keyed, broker) {
             self.give_back(broker, effects);
             return None;
         }
         let obstacle = match self.make_room(keyed, broker, effects) {
-            Ok(room) => return Some(GoesOn { publish: self, room }),
+            Ok(room) => {
+                // A resend of a message that has got in may come before the one that waited.
+                if has_kept_place && self.needs_room(packet_id, keyed, broker) {
+                    broker.receivers.set_wait(self.session, None);
+                }
+                return Some(GoesOn { publish: self, room });
+            }
             Err(obstacle) => obstacle,
         };
         if !self.needs_room(packet_id, keyed, broker) {

@@ -16,7 +16,10 @@ use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
 use crate::values::waiting::{Leeway, Obstacle, WaitStep};
 
 /// The most clients that one search for a circle visits, and the most members or workers that it tries for one queue.
-const MAX_VISITED: usize = 64;
+const MAX_VISITED: usize = 128;
+
+/// A chain of so many stalled clients is taken for a circle. Following it further would cost each of them the whole length.
+const LONGEST_CHAIN: usize = 32;
 
 impl Broker {
     pub(super) fn call_if_in_circle(&mut self, slot: SessionSlot, effects: &mut Effects) {
@@ -34,21 +37,26 @@ impl Broker {
         }
     }
 
+    pub(in crate::commands) fn waits_for_own_queue(&self, slot: SessionSlot) -> bool {
+        let obstacle = self.receivers.wait_of(slot).map(|wait| wait.obstacle);
+        matches!(obstacle, Some(Obstacle::Queue(QueueName::Session(owner), _)) if owner == slot)
+    }
+
     /// Whether the queue that a client waits for is emptied by itself, or by stalled waiters whose waits lead back to it.
     fn waits_for_itself(&self, start: SessionSlot) -> bool {
         let mut visited = BTreeSet::from([start]);
-        let mut open = vec![start];
-        while let Some(slot) = open.pop() {
+        let mut open = vec![(start, 1)];
+        while let Some((slot, length)) = open.pop() {
             let Some(Obstacle::Queue(queue, _)) = self.receivers.wait_of(slot).map(|wait| wait.obstacle)
             else {
                 continue;
             };
-            if self.consumes(start, queue) {
+            if self.consumes(start, queue) || length == LONGEST_CHAIN {
                 return true;
             }
             for consumer in self.stalled_consumers_of(queue) {
                 if visited.len() < MAX_VISITED && visited.insert(consumer) {
-                    open.push(consumer);
+                    open.push((consumer, length + 1));
                 }
             }
         }

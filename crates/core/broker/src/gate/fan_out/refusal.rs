@@ -106,15 +106,15 @@ impl FanOut {
         self.full_queue(None, true, broker, effects)
     }
 
-    /// Returns the exceeded limit, if a subscriber of `topic` has an overfull queue that must not drop messages (policy `Keep`). New
+    /// Returns the queue and its limit, if a subscriber of `topic` has an overfull queue that must not drop messages (policy `Keep`). New
     /// delayed messages for the topic are rejected meanwhile, because once they are due they are queued regardless of the limit.
-    pub(crate) fn exceeded_keep_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
+    pub(crate) fn exceeded_keep_limit(topic: &Topic, broker: &Broker) -> Option<(QueueName, Limit)> {
         let (ledger, matched) = (
             broker.ledger(),
             broker.ledger().may_keep().then(|| matching(broker, topic, QoS::AtLeastOnce, None, None))?,
         );
         if let Some(full) = matched.full_links.first() {
-            return Some(full.limit);
+            return Some((QueueName::Session(full.slot), full.limit));
         }
         // As in `full_queue`, a copy at QoS 0 holds up no publisher, unless it is for a link.
         let kept = matched.sessions.iter().filter(|(.., kind)| !kind.can_be_read_later(broker)).filter(
@@ -130,7 +130,7 @@ impl FanOut {
         let nothing = QueueLoad::new(0, 0);
         all.filter(|name| ledger.limits(*name).when_full == WhenQueueFull::Keep).find_map(|name| {
             let limit = ledger.excess(name, nothing, 0)?.limit;
-            ledger.eviction_victim(name, limit).is_none().then_some(limit)
+            ledger.eviction_victim(name, limit).is_none().then_some((name, limit))
         })
     }
 

@@ -2,6 +2,7 @@
 
 use crate::receivers::ledger::Ledger;
 use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::session::Session;
 use crate::receivers::waiters::{LAST_PLACE, Line, Place};
 use crate::values::amount::Amount;
 use crate::values::limit::Limit;
@@ -103,7 +104,23 @@ impl Ledger<'_> {
     pub(crate) fn has_room_for_waiter(&self, slot: SessionSlot, count: u64) -> bool {
         let Some(session) = self.receivers.sessions.get(slot) else { return false };
         let Some(wait) = &session.wait else { return false };
-        let promised = self.receivers.waiters.promised_at(wait.obstacle, Line::of(wait.obstacle, session));
+        let waiters = &self.receivers.waiters;
+        let line = Line::of(wait.obstacle, session);
+        let promised = match wait.obstacle {
+            // Its one message does not come out of what the others share.
+            Obstacle::Queue(name, Limit::BacklogBudget) if self.keeps_up(name) => waiters.promised_in(line),
+            obstacle => waiters.promised_at(obstacle, line),
+        };
+        self.has_room_beside(promised, session, wait, count)
+    }
+
+    /// Whether the obstacle of a waiter is full even without the room that is kept for others.
+    pub(crate) fn is_obstacle_full(&self, slot: SessionSlot) -> bool {
+        let Some(session) = self.receivers.sessions.get(slot) else { return false };
+        session.wait.as_ref().is_some_and(|wait| !self.has_room_beside(Amount::default(), session, wait, 1))
+    }
+
+    fn has_room_beside(&self, promised: Amount, session: &Session, wait: &Wait, count: u64) -> bool {
         let size = wait.message.size;
         match wait.obstacle {
             Obstacle::Queue(name, _) => {

@@ -36,18 +36,27 @@ impl Ledger<'_> {
         if !self.cluster.has(Capability::WaitingLine) {
             return Some(excess);
         }
-        // A client that keeps up has no part in a full budget. One message lets its publishers go on at its pace.
-        let is_reader =
-            self.session(name).is_some_and(|session| session.link.is_none() && session.connection.is_some());
+        // A receiver that keeps up has no part in a full budget. One message lets its publishers go on at its pace.
         if excess.limit == Limit::BacklogBudget
-            && is_reader
-            && size.messages == 0
             && load.count == 1
+            && self.keeps_up(name)
             && self.could_store(tenant, load)
         {
             return None;
         }
         Some(excess)
+    }
+
+    /// Whether this is the empty queue of a connected client, or an empty work queue with a connected worker.
+    pub(super) fn keeps_up(&self, name: QueueName) -> bool {
+        let (QueueName::Session(slot), Some(session)) = (name, self.session(name)) else { return false };
+        if self.size_charged_to(name).messages > 0 {
+            return false;
+        }
+        match self.receivers.collectors.queue(slot) {
+            Some(queue) => self.receivers.has_connected_worker(queue),
+            None => session.link.is_none() && session.connection.is_some(),
+        }
     }
 
     /// What all queues of this receiver's user hold. Anonymous clients and shared subscriptions count as one user, and so do all links,

@@ -56,9 +56,9 @@ fn device_that_flaps_under_new_client_ids_has_to_pause_and_no_other_does() {
     while let Some(peer) = fleet.connect_with_will(&format!("random-{wills}"), 20) {
         fleet.lose_connection(peer);
         wills += 1;
-        assert!(wills < 1000, "its wills have no bound");
+        assert!(wills < 11_000, "its wills have no bound");
     }
-    assert_eq!(wills, 100);
+    assert_eq!(wills, 10_000);
     fleet.subject.checkpoint().expect("a valid state");
     assert!(fleet.connect_with_will("other", 21).is_some());
 }
