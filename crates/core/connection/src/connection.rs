@@ -197,6 +197,7 @@ impl Connection {
                 if buffer.is_empty() {
                     self.end_if_client_left_after_connect(outputs);
                 }
+                self.count_partial_publish(buffer);
                 self.left_in_buffer = buffer.len();
             }
             Input::Arriving { bytes } => self.note_arrival(now, bytes),

@@ -27,9 +27,6 @@ const WITHOUT_KEEP_ALIVE: Duration = Duration::from_secs(60);
 /// For so long, a connection that has waited too long is read for its acknowledgements.
 const LAST_READ: Duration = Duration::from_secs(2);
 
-/// Of a packet that has come further than this, the rest is read whatever the account holds. The node's memory for large packets bounds those.
-const MOST_LEFT_UNREAD: usize = 32 << 10;
-
 /// How a line stands to the bound of the account.
 #[derive(Debug, Default)]
 pub(super) struct Bound {
@@ -98,6 +95,16 @@ impl Connection {
         }
     }
 
+    /// Call this with what a read has left in the buffer. A PUBLISH that will be read to its end is as good as on its way.
+    #[inline]
+    pub(crate) fn count_partial_publish(&mut self, buffer: &[u8]) {
+        let waiting = &mut self.waiting;
+        let is_uncounted =
+            waiting.is_next_admitted && waiting.line.as_ref().is_none_or(|line| line.bound.reserved == 0);
+        let size = if is_uncounted { announced_size(buffer).unwrap_or(0) } else { 0 };
+        waiting.on_their_way.partial_bytes = u32::try_from(size).unwrap_or(u32::MAX);
+    }
+
     /// Call this for each packet that is decoded. Returns true if it is skipped.
     #[inline]
     pub(crate) fn finish_or_skip_publish(&mut self, packet: &Packet) -> bool {
@@ -135,12 +142,7 @@ impl Connection {
             return true;
         }
         if self.waiting.is_next_admitted {
-            // The account may have filled since the first bytes came.
-            let is_reserved = self.waiting.line.as_ref().is_some_and(|line| line.bound.reserved > 0);
-            if is_reserved || buffer.len() > MOST_LEFT_UNREAD || self.has_room_for_returns() {
-                return false;
-            }
-            self.waiting.is_next_admitted = false;
+            return false;
         }
         if !is_stopped && !self.facts.is_short_of_disk && self.has_room_for_returns() {
             self.waiting.is_next_admitted = true;

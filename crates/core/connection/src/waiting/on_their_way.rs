@@ -16,7 +16,9 @@ pub struct OnTheirWay {
     count: u32,
     /// The memory that they would take if they came back. An answer does not tell its message's size, so each is taken to have the average.
     bytes: u64,
-    /// What the account knows of `bytes`. It hears of many messages at once, since all threads share it.
+    /// The whole size of the next message, of which only a part has been read.
+    pub(super) partial_bytes: u32,
+    /// What the account knows of these two. It hears of many messages at once, since all threads share it.
     reported: u64,
     pub(super) account: Option<Arc<HeldAccount>>,
     /// Boxed, since few publishers mix the two.
@@ -35,17 +37,18 @@ impl OnTheirWay {
     /// Begins to count for a publisher whose messages would wait in this account.
     #[must_use]
     pub fn new(account: Arc<HeldAccount>) -> Self {
-        Self { count: 0, bytes: 0, reported: 0, account: Some(account), followers: None }
+        Self { count: 0, bytes: 0, partial_bytes: 0, reported: 0, account: Some(account), followers: None }
     }
 
     /// Brings the account up to date. Call this after each batch of messages or answers.
     #[inline]
     pub fn report_bytes(&mut self) {
-        if self.reported != self.bytes
+        let bytes = self.bytes + u64::from(self.partial_bytes);
+        if self.reported != bytes
             && let Some(account) = &self.account
         {
-            account.change_on_their_way(self.reported, self.bytes);
-            self.reported = self.bytes;
+            account.change_on_their_way(self.reported, bytes);
+            self.reported = bytes;
         }
     }
 
@@ -104,6 +107,7 @@ impl OnTheirWay {
 impl Drop for OnTheirWay {
     fn drop(&mut self) {
         self.bytes = 0;
+        self.partial_bytes = 0;
         self.report_bytes();
     }
 }

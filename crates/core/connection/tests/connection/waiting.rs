@@ -391,11 +391,11 @@ fn while_the_account_is_full_a_message_is_read_only_when_there_is_room_for_it() 
 fn fleet_that_publishes_at_once_proposes_no_more_than_the_account_could_take_back() {
     let account = Arc::new(HeldAccount::new(1 << 20));
     let mut photo = bytes::BytesMut::new();
-    quartet_packet::encode(&saying(1, 1, &"x".repeat(20_000)), Version::V3_1_1, &mut photo)
+    quartet_packet::encode(&saying(1, 1, &"x".repeat(100_000)), Version::V3_1_1, &mut photo)
         .expect("a packet");
     let mut fleet = Vec::from_iter((0..200).map(|_| with_keep_alive(0, &account)));
     // All have begun before the first is complete.
-    for part in [&photo[..4096], &photo[4096..]] {
+    for part in [&photo[..80_000], &photo[80_000..]] {
         for device in &mut fleet {
             device.bytes(part);
         }
