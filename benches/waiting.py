@@ -106,7 +106,8 @@ def rows(program: Path, size: int) -> Rows:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the binary quartet")
-    parser.add_argument("--sizes", nargs="+", type=int, default=[100, 20_000], metavar="BYTES", help="of the payloads; all must be delivered within 20 s")
+    sizes = "of the payloads; all must be delivered within 20 s"
+    parser.add_argument("--sizes", nargs="+", type=int, default=[100, 20_000], metavar="BYTES", help=sizes)
     options = parser.parse_args()
     print("| payload | | |\n| --- | --- | --- |")
     for size in options.sizes:

@@ -7,6 +7,7 @@
 pub(crate) mod collector_filters;
 mod side_queues;
 mod waits;
+mod workers;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

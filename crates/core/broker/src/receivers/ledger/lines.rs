@@ -106,11 +106,11 @@ impl Ledger<'_> {
         let Some(wait) = &session.wait else { return false };
         let waiters = &self.receivers.waiters;
         let line = Line::of(wait.obstacle, session);
-        let promised = match wait.obstacle {
-            // Its one message does not come out of what the others share.
-            Obstacle::Queue(name, Limit::BacklogBudget) if self.keeps_up(name) => waiters.promised_in(line),
-            obstacle => waiters.promised_at(obstacle, line),
-        };
+        // The one message of a receiver that keeps up does not come out of what the others share.
+        let has_own_room =
+            matches!(wait.obstacle, Obstacle::Queue(name, Limit::BacklogBudget) if self.keeps_up(name));
+        let promised =
+            if has_own_room { waiters.promised_in(line) } else { waiters.promised_at(wait.obstacle, line) };
         self.has_room_beside(promised, session, wait, count)
     }
 
