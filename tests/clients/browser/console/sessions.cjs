@@ -43,7 +43,7 @@ async function screenshot(name) {
 
 const steps = {
   async [`${COUNT} sessions`]() {
-    await quartet("settings set maximum_sessions=2000000 maximum_queued_messages=120");
+    await quartet("settings set maximum_sessions=2000000 maximum_queued_messages=120 when_queue_full=drop-newest");
     let next = 0;
     const worker = async () => {
       while (next < COUNT) await leaveSession(id(next++));

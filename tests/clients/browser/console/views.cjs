@@ -29,7 +29,7 @@ run({
     await quartet("link pause orders");
     await tab.sees("healthy: tolerates the loss of 1 node");
     await tab.row("node-3", "leader");
-    await tab.row("archive", "drop-newest");
+    await tab.row("archive", "keep");
     for (const column of ["Now", "1 min"]) await tab.page.locator(`td[data-label="${column}"]`, { hasText: /[1-9]/ }).first().waitFor();
     kill(3);
     await tab.sees("degraded: node-3 does not answer; tolerates the loss of 0 more nodes");
