@@ -121,16 +121,21 @@ impl Cluster {
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(|process| process.serving()))
     }
 
-    /// Returns whether anybody waits. A timer may just have made room, so only what is seen twice in a row is a finding.
+    /// Returns whether anybody waits. A timer may just have made room or reported a stall, and a check of all waiters may not have ended. So
+    /// only what is seen twice, with no clean watch between, is a finding.
     fn judge_standstill(&mut self, left: &mut [usize]) -> Result<bool, Finding> {
         if waiting::waiting_messages(self).is_empty() && self.log.tip().waiting_publisher_count() == 0 {
             return Ok(false);
         }
         self.waits.standstills += 1;
-        if self.watch(left)?.is_none() {
-            return Ok(true);
+        let mut seen = Vec::new();
+        while let Some(finding) = self.watch(left)? {
+            if seen.contains(&finding.property) {
+                return Err(finding);
+            }
+            seen.push(finding.property);
         }
-        self.watch(left)?.map_or(Ok(true), Err)
+        Ok(true)
     }
 
     /// Returns what is wrong with the cluster, if it stays quiet.

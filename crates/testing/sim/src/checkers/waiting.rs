@@ -17,6 +17,7 @@ use crate::wire::{client_id, message_in_log};
 
 const BESIDE_ROOM: &str = "nobody waits beside room";
 const COSTS_NOTHING: &str = "waiting writes nothing to the log";
+const COMES_TO_REST: &str = "the checks of waiters come to an end";
 
 /// Each connected client that awaits a PUBACK or PUBREC, with its oldest such message.
 pub(crate) fn waiting_messages(cluster: &Cluster) -> Vec<(&SimulatedClient, WorkloadMessage)> {
@@ -30,7 +31,7 @@ pub(crate) fn check_cost(tries: u64, has_rested: bool) -> Result<(), Finding> {
         return Err(Finding::new(COSTS_NOTHING, format!("{tries} commands while nothing changed")));
     }
     if !has_rested {
-        return Err(Finding::new(COSTS_NOTHING, "the state asks for entries all the time".to_owned()));
+        return Err(Finding::new(COMES_TO_REST, "the state asks for entries all the time".to_owned()));
     }
     Ok(())
 }
