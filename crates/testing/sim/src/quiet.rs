@@ -26,6 +26,9 @@ const QUIET: u64 = 3000;
 /// The milliseconds for which a quiet cluster is watched. It is longer than any timer that might repeat for a waiting message.
 const WATCH: u64 = 2500;
 
+/// A cluster has to pass one of so many further watches. Each report of a stall begins a new check of all waiters.
+const MAX_WATCHES: usize = 5;
+
 /// The milliseconds of a round after one with packets. Several such rounds fit between two checks of all waiters.
 const BUSY_ROUND: u64 = 20;
 
@@ -122,20 +125,21 @@ impl Cluster {
     }
 
     /// Returns whether anybody waits. A timer may just have made room or reported a stall, and a check of all waiters may not have ended. So
-    /// only what is seen twice, with no clean watch between, is a finding.
+    /// only what is seen twice in a row is a finding.
     fn judge_standstill(&mut self, left: &mut [usize]) -> Result<bool, Finding> {
         if waiting::waiting_messages(self).is_empty() && self.log.tip().waiting_publisher_count() == 0 {
             return Ok(false);
         }
         self.waits.standstills += 1;
-        let mut seen = Vec::new();
-        while let Some(finding) = self.watch(left)? {
-            if seen.contains(&finding.property) {
-                return Err(finding);
+        let Some(mut last) = self.watch(left)? else { return Ok(true) };
+        for _ in 0..MAX_WATCHES {
+            let Some(next) = self.watch(left)? else { return Ok(true) };
+            if next.property == last.property {
+                break;
             }
-            seen.push(finding.property);
+            last = next;
         }
-        Ok(true)
+        Err(last)
     }
 
     /// Returns what is wrong with the cluster, if it stays quiet.

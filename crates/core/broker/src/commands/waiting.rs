@@ -318,7 +318,9 @@ impl Broker {
     /// no longer concerns the message: the queue now drops, or does not get it.
     fn call_waiter(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(session) = self.receivers.sessions.get(slot) else { return };
-        let (Some(wait), Some(connection)) = (&session.wait, session.connection) else { return };
+        let Some(wait) = &session.wait else { return };
+        // Its node has ended, and background work has not reached the session yet.
+        let Some(connection) = self.cluster.live(session) else { return self.receivers.leave_line(slot) };
         let in_line = length(self.receivers.waiters.count_in(Line::of(wait.obstacle, session))).max(1);
         let mut messages = 1;
         while messages < MAX_CREDIT

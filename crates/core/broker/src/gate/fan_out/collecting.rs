@@ -18,7 +18,6 @@ use crate::receivers::session::cursors::{Cursor, Loss};
 use crate::values::backlog::BacklogId;
 use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
-use crate::values::effect::{Effect, RouteChange};
 use crate::values::limit::Limit;
 use crate::values::mark::{Label, Mark};
 use crate::values::message::PublishedBy;
@@ -160,30 +159,15 @@ impl FanOutRun<'_> {
         else {
             return;
         };
-        let (to, outbound, maximum_packet_size) =
-            (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size());
-        let (qos, held_qos0) =
-            (outbound.delivery_qos(QoS::ExactlyOnce, merged.qos), outbound.has_queued_qos0());
+        let to = self.broker.cluster.live(session);
+        let outbound = &session.outbound;
+        let qos = outbound.delivery_qos(QoS::ExactlyOnce, merged.qos);
         let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
         self.broker.queues().count_matched(1);
         if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
             return self.send_once(to, merged, Label::Position(position, self.broker.cluster.time));
         }
         self.deliver(slot, to, qos, mark, merged);
-        let holds_qos0 = self
-            .broker
-            .receivers
-            .sessions
-            .get(slot)
-            .is_some_and(|session| session.outbound.has_queued_qos0());
-        if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
-            self.effects.push(Effect::Route(RouteChange::Attached {
-                session: slot,
-                connection,
-                holds_qos0,
-                maximum_packet_size,
-            }));
-        }
     }
 
     /// Makes space for a new stream message in a subscriber's queue, and returns the `Mark` that tags the copy with its stream position.

@@ -14,7 +14,7 @@ use crate::stores::retained::RetainedMessage;
 use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
-use crate::values::effect::{Effect, ServerPacket, send};
+use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
 use crate::values::faults::FaultKind;
 use crate::values::limit::Limit;
 use crate::values::mark::{Label, Mark};
@@ -155,6 +155,8 @@ impl FanOutRun<'_> {
             ..self.as_published()
         };
         self.custody = self.custody.max(custody);
+        // Look only now, since making room may have dropped the last of the others.
+        let may_be_first_at_qos0 = qos == QoS::AtMostOnce && to.is_some() && !self.has_queued_qos0(slot);
         let in_memory = if waits {
             self.queue(name, delivery)
         } else if is_link && self.may_wait_later(name) {
@@ -165,6 +167,29 @@ impl FanOutRun<'_> {
         };
         if let Some(delivery) = in_memory {
             self.broker.receivers.sessions.deliver(slot, delivery, to, now, self.effects);
+        }
+        if may_be_first_at_qos0 {
+            self.route_qos0_behind_queue(slot);
+        }
+    }
+
+    fn has_queued_qos0(&self, slot: SessionSlot) -> bool {
+        self.broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.has_queued_qos0())
+    }
+
+    /// If a QoS 0 message is queued for a connected client, tells the nodes that later ones must not go to it directly.
+    #[cold]
+    fn route_qos0_behind_queue(&mut self, slot: SessionSlot) {
+        if let Some(session) = self.broker.receivers.sessions.get(slot)
+            && let Some(connection) = session.connection
+            && session.outbound.has_queued_qos0()
+        {
+            self.effects.push(Effect::Route(RouteChange::Attached {
+                session: slot,
+                connection,
+                holds_qos0: true,
+                maximum_packet_size: session.maximum_packet_size(),
+            }));
         }
     }
 
