@@ -220,6 +220,9 @@ capabilities! {
     /// A publisher of any MQTT version waits in line for room, and is called when there is some. Wills and other stored messages pass the
     /// limits. No user takes the last of the budget, and room is kept for streams. A clean session that stops others is closed.
     9 WaitingLine,
+    /// No default destroys a message or opens a topic. What is acknowledged and cannot be delivered becomes a dead letter, no user ends
+    /// another's session, and a client without a tenant needs a right to reach the tenants.
+    9 SafeDefaults,
 }
 
 impl Capability {
