@@ -60,7 +60,7 @@ def main() -> None:
 
         quartet("cluster wait")
         quartet("cluster upgrade")
-        quartet("stream add orders --filter orders/#")
+        quartet("stream add orders --filter orders/# --keep 7d")
         login = b64encode(f"shop:{quartet('user add shop')}".encode()).decode()
         roles = [node["role"] for node in json.loads(quartet("status --json"))["nodes"]]
         url = f"http://{HOST}:{broker.http[roles.index('follower')]}"

@@ -53,7 +53,7 @@ def work_queues(count: int) -> str:
 
 
 def streams(count: int) -> str:
-    return "".join(f'[streams.s{n}]\nfilters = ["plant/c{n}/jobs/#"]\n' for n in range(count))
+    return "".join(f'[streams.s{n}]\nfilters = ["plant/c{n}/jobs/#"]\nkeep = "7d"\n' for n in range(count))
 
 
 def apply(cluster: Cluster, resources: str) -> None:

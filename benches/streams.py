@@ -86,7 +86,7 @@ def seconds_until(cluster: Cluster, topic_filter: str, wanted: bytes) -> float:
 
 def taking(program: Path, turns: int) -> Rows:
     with cluster_of(program) as without, cluster_of(program) as keeping:
-        keeping.run("stream add all --filter #")
+        keeping.run("stream add all --filter # --keep 7d")
         rates = [[measure.load(program, cluster.nodes, BUSY, 4)["taken"] for cluster in (keeping, without)] for _ in range(turns)]
     yield "QoS 2 with a stream on all topics, against none", ratio([(one, other) for one, other in rates])
 
@@ -102,7 +102,7 @@ def live_rate(cluster: Cluster, count: int) -> float:
 
 def replaying(program: Path, turns: int, count: int) -> Rows:
     with cluster_of(program) as cluster:
-        cluster.run("stream add plant --filter plant/#")
+        cluster.run("stream add plant --filter plant/# --keep 7d")
         begun = time.time()
         publish(cluster, count)
         times = [int((begun + (time.time() - begun) * (turn + 1) / (turns + 1)) * 1e6) for turn in range(turns)]

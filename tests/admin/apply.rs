@@ -15,6 +15,7 @@ allow everyone all #
 maximum_session_expiry = "48h"
 [streams.orders]
 filters = ["orders/#"]
+keep = "7d"
 [queues.jobs]
 filter = "jobs/#"
 window = 3
@@ -123,16 +124,16 @@ fn apply_reports_all_errors_with_line_numbers_and_changes_nothing() -> Result<()
             ("allow", "alow", 2),
             ("48h", "soon", 5),
             ("orders/#", "#/a", 7),
-            ("window", "windw", 10),
-            ("m = \"orders", "m = \"gone", 14),
-            ("= 5", "= 0", 20),
-            ("2099-01-01", "\"9d\"", 25),
+            ("window", "windw", 11),
+            ("m = \"orders", "m = \"gone", 15),
+            ("= 5", "= 0", 21),
+            ("2099-01-01", "\"9d\"", 26),
         ];
         let wrong = edits.iter().fold(ALL.to_owned(), |text, (from, to, _)| text.replace(from, to));
         let said = apply(&plant, &wrong, "--secrets -", 1).await?;
         ensure!(edits.iter().all(|(.., line)| said.contains(&format!("cluster.toml:{line}: "))), "{said}");
         let late = ALL.replace("paused = true", "since = \"position:3\"");
-        ensure!(apply(&plant, &late, "--secrets -", 1).await?.contains("cluster.toml:15: "));
+        ensure!(apply(&plant, &late, "--secrets -", 1).await?.contains("cluster.toml:16: "));
         ensure!(plant.run("export").await? == before);
         Ok(())
     })
@@ -142,15 +143,15 @@ fn apply_reports_all_errors_with_line_numbers_and_changes_nothing() -> Result<()
 fn apply_prunes_only_what_it_created_and_needs_force_to_drop_messages() -> Result<()> {
     story(LIMIT, async {
         let mut plant = one_node().await?;
-        let stream = |name: &str| format!("[streams.{name}]\nfilters = [\"{name}\"]\n");
-        plant.run("stream add adopted --filter adopted").await?;
+        let stream = |name: &str| format!("[streams.{name}]\nfilters = [\"{name}\"]\nkeep = \"7d\"\n");
+        plant.run("stream add adopted --filter adopted --keep 7d").await?;
         apply(&plant, &["made", "adopted", "again", "moved"].map(stream).concat(), "", 0).await?;
         apply(&plant, &format!("owner = \"other\"\n{}", stream("foreign") + &stream("moved")), "--prune", 0)
             .await?;
         plant.run("link add copy --filter made --to http://127.0.0.1:9/").await?;
         plant.run("link pause copy").await?;
         plant.run("stream remove again").await?;
-        plant.run("stream add again --filter again").await?;
+        plant.run("stream add again --filter again --keep 7d").await?;
         plant.connect(0, &Connect::kept(Version::V5, "away")).await?.subscribe(1, &[("made", 1)]).await?;
         plant.cluster.until_left("away").await?;
         let mut publisher = plant.connect(0, &Connect::clean(Version::V5, "publisher")).await?;
@@ -201,7 +202,7 @@ fn rerunning_a_killed_apply_keeps_the_secrets_it_had_generated() -> Result<()> {
         let [file, secrets] =
             ["first.toml", "secrets"].map(|name| plant.cluster.directory().join(name).display().to_string());
         let text = String::from_iter(
-            (0..100).map(|n| format!("[streams.s{n}]\nfilters = [\"{n}\"]\n[users.u{n}]\n")),
+            (0..100).map(|n| format!("[streams.s{n}]\nfilters = [\"{n}\"]\nkeep = \"7d\"\n[users.u{n}]\n")),
         );
         fs::write(&file, &text)?;
         let words = format!("apply {file} --secrets {secrets}");

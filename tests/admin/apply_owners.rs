@@ -23,11 +23,11 @@ async fn gets_in(plant: &Plant, password: &str) -> bool {
 fn overwritten_owner_is_named_and_applies_its_file_again() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        plant.run("stream add by-hand --filter 1").await?;
+        plant.run("stream add by-hand --filter 1 --keep 7d").await?;
         for part in [
             "acl = \"allow everyone all N\"",
             "[settings]\nmaximum_sessions = N",
-            "[streams.s]\nfilters = [\"N\"]",
+            "[streams.s]\nfilters = [\"N\"]\nkeep = \"7d\"",
             "[streams.by-hand]\nfilters = [\"N\"]",
         ] {
             let run = async |owner, value| {

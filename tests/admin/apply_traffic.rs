@@ -109,7 +109,7 @@ fn new_name_with_another_change_warns_that_the_link_sends_its_stream_again() -> 
         let plant = one_node().await?;
         let file = |name: &str, topic: &str| {
             format!(
-                "[streams.log]\nfilters = [\"t\"]\n[links.{name}]\nto = \"local://\"\ntopic = \"{topic}\"\nfilters = [\"t\"]\nfrom_stream = \"log\""
+                "[streams.log]\nfilters = [\"t\"]\nkeep = \"7d\"\n[links.{name}]\nto = \"local://\"\ntopic = \"{topic}\"\nfilters = [\"t\"]\nfrom_stream = \"log\""
             )
         };
         apply(&plant, &file("a", "x"), "", 0).await?;

@@ -19,6 +19,7 @@ mod log_lines;
 mod operators;
 mod plans;
 mod plans_in_pages;
+mod plans_of_access;
 mod reload;
 mod settings;
 mod strict;

@@ -130,7 +130,7 @@ fn http_api_responses_match_the_openapi_description() -> Result<()> {
         })
         .await?;
         until_removals_work(&cluster).await?;
-        let at = format!("/api/v1/sessions/{path}");
+        let at = format!("/api/v1/sessions/{path}?force=true");
         for (status, ended) in [(200, "true"), (404, "false")] {
             let told = ask(&cluster, 2, "DELETE", &at).await?;
             ensure!(told.status == status && told.body.contains(ended), "{told:?}");
@@ -139,7 +139,8 @@ fn http_api_responses_match_the_openapi_description() -> Result<()> {
             ("", 400, "no topic filter"),
             ("$SYS/%23", 409, "$SYS"),
             ("kept/%23&limit=1O", 400, "limit is a number"),
-            ("kept/%23", 200, "\"removed\":1"),
+            ("kept/%23", 409, "force=true"),
+            ("kept/%23&force=true", 200, "\"removed\":1"),
         ] {
             let told = ask(&cluster, 2, "DELETE", &format!("/api/v1/retained?filter={filter}")).await?;
             ensure!(told.status == status && told.body.contains(said), "{filter}: {told:?}");
@@ -206,7 +207,7 @@ fn deleting_a_busy_session_does_not_disturb_other_clients() -> Result<()> {
         client.send(&own).await?;
         client.receive_ack(AckKind::PubRec, 7).await?;
 
-        let delete = ["session", "delete", &name, "--address", &peer];
+        let delete = ["session", "delete", &name, "--force", "--address", &peer];
         quartet(delete).await?.expect_code(0)?;
         ensure!(client.closed_within(SOON).await? == Some(ADMINISTRATIVE), "not told why");
         let again = quartet(delete).await?.expect_code(1)?;
@@ -258,7 +259,7 @@ fn deleted_retained_messages_are_gone_on_all_nodes_even_after_a_restart() -> Res
         }
         until_removals_work(&cluster).await?;
         let delete = async |words: &[&str]| {
-            quartet([&["retained", "delete", "--address", peer.as_str()], words].concat()).await
+            quartet([&["retained", "delete", "--force", "--address", peer.as_str()], words].concat()).await
         };
         let (one, some) = (format!("{root}/hall/lamp"), format!("{root}/+/door"));
         delete(&[&one]).await?.expect_code(0)?;

@@ -19,9 +19,9 @@ deny group guests all t/odd
 """
 [settings]
 queued_in_memory = 16
-losses_need_force = true
 [streams.s]
 filters = ["t/#"]
+keep = "7d"
 [queues.q]
 filter = "t/#"
 [links.l]
@@ -36,17 +36,19 @@ password_file = "password"
 [tenants.acme]
 [streams."acme:s"]
 filters = ["acme/#"]
+keep = "7d"
 "#;
 
 /// The operation, its request, its body, and its planned loss: cause, messages, and whether that needs force.
 type Case = (&'static str, &'static str, &'static str, Option<(&'static str, u64, bool)>);
 
 #[rustfmt::skip]
-const CASES: [Case; 42] = [
-    ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny user shop receive t/odd"}"#, Some(("denied", 5, true))),
+const CASES: [Case; 45] = [
+    ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny user shop receive t/odd"}"#, Some(("denied", 5, false))),
+    ("loadAccessList", "PUT access?", r#"{"text": "allow anonymous all #\nallow user shop publish #\nallow user shop receive t/even"}"#, Some(("denied", 5, true))),
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny client member all #"}"#, Some(("withheld", 10, false))),
-    ("changeUser", "PATCH users/shop?", r#"{"groups": ["guests"]}"#, Some(("denied", 5, true))),
-    ("importUsers", "PUT users?", r#"{"users": [{"name": "shop", "groups": ["guests"]}]}"#, Some(("denied", 5, true))),
+    ("changeUser", "PATCH users/shop?", r#"{"groups": ["guests"]}"#, Some(("denied", 5, false))),
+    ("importUsers", "PUT users?", r#"{"users": [{"name": "shop", "groups": ["guests"]}]}"#, Some(("denied", 5, false))),
     ("removeUser", "DELETE users/shop?", "null", Some(("publisher-denied", 1, true))),
     ("disableUser", "POST users/shop/disable?", "null", Some(("publisher-denied", 1, false))),
     ("addBan", "POST bans?", r#"{"kind": "user", "value": "shop"}"#, Some(("publisher-denied", 1, false))),
@@ -69,6 +71,8 @@ const CASES: [Case; 42] = [
     ("changeTenant", "PATCH tenants/acme?", r#"{"stored_bytes": "1B"}"#, Some(("over-budget", 0, true))),
     ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"messages": "4", "when_full": "drop-oldest"}"#, Some(("over-limit", 6, true))),
     ("changeSettings", "PATCH settings?", r#"{"maximum_queued_messages": "8", "when_queue_full": "drop-oldest"}"#, Some(("over-limit", 4, true))),
+    ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"age": "2h"}"#, Some(("aged", 0, true))),
+    ("changeSettings", "PATCH settings?", r#"{"maximum_queued_age": "2h"}"#, Some(("aged", 0, true))),
     ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),
     ("addUser", "POST users?", r#"{"name": "new"}"#, None),
     ("enableUser", "POST users/shop/enable?", "null", None),
@@ -76,7 +80,7 @@ const CASES: [Case; 42] = [
     ("endSecret", "DELETE users/shop/secret?", "null", None),
     ("removeBan", "DELETE bans/user/eve?", "null", None),
     ("kickClient", "DELETE clients/idle?", "null", None),
-    ("addStream", "PUT streams/new?", r#"{"filters": ["new"]}"#, None),
+    ("addStream", "PUT streams/new?", r#"{"filters": ["new"], "keep": "7d"}"#, None),
     ("addWorkQueue", "PUT queues/new?", r#"{"filter": "new"}"#, None),
     ("changeWorkQueue", "PATCH queues/q?", r#"{"filter": "elsewhere"}"#, None),
     ("addTenant", "POST tenants?", r#"{"name": "other"}"#, None),
@@ -125,7 +129,7 @@ async fn sum(plant: &Plant, path: &str, field: &str) -> Result<u64> {
 /// Lets the session and the link deliver, and counts what has arrived or is still stored.
 async fn survivors(plant: &Plant) -> Result<u64> {
     let get = async |path: &str| plant.ask(0, &format!("GET {path}"), Value::Null, 200).await;
-    plant.run("stream add copies --filter copies").await?;
+    plant.run("stream add copies --filter copies --keep 7d").await?;
     if let Some(name) = get("links").await?["links"][0]["name"].as_str() {
         plant.run(&format!("link resume {name}")).await?;
     }
@@ -249,7 +253,7 @@ fn changes_whose_plans_count_nothing_lose_nothing_and_every_route_with_a_plan_ha
 }
 
 #[test]
-fn command_shows_its_plan_in_a_dry_run_and_by_default_goes_through_with_a_warning() -> Result<()> {
+fn command_shows_its_plan_in_a_dry_run_and_needs_force_for_a_loss() -> Result<()> {
     story(LIMIT, async {
         let (plant, _idle) = filled().await?;
         let before = plant.run("export").await?;
@@ -278,8 +282,7 @@ fn command_shows_its_plan_in_a_dry_run_and_by_default_goes_through_with_a_warnin
             );
         }
         ensure!(plant.run("export").await? == before);
-        plant.run("settings set losses_need_force=default").await?;
-        let warned = plant.tries("stream change s --maximum 1").await?.expect_code(0)?.stderr;
+        let warned = plant.tries("stream change s --maximum 1 --force").await?.expect_code(0)?.stderr;
         ensure!(warned.contains("10 messages") && warned.contains("cannot be undone"), "{warned}");
         plant.run("link change l --where true").await?;
         plant.run("link change l --batch 7").await?;
@@ -376,25 +379,23 @@ fn plan_counts_the_messages_of_a_bridge_that_are_all_in_flight() -> Result<()> {
             sent.push(bridge.read_u8().await?);
         }
         let found = losses(&plant, "PATCH links/b?", json!({ "remote_prefix": "x/" })).await?;
-        ensure!(found == json!([["redirected", 1, false]]), "{found}");
+        ensure!(found == json!([["redirected", 1, true]]), "{found}");
         Ok(())
     })
 }
 
 #[test]
-fn denied_subscription_without_messages_gives_a_warning_and_then_a_notice() -> Result<()> {
+fn denied_subscription_without_messages_needs_force_and_then_gives_a_notice() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        let file = |filter: &str| {
-            format!(
-                "acl = \"allow everyone publish #\\nallow everyone receive {filter}\"\n[settings]\nlosses_need_force = true"
-            )
-        };
+        let file =
+            |filter: &str| format!("acl = \"allow everyone publish #\\nallow everyone receive {filter}\"");
         apply(&plant, &file("t/#"), "", 0).await?;
         let mut client = plant.connect(0, &Connect::kept(Version::V5, "erp")).await?;
         client.subscribe(1, &[("t/#", 1)]).await?;
-        ensure!(!apply(&plant, &file("t/1"), "", 0).await?.contains("subscription"));
-        let said = apply(&plant, &file("tt/#"), "", 0).await?;
+        ensure!(apply(&plant, &file("t/1"), "", 1).await?.contains("takes topics from 1 subscription"));
+        apply(&plant, &file("tt/#"), "", 1).await?;
+        let said = apply(&plant, &file("tt/#"), "--force", 0).await?;
         ensure!(said.contains(r#"denies 1 subscription, such as "t/#" of the session "erp""#), "{said}");
         plant.connect(0, &Connect::clean(Version::V5, "")).await?.publish("t/1", "", 1, 1).await?;
         until("the status has a notice", || async {
@@ -421,6 +422,56 @@ fn plan_counts_what_a_short_expiry_a_taken_client_id_and_an_early_end_of_a_user_
             let found = losses(&plant, request, body.clone()).await?;
             ensure!(found == expected, "{request} {body}: {found}");
         }
+        Ok(())
+    })
+}
+
+#[test]
+fn short_age_limit_needs_force_once_a_queue_can_hold_messages_for_an_absent_client() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        let short = async || losses(&plant, "PATCH settings?", json!({ "maximum_queued_age": "2s" })).await;
+        let mut screen = plant.connect(0, &Connect::clean(Version::V5, "screen")).await?;
+        screen.subscribe(1, &[("orders", 1)]).await?;
+        ensure!(short().await? == json!([]));
+        leave(&plant.cluster, &Connect::kept(Version::V5, "erp"), "orders").await?;
+        ensure!(short().await? == json!([["aged", 0, true]]));
+        plant.run("settings set maximum_queued_age=2d").await?;
+        plant
+            .tries("backlog limit --session erp --age 2s")
+            .await?
+            .expect_code(1)?
+            .says(&["erp", "age limit"])?;
+        plant.run("backlog limit --session erp --age 3d").await?;
+        ensure!(short().await? == json!([]), "the session has a limit of its own");
+        plant.run("settings set maximum_queued_age=2s").await?;
+        plant.tries("backlog reset --session erp").await?.expect_code(1).map(drop)
+    })
+}
+
+#[test]
+fn new_stream_needs_a_limit_and_one_that_exists_keeps_its_own() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        let keep = async |name: &str| {
+            anyhow::Ok(
+                plant.ask(0, &format!("GET streams/{name}"), Value::Null, 200).await?["keep_seconds"].take(),
+            )
+        };
+        let file = "streams.s.filters = [\"t\"]";
+        plant.tries("stream add s --filter t").await?.expect_code(1)?.says(&["--keep", "--maximum"])?;
+        plant.ask(0, "PUT streams/s", json!({ "filters": ["t"] }), 400).await?;
+        ensure!(apply(&plant, file, "", 1).await?.contains("needs keep or maximum"));
+
+        plant.run("stream add s --filter t --keep 7d").await?;
+        plant.run("stream add s --filter t").await?;
+        apply(&plant, file, "", 0).await?;
+        ensure!(keep("s").await? == 7 * 86_400);
+
+        let sized = "streams.sized = { filters = [\"t\"], maximum = \"1GiB\" }";
+        apply(&plant, sized, "", 0).await?;
+        apply(&plant, sized, "--dry-run", 0).await?;
+        ensure!(keep("sized").await?.is_null());
         Ok(())
     })
 }
@@ -455,16 +506,21 @@ fn denied_viewer_sees_no_payload_and_nobody_sees_a_deleted_one() -> Result<()> {
             ("queues/q/jobs", r#""payload":"1""#),
             ("links/l/refused", r#""payload":"1""#),
         ];
-        apply(&plant, "acl = \"allow everyone all #\\ndeny user console:ops all #\"", "", 0).await?;
         for (path, text) in views {
             until(path, || shows(path, text)).await?;
         }
-        plant.run("settings set hide_denied_payloads=true").await?;
-        for (path, text) in views {
-            ensure!(!shows(path, text).await?, "{path}");
+        for rules in [
+            "allow everyone all #\\ndeny user console:ops all #",
+            "allow anonymous all #\\nallow user shop all #",
+        ] {
+            apply(&plant, &format!("acl = \"{rules}\""), "", 0).await?;
+            for (path, text) in views {
+                ensure!(!shows(path, text).await?, "{rules}: {path}");
+            }
+            plant.ask(0, "GET retained/message?topic=kept", Value::Null, 403).await?;
         }
-        plant.ask(0, "GET retained/message?topic=kept", Value::Null, 403).await?;
-        plant.run("acl clear").await?;
+        plant.tries("acl clear").await?.expect_code(1)?.says(&["opens the cluster", "--force"])?;
+        plant.run("acl clear --force").await?;
         let mut client = plant.connect(0, &Connect::clean(Version::V5, "careless")).await?;
         client.send(&retained("mistake", "secret")).await?;
         until("the value is shown", || shows("topics", "secret")).await?;
@@ -478,7 +534,10 @@ fn denied_viewer_sees_no_payload_and_nobody_sees_a_deleted_one() -> Result<()> {
 fn rule_against_a_queue_hides_its_jobs_and_one_against_a_birth_hides_its_certificate() -> Result<()> {
     story(LIMIT, async {
         let (plant, mut client) = filled().await?;
-        plant.run("settings set hide_denied_payloads=true sparkplug_aware=true").await?;
+        plant.run("settings set sparkplug_aware=true").await?;
+        // A rule for `#` does not allow topics that begin with `$`.
+        let allowing = "allow everyone all #\\nallow user console:ops receive $sparkplug/#";
+        apply(&plant, &format!("acl = \"{allowing}\""), "", 0).await?;
         let mut worker = plant.connect(0, &Connect::clean(Version::V5, "worker")).await?;
         worker.subscribe(1, &[("$queue/q", 1)]).await?;
         client.publish("spBv1.0/g/NBIRTH/e", "birth", 1, 12).await?;
@@ -492,9 +551,8 @@ fn rule_against_a_queue_hides_its_jobs_and_one_against_a_birth_hides_its_certifi
             Ok(plant.ask(0, certificate, Value::Null, 200).await.is_ok())
         })
         .await?;
-        let rules =
-            "allow everyone all #\\ndeny user console:ops all $queue/q\\ndeny user console:ops all spBv1.0/#";
-        apply(&plant, &format!("acl = \"{rules}\""), "", 0).await?;
+        let denials = "deny user console:ops all $queue/q\\ndeny user console:ops all spBv1.0/#";
+        apply(&plant, &format!("acl = \"{allowing}\\n{denials}\""), "", 0).await?;
         ensure!(!shows_job().await?);
         plant.ask(0, certificate, Value::Null, 403).await.map(drop)
     })
@@ -505,7 +563,7 @@ fn command_route_and_apply_give_the_same_warnings() -> Result<()> {
     const BEFORE: &str = r#"
         links.hub = { to = "mqtt://127.0.0.1:9", remote_filters = ["in/#"], client_id = "south", paused = true }
         links.erp = { to = "http://127.0.0.1:9", filters = ["a"], headers = ["X-Plant=north"], paused = true }
-        streams.s.filters = ["+"]
+        streams.s = { filters = ["+"], keep = "7d" }
         queues.q.filter = "jobs/#"
         users.shop = { groups = ["sales"], no_secret = true }
     "#;
@@ -569,7 +627,6 @@ fn plan_counts_the_messages_that_lose_a_column() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         let file = r#"
-            settings.losses_need_force = true
             links.l = { to = "postgresql://app@127.0.0.1:9/plant", filters = ["t"], columns = ["a=.a"], paused = true }
         "#;
         apply(&plant, file, "", 0).await?;
@@ -589,7 +646,7 @@ fn messages_from_before_a_new_tenant_become_dead_letters_and_its_plan_knows_thei
     story(LIMIT, async {
         let plant = one_node().await?;
         let file = r#"
-            settings = { losses_need_force = true, maximum_queued_messages = 4 }
+            settings = { maximum_queued_messages = 4 }
             tenants.acme = {}
             links.l = { to = "local://", topic = "{topic}/copy", filters = ["+/t"], paused = true }
         "#;

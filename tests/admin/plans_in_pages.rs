@@ -17,8 +17,8 @@ const MESSAGES: usize = 1001;
 fn import_whose_last_page_would_be_refused_changes_nobody() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        let cluster = "acl = \"allow everyone all #\\ndeny group guests all #\"\n[settings]\nlosses_need_force = true\n\
-            maximum_users = 2003\n[tenants.acme]\n[users.shop]\npassword_file = \"password\"\nclient_ids = [\"till\"]";
+        let cluster = "acl = \"allow anonymous all #\\nallow group staff all #\"\n[settings]\n\
+            maximum_users = 2003\n[tenants.acme]\n[users.shop]\npassword_file = \"password\"\nclient_ids = [\"till\"]\ngroups = [\"staff\"]";
         apply(&plant, cluster, "", 0).await?;
         let shop = Connect::kept(Version::V5, "till").with_login("shop", "of the shop");
         leave(&plant.cluster, &shop, "orders").await?;
@@ -63,8 +63,8 @@ fn check_of_an_import_allows_for_a_password_that_stays_the_same() -> Result<()> 
     story(LIMIT, async {
         let plant = one_node().await?;
         let cluster = r#"
-            acl = "allow everyone all #\ndeny group guests all #"
-            settings = { losses_need_force = true, maximum_inflight = 1 }
+            acl = "allow anonymous all #\nallow group staff all #"
+            settings = { maximum_inflight = 1 }
             users.shop = { password_file = "password", groups = ["staff"] }
         "#;
         apply(&plant, cluster, "", 0).await?;
@@ -90,7 +90,6 @@ fn check_of_an_import_allows_for_a_password_that_stays_the_same() -> Result<()> 
 fn deletion_by_filter_asks_to_accept_all_its_pages() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        plant.run("settings set losses_need_force=true").await?;
         let mut client = plant.connect(0, &Connect::clean(Version::V5, "lamps")).await?;
         for number in 0..MESSAGES {
             for topic in [format!("lamps/{number}"), format!("$delayed/3600/lamps/{number}")] {

@@ -189,7 +189,7 @@ fn plan_of_a_lower_budget_names_a_stream_that_will_stop_its_publishers() -> Resu
     story(LIMIT, async {
         let plant = one_node().await?;
         plant.run("settings set backlog_budget=100KiB").await?;
-        plant.run("stream add all --filter devices/#").await?;
+        plant.run("stream add all --filter devices/# --keep 7d").await?;
         ensure!(publish_many(&plant.cluster, "devices/7", 80, 1024).await? == 0);
         plant
             .tries("settings set backlog_budget=85KiB")

@@ -15,7 +15,10 @@ fn trace_shows_when_a_message_is_denied_or_dropped() -> Result<()> {
         let rules = cluster.directory().join("rules");
         fs::write(&rules, "default allow\ndeny everyone publish shut\n")?;
         cluster.run(0, &["acl", "load", &rules.display().to_string()]).await?.expect_code(0)?;
-        cluster.run(0, &["stream", "add", "history", "--filter", "kept"]).await?.expect_code(0)?;
+        cluster
+            .run(0, &["stream", "add", "history", "--filter", "kept", "--keep", "7d"])
+            .await?
+            .expect_code(0)?;
         let mut trace = Command::new(quartet_binary()?);
         trace.args(["trace", "old", "--address", &cluster.any_peer()?]).kill_on_drop(true);
         let mut trace = trace.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

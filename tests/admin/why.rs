@@ -176,7 +176,7 @@ fn why_command_explains_bad_queue_or_stream_filters_and_missing_acknowledgements
         let plant = crate::security::users::Plant::start().await?;
         let (cluster, kept) = (&plant.cluster, |id| Connect::kept(Version::V5, id));
         plant.run("queue add jobs --filter jobs/#").await?;
-        plant.run("stream add plant --filter plant/#").await?;
+        plant.run("stream add plant --filter plant/# --keep 7d").await?;
         for (id, filter, cause) in [
             ("a", "$queue/nope", ": there is no work queue of this name"),
             ("b", "$queue/jobs/other", ": the work queue has another filter"),

@@ -100,7 +100,7 @@ fn link_counts_what_it_has_yet_to_read_of_a_stream_and_what_is_gone() -> Result<
         stage.send("a", ["x"; 300]).await?;
         stage.run(&format!("link add late --stream past --filter a --to http://{}", stage.port(1))).await?;
         stage.link_where("late", |link| link["waiting_messages"] == 300).await?;
-        stage.run("stream change past --keep 1s").await?;
+        stage.run("stream change past --keep 1s --force").await?;
         stage
             .link_where("late", |link| link["waiting_messages"] == 0 && link["dropped"] == 300)
             .await

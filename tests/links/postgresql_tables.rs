@@ -78,7 +78,7 @@ fn missing_table_partition_blocks_the_link_but_bad_values_are_kept_for_retry() -
         let retried = "SELECT count(DISTINCT payload), min(time) FILTER (WHERE position > 1500) <= \
             min(time) FILTER (WHERE position <= 1500) FROM rows";
         expect(&stage, retried, "1490|t").await?;
-        ensure!(stage.run("link refused rows --clear").await?.contains("dropped 10"));
+        ensure!(stage.run("link refused rows --clear --force").await?.contains("dropped 10"));
         stage.run("link remove rows").await?;
         stage.cluster.agrees_and_is_drained().await
     })

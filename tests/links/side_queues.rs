@@ -97,7 +97,7 @@ fn tenant_whose_webhook_is_down_holds_up_no_other_and_later_gets_all_in_order() 
 fn new_tenant_gets_no_message_of_the_removed_one_with_its_name() -> Result<()> {
     on_stage(async |stage| {
         let _server = webhooks(&stage).await?;
-        stage.run("stream add past --filter +/alarm").await?;
+        stage.run("stream add past --filter +/alarm --keep 7d").await?;
         stage.add("copies", "--filter +/alarm --to local:// --topic {tenant}/copy").await?;
         stage
             .add("archive", &format!("--filter +/alarm --to http://{}/own --format single", stage.port(8443)))
@@ -113,7 +113,7 @@ fn new_tenant_gets_no_message_of_the_removed_one_with_its_name() -> Result<()> {
             .expect_code(0)?
             .says(&["15 messages", "become dead letters"])?;
         stage.try_run("tenant add acme").await?.expect_code(0)?.says(&["15 messages"])?;
-        stage.run("stream add acme:seen --filter acme/copy").await?;
+        stage.run("stream add acme:seen --filter acme/copy --keep 7d").await?;
         fs::remove_file(stage.file("down-acme"))?;
         stage.run("link resume copies").await?;
         stage.run("link resume archive").await?;
@@ -211,7 +211,7 @@ fn full_side_queue_refuses_only_its_tenant_until_the_operator_gives_its_messages
         stage.drained("hooks").await?;
         ensure!(stage.set_aside("hooks").await?[0]["position"] == 1);
         ensure!(code("acme/alarm").await? == 0x97, "its dead letters count too");
-        stage.run("link refused hooks --clear").await?;
+        stage.run("link refused hooks --clear --force").await?;
         ensure!(code("acme/alarm").await? == 0);
         Ok(())
     })

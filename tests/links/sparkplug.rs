@@ -287,7 +287,7 @@ fn link_uses_the_retained_certificate_when_a_queue_limit_dropped_the_birth() -> 
         let test = json!({ "message": { "topic": "spBv1.0/g/NDATA/n", "payload": DATA } });
         let (_, tested) = stage.api("POST", "links/tags/test", &test).await?;
         ensure!(tested["outputs"][0]["topic"] == "tags/b", "{tested}");
-        stage.run("settings set sparkplug_aware=false").await?;
+        stage.run("settings set sparkplug_aware=false --force").await?;
         eventually("the certificates are gone", SOON, || async {
             Ok((!stage.run("retained list $sparkplug/#").await?.contains("NBIRTH")).then_some(()))
         })

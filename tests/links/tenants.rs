@@ -115,7 +115,7 @@ fn sparkplug_edge_nodes_with_the_same_name_in_two_tenants_are_kept_apart() -> Re
             node.port()
         );
         ensure!(quartet(words.split(' ')).await?.expect_code(0)?.stdout.trim() == "b = 1");
-        stage.run("settings set sparkplug_aware=false").await?;
+        stage.run("settings set sparkplug_aware=false --force").await?;
         eventually("the certificates are gone", SOON, || async {
             Ok((!stage.run("retained list $sparkplug/#").await?.contains("BIRTH")).then_some(()))
         })

@@ -127,7 +127,7 @@ fn fleet_reconnecting_to_long_queues_does_not_load_all_messages_into_memory() ->
         let toml = "[limits]\nmemory_mark = \"300 MiB\"".to_owned();
         let plant = Plant::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
         plant.run("settings set queued_in_memory=8192").await?;
-        plant.run("stream add all --filter notices").await?;
+        plant.run("stream add all --filter notices --keep 7d").await?;
         for number in 0..=200 {
             device(&plant.cluster, &number.to_string(), "notices", 1).await?;
         }

@@ -116,7 +116,7 @@ fn jobs_completed_after_a_reconnect_are_listed_as_in_doubt_and_retried_on_reques
                 .is_some_and(Vec::is_empty)
         );
         ensure!(plant.run("queue retry jobs --failed").await? == "repeated 0 jobs");
-        ensure!(plant.run("queue purge jobs doubt-1").await? == "deleted 1 job");
+        ensure!(plant.run("queue purge jobs doubt-1 --force").await? == "deleted 1 job");
         ensure!(plant.run("queue retry jobs doubt-3").await? == "repeated 1 job");
         ensure!(plant.run("queue retry jobs --in-doubt").await? == "repeated 1 job");
         let mut worker = plant.connect(2, &connect).await?;

@@ -16,7 +16,7 @@ async fn reader(cluster: &Cluster, client_id: &str, filter: &str) -> Result<Clie
 fn message_id_is_the_same_for_all_receivers_and_a_dead_letter_gets_a_new_one() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
-        plant.run("stream add history --filter orders/#").await?;
+        plant.run("stream add history --filter orders/# --keep 7d").await?;
         plant.run("queue add jobs --filter orders/# --attempts 2 --dead-letters dead").await?;
         let mut live = reader(&plant.cluster, "live", "orders/#").await?;
         let mut unasked = plant.connect(2, &Connect::clean(Version::V5, "unasked")).await?;
@@ -86,7 +86,7 @@ fn restored_cluster_keeps_the_backups_message_ids_and_never_reuses_an_id() -> Re
 fn stream_replaces_a_stale_stream_position_property_with_its_own() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
-        plant.run("stream add copies --filter copies/#").await?;
+        plant.run("stream add copies --filter copies/# --keep 7d").await?;
         let stale = [("ts", "the sensor's"), ("stream-position", "77"), ("ts", "1")];
         publish_with(&mut plant.connect(0, &asking("copier")).await?, "copies/1", "one", &stale).await?;
         let message = reader(&plant.cluster, "reader", "$stream/copies@earliest").await?.take().await?;

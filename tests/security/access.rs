@@ -18,9 +18,13 @@ async fn acl(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Finished>
 
 /// Loads `text` as the cluster's ACL, through node 0.
 async fn load(cluster: &Cluster, text: &str) -> Result<Finished> {
+    load_with(cluster, text, &[]).await
+}
+
+async fn load_with(cluster: &Cluster, text: &str, flags: &[&str]) -> Result<Finished> {
     let file = cluster.directory().join("acl");
     fs::write(&file, text)?;
-    acl(cluster, 0, &["load", &file.display().to_string()]).await?.expect_code(0)
+    acl(cluster, 0, &[&["load", &file.display().to_string()], flags].concat()).await?.expect_code(0)
 }
 
 /// Connects a client with this identifier; its session ends with its connection.
@@ -154,7 +158,7 @@ fn revoked_acl_rights_stop_queued_inflight_and_will_messages_of_existing_session
         publisher.publish("a/2", "queued", 2, 2).await?;
         publisher.publish("b/1", "queued", 2, 3).await?;
 
-        load(&cluster, "pattern write a/#\npattern read b/#\npattern write b/1\n").await?;
+        load_with(&cluster, "pattern write a/#\npattern read b/#\npattern write b/1\n", &["--force"]).await?;
         ann.reset()?;
         let mut subscriber = Client::connect(cluster.address(0), &bob).await?;
         ensure!(subscriber.session_present(), "the session is gone");
@@ -168,7 +172,7 @@ fn revoked_acl_rights_stop_queued_inflight_and_will_messages_of_existing_session
         gets(&mut subscriber, "b/1").await?;
         subscriber.silence().await?;
 
-        load(&cluster, all).await?;
+        load_with(&cluster, all, &["--force"]).await?;
         publisher.publish("a/4", "again", 2, 6).await?;
         gets(&mut subscriber, "a/4").await?;
         cluster.agrees_and_is_drained().await
@@ -205,7 +209,7 @@ fn latest_acl_change_wins_whether_from_the_file_or_the_command_line() -> Result<
         cluster.restart(0)?;
         cluster.logs(0, &["this stays so until the file is edited"]).await?;
         in_force(&cluster, "default deny\n").await?;
-        let cleared = acl(&cluster, 0, &["clear"]).await?.expect_code(0)?;
+        let cleared = acl(&cluster, 0, &["clear", "--force"]).await?.expect_code(0)?;
         ensure!(cleared.stdout.contains("there is no access list"), "{cleared:?}");
         in_force(&cluster, "").await?;
         let mut client = come(&cluster, 0, "me").await?;

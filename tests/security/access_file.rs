@@ -160,7 +160,7 @@ fn unusable_acl_file_prevents_startup_and_on_reload_keeps_the_current_acl() -> R
         fs::write(&file, "user ann\ntopic\tread\ta/#\n")?;
         cluster.restart(0)?;
         cluster.serves().await?;
-        quartet(["acl", "clear", "--address", &peer]).await?.expect_code(0)?;
+        quartet(["acl", "clear", "--force", "--address", &peer]).await?.expect_code(0)?;
         ensure!(publish(cluster.address(0), "a/x").await? < 0x80);
         cluster.kill(0)?;
         cluster.restart(0)?;
@@ -206,14 +206,25 @@ fn edited_acl_file_undoes_no_later_denial_and_follows_the_plan() -> Result<()> {
         cluster.logs(0, &["has fallen behind"]).await?;
         ensure!(publish(cluster.address(0), "secret").await? >= 0x80);
 
-        cluster.run(0, &["settings", "set", "losses_need_force=true"]).await?.expect_code(0)?;
+        fs::write(&file, [open, "deny everyone all other\n"].concat())?;
+        let forcing = format!("quartet acl load {} --force", file.display());
+        let has_alarm = async |cause: &str| {
+            let status = cluster.run(0, &["status", "--json"]).await?.json()?["troubles"].to_string();
+            anyhow::Ok(status.contains(cause) && status.contains(&forcing))
+        };
+        until("the edit is refused", || has_alarm("has fallen behind")).await?;
+        ensure!(publish(cluster.address(0), "secret").await? >= 0x80);
+
         crate::storage::backlog_operator::leave(&cluster, &Connect::kept(Version::V5, "away"), "orders")
             .await?;
         ensure!(publish(cluster.address(0), "orders").await? < 0x80);
         fs::write(&file, ["allow everyone all order\n", denial].concat())?;
         cluster.logs(0, &["denies 1 message", "the list in force stays"]).await?;
         ensure!(publish(cluster.address(0), "orders").await? < 0x80);
-        Ok(())
+        until("the status has the command", || has_alarm("denies")).await?;
+        cluster.run(0, &["acl", "load", &file.display().to_string(), "--force"]).await?.expect_code(0)?;
+        ensure!(publish(cluster.address(0), "orders").await? >= 0x80);
+        until("the alarm has ended", || async { Ok(!has_alarm("").await?) }).await
     })
 }
 

@@ -93,7 +93,7 @@ fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> R
         for name in ["archive", "other"] {
             leave(&cluster, &Connect::kept(Version::V5, name), name).await?;
         }
-        run(&cluster, "stream add past --filter past", 0).await?;
+        run(&cluster, "stream add past --filter past --keep 7d", 0).await?;
         ensure!(publish_many(&cluster, "archive", 2000, 1000).await? == 0);
         run(&cluster, "settings set backlog_budget=8MiB", 0).await?;
 

@@ -132,7 +132,7 @@ fn status_and_metrics_warn_before_the_backlog_budget_runs_out() -> Result<()> {
             &["is used up", "messages refused for lack of room", "budget of all queues"],
         )
         .await?;
-        run(&cluster, "session delete arch\"ive", 0).await?;
+        run(&cluster, "session delete arch\"ive --force", 0).await?;
         until("the room is back", async || Ok(backlog(&cluster).await?["used_bytes"] == 0)).await
     })
 }
@@ -143,7 +143,7 @@ fn per_queue_limits_can_be_set_shown_and_reset_and_survive_a_restart() -> Result
         let mut cluster = one_node(SHORT_HEADS).await?;
         let board = Connect::kept(Version::V5, "board");
         run(&cluster, "backlog limit --session board --messages 5", 0).await?;
-        run(&cluster, "backlog limit --session board --when-full drop-oldest --age 1h", 0).await?;
+        run(&cluster, "backlog limit --session board --when-full drop-oldest --age 1h --force", 0).await?;
         leave(&cluster, &board, "t").await?;
         leave(&cluster, &Connect::kept(Version::V5, "other"), "t").await?;
         run(&cluster, "link add db --filter t --to http://127.0.0.1:1", 0).await?;

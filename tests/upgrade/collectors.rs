@@ -16,7 +16,8 @@ fn they_come_with_the_upgrade() -> Result<()> {
         };
         let run =
             async |cluster: &Cluster, words: &str| cluster.run(0, &Vec::from_iter(words.split(' '))).await;
-        let adding = ["stream add plant --filter plant/#", "queue add jobs --filter plant/# --key topic"];
+        let adding =
+            ["stream add plant --filter plant/# --keep 7d", "queue add jobs --filter plant/# --key topic"];
         let filters = [("$share/jobs/plant/#", 1), ("$stream/plant@earliest", 1)];
         ensure!(connect(&cluster, 1, "worker").await?.subscribe(1, &filters).await? == [1, 1]);
         run(&cluster, "stream list")

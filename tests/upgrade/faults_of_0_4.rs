@@ -72,7 +72,7 @@ fn full_streams_and_work_queues_of_0_4_keep_working_after_the_upgrade() -> Resul
         start_all(&mut cluster, "0.4.0").await?;
         for words in [
             "settings set backlog_budget=2MiB queued_in_memory=64",
-            "stream add plant --filter plant/#",
+            "stream add plant --filter plant/# --keep 7d",
             "queue add jobs --filter jobs/# --key topic",
             "backlog limit --queue jobs --messages 300",
         ] {

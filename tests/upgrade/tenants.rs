@@ -22,9 +22,12 @@ fn tenants_need_the_cluster_upgrade_and_cannot_claim_a_prefix_already_in_use() -
             start(&mut cluster, node, None)?;
             cluster.healthy().await?;
             // Every tenant command must fail until the upgrade. Otherwise an older node might add this user and ignore its tenant.
-            for words in
-                [&new[0], &new[1], "user add ann --tenant acme", "stream add acme:log --filter acme/#"]
-            {
+            for words in [
+                &new[0],
+                &new[1],
+                "user add ann --tenant acme",
+                "stream add acme:log --filter acme/# --keep 7d",
+            ] {
                 run(&cluster, words).await?.expect_code(1)?;
             }
         }

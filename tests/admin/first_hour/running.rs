@@ -89,7 +89,10 @@ fn command_forms_that_a_newcomer_would_guess_work_and_explain_their_output() -> 
             &node.ask("queue add z --filter z/+ --key topic.5 --attempts 5").await?,
             &["warning: no topic of z/+ has the level topic.5", "5; the first retry comes after 1 s"],
         )?;
-        says(&node.ask("stream add s --filter s/#").await?, &["evicted", "0 messages (deleted early"])?;
+        says(
+            &node.ask("stream add s --filter s/# --keep 7d").await?,
+            &["evicted", "0 messages (deleted early"],
+        )?;
         for (command, advice) in
             [("settings show nope", "lists all"), ("retained show nope", "retained list")]
         {

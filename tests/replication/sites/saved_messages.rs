@@ -95,7 +95,7 @@ fn site_publish_replays_retained_deletions_and_large_values_in_their_order() -> 
         let image = "\0".repeat(900_000);
         publish(&cluster, 0, &["r/gone", "r/again"].map(|topic| (topic, "old", true, &[][..]))).await?;
         for topic in ["r/gone", "r/again"] {
-            run(&cluster, 0, &format!("retained delete {topic}")).await?;
+            run(&cluster, 0, &format!("retained delete {topic} --force")).await?;
         }
         publish(&cluster, 0, &[("r/again", &image, true, &[])]).await?;
         let said = lose_east(&mut cluster).await?;

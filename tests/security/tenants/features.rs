@@ -15,9 +15,9 @@ fn streams_queues_delayed_messages_and_idempotency_keys_are_isolated_per_tenant(
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let plant = &hosting.plant;
-        plant.run("stream add log --filter #").await?;
-        hosting.fails("stream add acme:all --filter #", "begin with acme/").await?;
-        hosting.fails("stream add none:log --filter none/#", "no tenant").await?;
+        plant.run("stream add log --filter # --keep 7d").await?;
+        hosting.fails("stream add acme:all --filter # --keep 7d", "begin with acme/").await?;
+        hosting.fails("stream add none:log --filter none/# --keep 7d", "no tenant").await?;
         let mut clients = Vec::new();
         for (tenant, name) in TENANTS.into_iter().enumerate() {
             let mut client = hosting.connect(tenant, "plc").await?;
@@ -25,7 +25,7 @@ fn streams_queues_delayed_messages_and_idempotency_keys_are_isolated_per_tenant(
                 client.subscribe(1, &[("$stream/log", 1), ("$stream/acme:log", 1), ("$SYS/#", 0)]).await?
                     == [0x83, 0x83, 0x87]
             );
-            plant.run(&format!("stream add {name}:log --filter {name}/log/#")).await?;
+            plant.run(&format!("stream add {name}:log --filter {name}/log/# --keep 7d")).await?;
             plant
                 .run(&format!(
                     "queue add {name}:jobs --filter {name}/jobs/# --attempts 1 --dead-letters {name}/dead"

@@ -25,7 +25,7 @@ fn tenant_add_rejects_a_prefix_in_use_and_warns_of_wildcards_that_cover_it() -> 
         }
         hosting.fails("tenant add a/b", "the name of a tenant").await?;
         hosting.fails("tenant add acme", "there is a tenant").await?;
-        plant.run("stream add all --filter +/heat").await?;
+        plant.run("stream add all --filter +/heat --keep 7d").await?;
         let added = plant.ask(0, "POST tenants", json!({"name": "fil", "sessions": 5}), 201).await?;
         ensure!(
             ["no ACL", "the stream all"].iter().all(|text| added["warnings"].to_string().contains(text)),
@@ -54,7 +54,7 @@ fn disabled_tenant_keeps_its_data_and_a_recreated_tenant_inherits_nothing() -> R
         gets(&mut hosting.connect(0, "plc").await?, "t", "x").await?;
 
         for words in [
-            "stream add acme:log --filter acme/#",
+            "stream add acme:log --filter acme/# --keep 7d",
             "token add own --role users --tenant acme",
             "ban add --client-id acme/plc",
         ] {
@@ -146,8 +146,10 @@ fn apply_creates_a_tenant_from_a_file_and_needs_force_to_prune_it_with_its_data(
         let apply = |text: &str, flags: &str| {
             fs::write(&file, text).map(|()| format!("apply {}{flags}", file.display()))
         };
-        let (tenant, stream) =
-            ("[tenants.cog]\nstored_bytes = \"1 GiB\"\n", "[streams.\"cog:log\"]\nfilters = [\"cog/#\"]\n");
+        let (tenant, stream) = (
+            "[tenants.cog]\nstored_bytes = \"1 GiB\"\n",
+            "[streams.\"cog:log\"]\nfilters = [\"cog/#\"]\nkeep = \"7d\"\n",
+        );
         let [loose, member] =
             ["", "tenant = \"cog\"\n"].map(|line| format!("[users.cog]\nno_secret = true\n{line}"));
         hosting.fails(&apply(&member, "")?, "it needs [tenants.cog]").await?;

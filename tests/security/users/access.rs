@@ -40,19 +40,19 @@ fn changing_a_users_groups_changes_its_acl_rights_immediately() -> Result<()> {
         drop(ann);
         plant.cluster.until_left("desk").await?;
         press.publish("presses/press-7", "queued", 1, 2).await?;
-        plant.run("user change ann --group visitors").await?;
+        plant.run("user change ann --group visitors --force").await?;
         let mut ann = plant.connect(1, &desk).await?;
         press.publish("presses/press-7", "direct", 0, 0).await?;
         press.publish("presses/press-7", "later", 1, 3).await?;
         ann.publish("own/ann", "last", 1, 2).await?;
         ensure!(ann.take().await?.payload == b"last");
-        plant.run("user change press-7 --group ovens").await?;
+        plant.run("user change press-7 --group ovens --force").await?;
         ensure!(code_of(&mut press, "presses/press-7", "late").await? == NOT_AUTHORIZED);
 
         let version = plant.ask(0, "GET access", Value::Null, 200).await?["loaded"].clone();
         for (text, code) in [("default allow\n", 0), ("default deny\n", 1)] {
             fs::write(&file, text)?;
-            plant.tries(&format!("acl load {file} --replaces {version}")).await?.expect_code(code)?;
+            plant.tries(&format!("acl load {file} --replaces {version} --force")).await?.expect_code(code)?;
         }
         ensure!(plant.run("acl show").await?.contains("default allow"));
         Ok(())

@@ -55,9 +55,11 @@ fn delayed_messages_can_be_listed_replaced_by_key_and_cancelled() -> Result<()> 
             "{page}"
         );
         ensure!(plant.run("delayed list").await?.matches("many/").count() == 2500);
-        ensure!(plant.run("delayed cancel --filter many/#").await? == "cancelled 2500 messages");
+        ensure!(plant.run("delayed cancel --filter many/# --force").await? == "cancelled 2500 messages");
         ensure!(
-            plant.ask(0, "POST delayed/cancel", json!({ "numbers": [eight["number"]] }), 200).await?["cancelled"]
+            plant
+                .ask(0, "POST delayed/cancel?force=true", json!({ "numbers": [eight["number"]] }), 200)
+                .await?["cancelled"]
                 == 1
         );
 

@@ -31,11 +31,11 @@ fn failed_jobs_survive_a_restart_and_can_be_listed_retried_and_purged() -> Resul
 
         plant.tries("queue remove jobs").await?.expect_code(1)?.says(&["300 failed jobs"])?;
         plant
-            .tries("queue purge jobs failed-2 failed-301")
+            .tries("queue purge jobs failed-2 failed-301 --force")
             .await?
             .expect_code(1)?
             .says(&["nothing is changed"])?;
-        ensure!(plant.run("queue purge jobs failed-2").await? == "deleted 1 job");
+        ensure!(plant.run("queue purge jobs failed-2 --force").await? == "deleted 1 job");
         plant.tries("queue jobs jobs --limit 2").await?.says(&[
             "failed-1",
             "failed-3",
@@ -66,7 +66,10 @@ fn failed_jobs_survive_a_restart_and_can_be_listed_retried_and_purged() -> Resul
             );
         }
         let open = worker.receive_publish().await?;
-        ensure!(plant.ask(2, "POST queues/jobs/purge", json!({ "all": true }), 200).await?["jobs"] == 291);
+        ensure!(
+            plant.ask(2, "POST queues/jobs/purge?force=true", json!({ "all": true }), 200).await?["jobs"]
+                == 291
+        );
         worker.finish(&open).await?;
         plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await?;
         plant.tries("audit").await?.says(&["queue retry", "queue purge"]).map(drop)

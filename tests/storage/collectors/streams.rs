@@ -37,7 +37,7 @@ fn numbers(all: impl Iterator<Item = u32>) -> Vec<String> {
 fn stream_history_survives_node_kills_and_a_backup_restore() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
-        plant.run("stream add plant --filter plant/#").await?;
+        plant.run("stream add plant --filter plant/# --keep 7d").await?;
         plant.run("queue add jobs --filter jobs/#").await?;
         publish(
             &plant,
@@ -121,7 +121,7 @@ fn stream_history_survives_node_kills_and_a_backup_restore() -> Result<()> {
 fn all_stream_subscription_syntaxes_deliver_the_same_and_can_be_unsubscribed() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        plant.run("stream add plant --filter plant/#").await?;
+        plant.run("stream add plant --filter plant/# --keep 7d").await?;
         publish(&plant, messages([("plant/a", "before")])).await?;
         let mut first = subscribed(&plant, 0, "first", "$stream/plant@earliest", 1).await?;
         let later = property(&first.take().await?, "ts").parse::<u64>()? + 1000;
@@ -173,7 +173,7 @@ fn acl_is_checked_for_each_message_replayed_from_a_stream() -> Result<()> {
         // Load the ACL before publishing, so that no later ACL change triggers the check of these messages.
         fs::write(&list, "deny everyone receive plant/secret\nallow everyone all plant/#\n")?;
         plant.run(&format!("acl load {}", list.display())).await?;
-        plant.run("stream add plant --filter #").await?;
+        plant.run("stream add plant --filter # --keep 7d").await?;
         let both = || messages([("plant/secret", "no"), ("plant/open", "yes")]);
         publish(&plant, both()).await?;
         for qos in 0..3 {
@@ -226,7 +226,7 @@ fn stream_retention_frees_disk_space_and_notifies_a_reader_of_missed_messages() 
             property(&reader.take().await?, "stream-position").parse().ok()
                 == stream["first_position"].as_u64()
         );
-        plant.run("stream change plant --keep 1s").await?;
+        plant.run("stream change plant --keep 1s --force").await?;
         plant.cluster.metric_becomes(0, "quartet_stream_messages{stream=\"plant\"}", 0).await?;
         plant.ask(0, "DELETE streams/plant", Value::Null, 200).await.map(drop)
     })
@@ -236,7 +236,7 @@ fn stream_retention_frees_disk_space_and_notifies_a_reader_of_missed_messages() 
 fn link_forwards_a_stream_from_a_past_position_exactly_once_across_a_failover() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
-        plant.run("stream add plant --filter plant/#").await?;
+        plant.run("stream add plant --filter plant/# --keep 7d").await?;
         publish(&plant, readings(0..20_000, 10)).await?;
         let leader = plant.cluster.leader().await?;
         let mut copies = Subscriber::new(Connect::kept(Version::V5, "copies"));
@@ -271,19 +271,20 @@ fn invalid_stream_and_queue_commands_fail_with_a_helpful_message() -> Result<()>
     story(LIMIT, async {
         let plant = one_node().await?;
         for words in [
-            "stream add plant --filter plant/#",
-            "stream add plant --filter plant/#",
+            "stream add plant --filter plant/# --keep 7d",
+            "stream add plant --filter plant/# --keep 7d",
             "queue add jobs --filter jobs/#",
         ] {
             plant.run(words).await?;
         }
         publish(&plant, messages([("plant/a", "1"), ("jobs/a", "1")])).await?;
         for (words, answer) in [
-            ("stream add plant --filter other", "quartet stream change"),
-            ("stream add a/b --filter a", "letters, digits"),
-            ("stream add a --filter a/#/b", "no topic filter"),
-            ("stream add a --filter $share/g/a", "shared subscription"),
-            ("stream add a --filter $SYS/#", "only $events"),
+            ("stream add plant --filter other --keep 7d", "quartet stream change"),
+            ("stream add a/b --filter a --keep 7d", "letters, digits"),
+            ("stream add a --filter a/#/b --keep 7d", "no topic filter"),
+            ("stream add a --filter $share/g/a --keep 7d", "shared subscription"),
+            ("stream add a --filter $SYS/# --keep 7d", "only $events"),
+            ("stream add a --filter a", "--keep forever or --maximum"),
             ("stream add a --filter a --keep 7", "or forever"),
             ("stream add a --filter a --maximum much", "50GiB"),
             ("stream show jobs", "quartet stream list"),

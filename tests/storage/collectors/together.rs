@@ -10,7 +10,7 @@ use super::{one_node, subscribed};
 fn backlog_lists_streams_and_delayed_messages_and_user_removal_cancels_the_latter() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        plant.run("stream add plant --filter plant/#").await?;
+        plant.run("stream add plant --filter plant/# --keep 7d").await?;
         let mut lamp = subscribed(&plant, 0, "lamp", "lamps/#", 1).await?;
         let mut other = plant.connect(0, &Connect::clean(Version::V5, "other")).await?;
         let secret = plant.run("user add timer").await?;
@@ -30,7 +30,7 @@ fn backlog_lists_streams_and_delayed_messages_and_user_removal_cancels_the_latte
 
         timer.publish("$delayed/8/lamps/7", "of the removed user", 1, 1).await?;
         other.publish("$delayed/8/lamps/7", "of another", 1, 1).await?;
-        plant.ask(0, "DELETE users/timer", Value::Null, 200).await?;
+        plant.ask(0, "DELETE users/timer?force=true", Value::Null, 200).await?;
         ensure!(lamp.take().await?.payload == b"of another");
         Ok(())
     })
@@ -40,7 +40,7 @@ fn backlog_lists_streams_and_delayed_messages_and_user_removal_cancels_the_latte
 fn acl_test_command_agrees_with_real_clients_on_queue_stream_and_delayed_topics() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
-        plant.run("stream add past --filter jobs/#").await?;
+        plant.run("stream add past --filter jobs/# --keep 7d").await?;
         plant.run("queue add jobs --filter jobs/#").await?;
         let rules = plant.cluster.node_directory(0).join("acl");
         let denials =

@@ -20,10 +20,17 @@ impl Narrowing {
     /// Compares the ACL in force with a new one.
     #[must_use]
     pub fn between(old: &AccessList, new: &AccessList) -> Self {
+        if new.is_loaded() { Self::of_changed_rules(old, new, true) } else { Self::default() }
+    }
+
+    /// Like [`Self::between`], without the clients that only get a new `deny` rule.
+    #[must_use]
+    pub fn by_withdrawal(old: &AccessList, new: &AccessList) -> Self {
+        if new.default_allows() { Self::default() } else { Self::of_changed_rules(old, new, false) }
+    }
+
+    fn of_changed_rules(old: &AccessList, new: &AccessList, counts_denials: bool) -> Self {
         let mut all = Self::default();
-        if !new.is_loaded() {
-            return all;
-        }
         all.everyone = old.format() != new.format()
             || old.default_allows() && !new.default_allows()
             || old
@@ -35,6 +42,9 @@ impl Narrowing {
             let common = BTreeSet::from_iter(other.rules().iter().map(meaning));
             let undeclared = BTreeSet::from_iter(list.undeclared_groups());
             for rule in list.rules().into_iter().filter(|rule| !common.contains(&meaning(rule))) {
+                if !counts_denials && !rule.allows() {
+                    continue;
+                }
                 // With any pattern, Mosquitto denies names that contain wildcards.
                 all.everyone |= rule.substitutes && list.format() == Some(Format::Mosquitto);
                 if rule.allows() != narrows_if_allows {
@@ -80,6 +90,15 @@ impl Narrowing {
 }
 
 impl AccessList {
+    /// Whether `new` has all the rules of this ACL, and besides them only `deny` rules.
+    #[must_use]
+    pub fn only_gains_denials_in(&self, new: &Self) -> bool {
+        let changes = self.changes_to(new);
+        !changes.is_empty()
+            && changes.iter().all(|(line, count)| *count > 0 && line.starts_with("deny "))
+            && self.is_loaded()
+    }
+
     /// Returns a rule by which `new` takes back a restriction that this ACL has gained since `earlier`: a `deny` that it lacks, or an
     /// `allow` that it still has. Any other line that differs, such as the members of a group, counts too.
     #[must_use]
@@ -138,13 +157,21 @@ mod tests {
             [("ann", "a"), ("ann", "c"), ("bob", "b"), ("", "d")].map(|(user, id)| Subject::new(user, id));
         for (old, new) in lists.iter().flat_map(|old| lists.iter().map(move |new| (old, new))) {
             let narrowing = Narrowing::between(old, new);
+            let withdrawals = Narrowing::by_withdrawal(old, new);
             for subject in subjects.into_iter().chain([Subject::new("eve", "e").in_groups(&groups)]) {
                 let [before, after] =
                     [old, new].map(|list| list.decide(subject, Action::Receive, &topic).allowed);
                 assert!(after || !before || narrowing.concerns(subject), "{} -> {}", old.text(), new.text());
+                let is_withdrawn =
+                    before && !after && new.decide(subject, Action::Receive, &topic).rule.is_none();
+                assert!(!is_withdrawn || withdrawals.concerns(subject), "{} -> {}", old.text(), new.text());
             }
         }
         assert!(Narrowing::between(&list(0b100), &list(0b1010)).is_empty());
+        assert!(Narrowing::by_withdrawal(&list(0b10), &list(0b110)).is_empty());
+        assert!(
+            list(0b10).only_gains_denials_in(&list(0b110)) && !list(0b10).only_gains_denials_in(&list(0b100))
+        );
         assert!(!Narrowing::between(&list(0b10), &list(0)).concerns(subjects[2]));
     }
 }

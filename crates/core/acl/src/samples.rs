@@ -1,4 +1,4 @@
-//! Makes up sample topics that show what a change of the ACL does: whether it opens the cluster, or takes topics from a subscription.
+//! Makes up sample topics that show what a change of the ACL does: whether it opens the cluster, or takes topics from a client.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
@@ -29,7 +29,7 @@ impl AccessList {
     }
 }
 
-/// The rules by which a change may take topics from a subscriber.
+/// The rules by which a change may take topics from a subscriber, or from a publisher.
 #[derive(Clone, Debug, Default)]
 pub struct DecidingRules(Vec<Rule>);
 
@@ -37,7 +37,8 @@ impl DecidingRules {
     /// The `allow` rules that only `old` has, and the `deny` rules that only `new` has. Those of groups count even if they stay, because
     /// their members may change.
     #[must_use]
-    pub fn between(old: &AccessList, new: &AccessList) -> Self {
+    pub fn between(old: &AccessList, new: &AccessList, action: Action) -> Self {
+        let concerns = |rule: &Rule| if action == Action::Publish { rule.publish } else { rule.receive };
         let mut all = Vec::new();
         for (list, other, allows) in [(old, new, true), (new, old, false)] {
             let common = BTreeSet::from_iter(other.rules().iter().map(Rule::to_string));
@@ -47,13 +48,13 @@ impl DecidingRules {
             all.extend(
                 list.rules()
                     .into_iter()
-                    .filter(|rule| rule.receive && rule.allows() == allows && decides(rule)),
+                    .filter(|rule| concerns(rule) && rule.allows() == allows && decides(rule)),
             );
         }
         Self(all)
     }
 
-    /// A topic that `filter` matches, and one more for each rule that may concern this subscriber.
+    /// A topic that `filter` matches, and one more for each rule that may concern this client.
     pub fn samples<'a>(
         &'a self,
         subject: Subject<'a>,
@@ -141,7 +142,7 @@ mod tests {
                 old.decide(subject, Action::Receive, &topic).allowed
                     && !new.decide(subject, Action::Receive, &topic).allowed
             };
-            let rules = DecidingRules::between(&old, &new);
+            let rules = DecidingRules::between(&old, &new, Action::Receive);
             assert_eq!(rules.samples(subject, &filter).any(is_lost), loses, "{} for {filter}", new.text());
         }
     }

@@ -6,10 +6,10 @@
 //!           ├─► sessions   sessions that end, and clients that lose a right          ─► one MessageLoss for each owner and cause
 //!           ├─► ownership  sessions that expire sooner, or lose their client id
 //!           ├─► delayed    delayed messages whose publisher loses its right
-//!           └─► limits     queues above a lower limit, quota or budget
+//!           └─► limits     queues above a lower limit, quota or budget, or with a short age limit
 //! ```
 //! Each part reads only whom the change touches. The state is read in short steps, and traffic goes on between them. So a count
-//! describes the moment of the forecast.
+//! describes the moment of the forecast. The state does not say where clients publish, so each node runs `publishers` for its own.
 
 mod delayed;
 pub(crate) mod intent;
@@ -17,6 +17,7 @@ mod limits;
 mod links;
 pub(crate) mod loss;
 mod ownership;
+mod publishers;
 mod rights;
 mod sessions;
 pub(crate) mod source;
@@ -26,7 +27,7 @@ mod tenants;
 mod touched;
 
 use intent::Intent;
-use loss::MessageLoss;
+use loss::{Cause, MessageLoss};
 use rights::NewRights;
 use source::ForecastSource;
 use subscriptions::DeniedSubscriptions;
@@ -38,8 +39,11 @@ impl Intent {
         source: &impl ForecastSource,
         mut found: impl FnMut(MessageLoss),
     ) -> Option<DeniedSubscriptions> {
-        let found: &mut dyn FnMut(MessageLoss) =
-            &mut |loss| (loss.messages > 0).then_some(loss).into_iter().for_each(&mut found);
+        let found: &mut dyn FnMut(MessageLoss) = &mut |loss| {
+            if loss.messages > 0 || loss.cause == Cause::Aged {
+                found(loss);
+            }
+        };
         let rights = NewRights::new(self, source);
         self.deletions.iter().cloned().for_each(&mut *found);
         links::forecast(self, source, found);

@@ -36,8 +36,8 @@ pub(crate) enum Command {
     /// Exit codes: 0 cancelled; 1 no such message is pending, or the change was not confirmed.
     ///
     /// Examples:
-    ///   quartet delayed cancel 17 18
-    ///   quartet delayed cancel --filter 'lamps/7/#'
+    ///   quartet delayed cancel 17 18 --force
+    ///   quartet delayed cancel --filter 'lamps/7/#' --force
     #[command(verbatim_doc_comment, group = ArgGroup::new("which").args(["numbers", "filter"]).required(true))]
     Cancel {
         /// Numbers of the messages, as shown by `quartet delayed list`

@@ -34,7 +34,7 @@ pub(crate) enum Command {
     List(Shown),
     /// Show a stream: its rules, its positions and its size
     Show(Named),
-    /// Change the filters or the limits of a stream; messages beyond the new limits are deleted at once
+    /// Change the filters or the limits of a stream; if that deletes messages, you need --force
     ///
     /// Examples:
     ///   quartet stream change plant --keep 30d
@@ -78,7 +78,7 @@ pub(crate) struct Values {
     /// Topic filter of the messages to keep; may be repeated
     #[arg(long)]
     filter: Vec<String>,
-    /// Retention time: a duration, or forever. The default for a new stream is 7d
+    /// Retention time: a duration, or forever. A new stream needs this or --maximum
     #[arg(long, value_name = "SPAN")]
     keep: Option<String>,
     /// Maximum size of the stream, or unlimited; beyond it the oldest messages are deleted

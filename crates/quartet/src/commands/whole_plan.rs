@@ -10,7 +10,7 @@ use quartet_admin::plan::{Plan, PlannedLoss};
 use quartet_units::words;
 
 /// What the sentence of a loss counts.
-const NOUNS: [&str; 2] = ["message", "subscription"];
+const NOUNS: [&str; 3] = ["message", "subscription", "connected publisher"];
 
 /// What stands before a count that is not exact.
 const BOUNDS: [&str; 2] = ["up to ", "at least "];

@@ -27,6 +27,7 @@ mod loans;
 pub mod mailbox;
 pub mod mailboxes;
 pub mod places;
+mod published_topics;
 pub mod qos0;
 mod qos0_backlog;
 mod refusal_events;

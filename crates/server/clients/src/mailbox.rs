@@ -26,9 +26,10 @@ use parking_lot::Mutex;
 use quartet_broker::{CloseReason, LogIndex, Message, MessageHandle, ServerPacket};
 use quartet_connection::{Config, Connection, StopReason};
 use quartet_edge::limits::payloads::{Charge, LARGE};
-use quartet_packet::Utf8String;
+use quartet_packet::{TopicFilter, Utf8String};
 
 use crate::finish::FinishHandle;
+use crate::published_topics::PublishedTopics;
 use crate::qos0_backlog::{Qos0Backlog, SHARE, TenantBacklog, TenantPart};
 use crate::revoked::Proofs;
 use crate::signal::Signal;
@@ -124,6 +125,8 @@ pub struct Mailbox {
     capacity: usize,
     /// For operators: the client's id, its address and the time of its CONNACK.
     pub(super) client: OnceLock<(Utf8String, SocketAddr, Instant)>,
+    /// For the plans of changes: where the client has published.
+    pub(super) published: Mutex<PublishedTopics>,
     /// Whether the connection was made before cluster version 4, so that the Raft log lacks the client's address.
     pub(super) lacks_login: AtomicBool,
     /// Whether the socket's send buffer is full. It is shown to operators.
@@ -203,6 +206,7 @@ impl Mailbox {
             proofs: Proofs::default(),
             capacity,
             client: OnceLock::new(),
+            published: Mutex::default(),
             lacks_login: AtomicBool::new(false),
             blocked: AtomicBool::new(false),
             wants_report: AtomicBool::new(false),
@@ -222,6 +226,13 @@ impl Mailbox {
             unsent_packets: items.len(),
             dropped: items.dropped,
         })
+    }
+
+    /// The client's id, and filters that match all that it has published on this connection. `None` if that is nothing.
+    pub fn publisher(&self) -> Option<(Utf8String, Vec<TopicFilter>)> {
+        let (client_id, ..) = self.client.get()?;
+        let filters = self.published.lock().filters();
+        (!filters.is_empty()).then(|| (client_id.clone(), filters))
     }
 
     /// Keeps QoS 0 messages back until the CONNACK is here. They bypass the log, so another node or thread can route one to this connection

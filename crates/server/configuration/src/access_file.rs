@@ -10,7 +10,8 @@
 //! differs from the last version recorded on this node's disk. So a restart, a new disk or a restore changes nothing. Neither does an
 //! invalid file, whose errors are logged with line and column.
 //!
-//! A file may have fallen behind the cluster's ACL. An edit of its comments then loads nothing.
+//! A file may have fallen behind the cluster's ACL. An edit of its comments then loads nothing, and one that would undo a newer
+//! restriction is refused. So is an edit whose plan needs force.
 //!
 //! Adding a file to a node that has served without one also counts as an edit, if it is the cluster's first ACL file and holds an ACL that
 //! the cluster never had.
@@ -31,7 +32,7 @@ use quartet_edge::file_watch::{FileStamps, FileWatch};
 use quartet_text_file as text_file;
 
 /// The configuration key that names the file.
-pub(crate) const SETTING: &str = "access.file";
+pub const SETTING: &str = "access.file";
 
 /// How often the file is checked. A check costs one system call.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -73,10 +74,13 @@ pub struct AccessFileState {
     pub text: ArcSwapOption<String>,
     /// Detects changes to the file, and holds the errors of a newer version that was rejected.
     pub watch: FileWatch,
+    /// The command that puts the file in force, while a valid version of it is refused.
+    pub forcing_command: ArcSwapOption<String>,
 }
 
 /// Makes the plan of loading an ACL. Its error says why the ACL is refused.
-pub type PlanCheck = fn(Replica, AccessList) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>>;
+pub type PlanCheck =
+    Box<dyn Fn(AccessList) -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
 enum NotLoaded {
     /// The ACL in force stays until an operator acts.
@@ -147,10 +151,15 @@ impl AccessFile {
 
     /// Loads a freshly read version of the file, or logs its errors. `stamps` is the file's metadata from before the read.
     async fn handle(&mut self, read: Result<AccessText, Vec<String>>, stamps: FileStamps) {
+        let mut forcing_command = None;
         let (faults, has_failed) = match read {
             Ok(written) => match self.load(&written).await {
                 Ok(()) => (Vec::new(), false),
-                Err(NotLoaded::Refused(why)) => (vec![format!("{}: {why}", self.path.display())], false),
+                Err(NotLoaded::Refused(why)) => {
+                    let path = std::path::absolute(&self.path).unwrap_or_else(|_| self.path.clone());
+                    forcing_command = Some(Arc::new(format!("quartet acl load {} --force", path.display())));
+                    (vec![format!("{}: {why}", self.path.display())], false)
+                }
                 Err(NotLoaded::Failed(error)) => (vec![format!("{}: {error}", self.path.display())], true),
             },
             Err(faults) => (faults, false),
@@ -160,10 +169,15 @@ impl AccessFile {
         if !std::mem::replace(&mut self.has_failed, has_failed) && has_failed {
             return;
         }
+        let advice = forcing_command
+            .as_ref()
+            .map(|command| format!(". To accept that, run {command}"))
+            .unwrap_or_default();
+        self.state.forcing_command.store(forcing_command);
         let faults = refused(SETTING, &self.path, faults);
         if self.state.watch.note(stamps, faults.clone(), Instant::now()) {
             for file in faults {
-                tracing::error!("{}; the list in force stays", file.fault);
+                tracing::error!("{}{advice}; the list in force stays", file.fault);
             }
         }
     }
@@ -187,16 +201,9 @@ impl AccessFile {
         let Some(rule) = access.list.restriction_undone_by(new, last) else {
             return Ok(!keeps_its_rules || !access.list.is_loaded());
         };
-        let why =
-            format!("the file has fallen behind the cluster's ACL, and undoes a later change of {rule:?}");
-        if last.changes_to(new).is_empty() || self.replica.read(|broker| broker.settings().losses_need_force)
-        {
-            return Err(NotLoaded::Refused(format!(
-                "{why}. Replace it by the output of quartet acl show, or load it with quartet acl load"
-            )));
-        }
-        tracing::warn!("{SETTING} {}: {why}", self.path.display());
-        Ok(true)
+        Err(NotLoaded::Refused(format!(
+            "the file has fallen behind the cluster's ACL, and undoes a later change of {rule:?}; quartet acl show prints the ACL to begin from"
+        )))
     }
 
     /// Loads the file's ACL for the cluster if it is a new edit, and records the file's digest on this node's disk.
@@ -226,7 +233,7 @@ impl AccessFile {
                     "the edit of {shown} changes no rule, so the cluster's newer ACL stays; quartet acl load puts the file in force"
                 );
             } else {
-                (self.check)(self.replica.clone(), written.list.clone()).await.map_err(NotLoaded::Refused)?;
+                (self.check)(written.list.clone()).await.map_err(NotLoaded::Refused)?;
                 let load = AccessLoad { text: text.into(), replaces: access.loaded_at, from_file: true };
                 let index = self.replica.load_access(load).await.map_err(NotLoaded::Failed)?;
                 tracing::info!("the ACL of {shown} is in force from entry {}", index.0);

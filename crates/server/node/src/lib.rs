@@ -226,7 +226,7 @@ pub async fn run(
     }
     tasks.spawn(release_orphaned(Arc::clone(&context), orphaned));
     tasks.spawn(links.run());
-    if let Some(admin) = admin {
+    if let Some(admin) = admin.clone() {
         tasks.spawn_on(alarm_history::keep(Arc::clone(&admin)), operators);
         tasks.spawn(verified::tell(admin));
     }
@@ -248,12 +248,12 @@ pub async fn run(
     if config.access_file.is_none() {
         tasks.spawn(access_file::note_absence(replica.clone()));
     }
-    let check: access_file::PlanCheck =
-        |replica, list| Box::pin(quartet_operators::admin::check_and_log_acl_file_losses(replica, list));
-    let access_file = config
-        .access_file
-        .clone()
-        .map(|path| AccessFile::new(path, replica.clone(), access_state, check).watch());
+    let access_file = config.access_file.clone().zip(admin).map(|(path, admin)| {
+        let check: access_file::PlanCheck = Box::new(move |list| {
+            Box::pin(quartet_operators::admin::check_and_log_acl_file_losses(Arc::clone(&admin), list))
+        });
+        AccessFile::new(path, replica.clone(), access_state, check).watch()
+    });
     let without_list = OptionFuture::from(access_file);
     tasks.spawn(probes.follow(replica.clone()));
     if !config.system.is_zero() {

@@ -47,8 +47,8 @@ pub(crate) fn run() {
     let has_standby = seeds == 3 && chance(15);
     let has_host_names = chance(40);
     let is_upgraded = chance(25);
-    let is_strict = !is_upgraded && chance(30);
-    if is_strict {
+    let is_careless = !is_upgraded && chance(30);
+    if is_careless && chance(30) {
         keys.push("settings.strict = true");
     }
     let has_limits = chance(45);
@@ -75,11 +75,11 @@ pub(crate) fn run() {
     let mut scenario =
         Scenario { cluster: Cluster::forming_at(first_version, seeds, has_standby, &keys.join("\n")), kinds };
     scenario.form(joining);
-    workload::draw(&mut scenario.cluster, !is_strict && !has_limits);
+    workload::draw(&mut scenario.cluster, !is_careless && !has_limits);
     if chance(30) {
         scenario.cluster.spawn(chores::run(scenario.cluster.voters.clone()));
     }
-    if is_strict {
+    if is_careless {
         scenario.cluster.spawn(careless::run(scenario.cluster.voters.clone()));
     }
     if has_limits {

@@ -88,7 +88,7 @@ run({
     await tab.sees("those of its tenant to $queue/jobs");
     await act("Remove");
     await tab.go("streams");
-    await act("Add a stream", { Name: "acme:orders", "Topic filters": "acme/orders/#" }, "Add");
+    await act("Add a stream", { Name: "acme:orders", "Topic filters": "acme/orders/#", Keep: "7d" }, "Add");
     await client.publishAsync("orders/1", "ten bolts", { qos: 1 });
     await tab.follow("Watch its last hour");
     await tab.row("acme/orders/1", "ten bolts");

@@ -77,7 +77,7 @@ run({
     await tab.row("slow-camera", "node-2", "full");
     assert.match(await quartet("client connections --slow"), /slow-camera .* full/);
     await tab.isUsable();
-    await quartet("session delete slow-camera");
+    await quartet("session delete slow-camera --force");
   },
 
   async "who receives a topic?"() {

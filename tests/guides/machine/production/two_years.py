@@ -106,10 +106,10 @@ def the_nodes_are_upgraded(_):
 
 
 def a_wrong_acl_is_rolled_back(_):
-    run(f"echo 'default allow' >wrong; quartet acl load wrong {OPERATOR}")
+    run(f"echo 'default allow' >wrong; quartet acl load wrong --force {OPERATOR}")
     [earlier, *_] = json.loads(run(f"quartet acl history --json {OPERATOR}"))["lists"]
     for _ in range(2):
-        run(f"quartet acl rollback {earlier['loaded']} {OPERATOR}")
+        run(f"quartet acl rollback {earlier['loaded']} --force {OPERATOR}")
 
 
 def devices_are_imported_again(traffic):

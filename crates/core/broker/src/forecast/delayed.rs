@@ -42,9 +42,10 @@ pub(super) fn forecast(
         let name = row.user_name_without_tenant().unwrap_or_default();
         if intent.covers_user(name)
             && is_suspect(row)
-            && let Some(cause) = cause_of(rights, source, row)
+            && let Some((cause, by_deny_rule)) = cause_of(rights, source, row)
         {
-            *counts.entry((row.qualified_user_name().into(), cause, intent.disables(name))).or_default() += 1;
+            let is_lock_out = by_deny_rule || intent.disables(name);
+            *counts.entry((row.qualified_user_name().into(), cause, is_lock_out)).or_default() += 1;
         }
     };
     if touched.is_everybody || bans_client_id || bans_address {
@@ -86,24 +87,22 @@ fn page<'a>(rows: impl Iterator<Item = &'a DelayedMessage>) -> Vec<DelayedMessag
     rows.take(STEP.into()).cloned().collect()
 }
 
-fn cause_of(rights: &NewRights<'_>, source: &impl ForecastSource, row: &DelayedMessage) -> Option<Cause> {
+/// Why the change denies a message, and whether only a `deny` rule can be the reason.
+fn cause_of(
+    rights: &NewRights<'_>,
+    source: &impl ForecastSource,
+    row: &DelayedMessage,
+) -> Option<(Cause, bool)> {
     if !source.has_time() {
-        return Some(Cause::Unchecked);
+        return Some((Cause::Unchecked, rights.intent.users.is_empty() && rights.withdraws_no_rule()));
     }
     let message = source.message(row.handle())?;
-    if source.read(|broker| becomes_denied(rights, broker, row, &message))? {
-        return Some(Cause::PublisherDenied);
-    }
-    None
+    let by_deny_rule = source.read(|broker| denial(rights, broker, row, &message))?;
+    Some((Cause::PublisherDenied, by_deny_rule))
 }
 
-/// Returns `None` for an operator's message, which needs no right.
-fn becomes_denied(
-    rights: &NewRights<'_>,
-    broker: &Broker,
-    row: &DelayedMessage,
-    message: &Message,
-) -> Option<bool> {
+/// Returns whether a `deny` rule is the reason. `None` if the change does not deny the message. An operator's message needs no right.
+fn denial(rights: &NewRights<'_>, broker: &Broker, row: &DelayedMessage, message: &Message) -> Option<bool> {
     let by = message.published_by.as_deref().filter(|by| !by.client_id.is_empty())?;
     let (topic, intent) = (Delay::of(&message.topic)?.topic, rights.intent);
     let (added, address) = row.by.as_ref().map_or((None, None), |by| (by.added, by.address));
@@ -122,11 +121,13 @@ fn becomes_denied(
     };
     let is_client =
         broker.receivers.receiver(&by.client_id).is_none_or(|receiver| receiver.kind.is_created_by_clients());
+    let client = rights.client(broker, &by.user, &by.client_id, tenant);
+    let loses_topic = is_client && rights.takes(&client, |rights| rights.publish(&topic).allowed);
     let is_denied = is_revoked
-        || intent.bans.of(&by.client_id, &by.user, address, broker.date()).is_some()
-        || is_client
-            && rights.takes(&rights.client(broker, &by.user, &by.client_id, tenant), |rights| {
-                rights.publish(&topic).allowed
-            });
-    Some(is_denied && broker.may_still_publish(by, added, address, &topic))
+        || loses_topic
+        || intent.bans.of(&by.client_id, &by.user, address, broker.date()).is_some();
+    if !is_denied || !broker.may_still_publish(by, added, address, &topic) {
+        return None;
+    }
+    Some(loses_topic && !is_revoked && !rights.withdraws(&client, |rights| rights.publish(&topic)))
 }

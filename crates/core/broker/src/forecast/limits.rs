@@ -1,4 +1,4 @@
-//! What queues lose under lower limits. A limit deletes nothing by itself: later messages evict the stored ones.
+//! What queues lose under lower limits. A limit deletes nothing by itself: later messages evict the stored ones, or expire.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::broker::Broker;
 use crate::forecast::intent::Intent;
 use crate::forecast::loss::{Cause, MessageLoss};
+use crate::forecast::ownership::DAY;
 use crate::forecast::source::{ForecastSource, STEP};
 use crate::forecast::touched::Touched;
 use crate::receivers::ledger::Ledger;
@@ -63,13 +64,16 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
         });
     }
     for step in Vec::from_iter(queues).chunks(STEP.into()) {
-        let losses =
-            source.read(|broker| Vec::from_iter(step.iter().filter_map(|name| limits.loss(broker, *name))));
-        losses.into_iter().for_each(&mut *found);
+        let losses = source.read(|broker| {
+            Vec::from_iter(
+                step.iter().flat_map(|name| [limits.loss(broker, *name), limits.aged(broker, *name)]),
+            )
+        });
+        losses.into_iter().flatten().for_each(&mut *found);
     }
 }
 
-/// Whether the settings differ in one by which stored messages are evicted.
+/// Whether the settings differ in one by which stored messages are evicted, or later ones expire soon.
 fn bounds_otherwise(before: &Settings, after: &Settings) -> bool {
     before.maximum_queued_messages != after.maximum_queued_messages
         || before.maximum_queued_bytes != after.maximum_queued_bytes
@@ -78,6 +82,7 @@ fn bounds_otherwise(before: &Settings, after: &Settings) -> bool {
         || before.when_queue_full != after.when_queue_full
         || before.backlog_budget != after.backlog_budget
         || before.backlog_disk_percent != after.backlog_disk_percent
+        || after.maximum_queued_age < before.maximum_queued_age.min(DAY)
 }
 
 fn add_all_groups(source: &impl ForecastSource, queues: &mut BTreeSet<QueueName>) {
@@ -146,6 +151,22 @@ impl NewLimits {
         } else {
             None
         }
+    }
+
+    /// Finds a queue that gets a short age limit, and in which messages wait or can wait for an absent receiver.
+    fn aged(&self, broker: &Broker, name: QueueName) -> Option<MessageLoss> {
+        let (old, new) = (broker.ledger(), broker.ledger().with_settings(&self.settings));
+        if new.limits_by(&self.rules, name).age >= old.limits(name).age.min(DAY) {
+            return None;
+        }
+        let holding = old.holding(name)?;
+        if let Some(session) = old.session(name) {
+            let is_transient = session.kind() == ReceiverKind::Client && session.session_expiry == 0;
+            if session.ending || is_transient && holding.messages == 0 {
+                return None;
+            }
+        }
+        Some(MessageLoss::new(holding.owner, Cause::Aged, 0))
     }
 
     fn overflow(

@@ -16,6 +16,8 @@ pub enum Cause {
     Trimmed,
     /// Their stream or session keeps them for less than a further day.
     Shortened,
+    /// Their queue gets an age limit of less than a day. That spares the stored messages, so the count is 0.
+    Aged,
     /// Their link publishes them under other topics, which may have no subscriber.
     Redirected,
     /// Their link sends them at QoS 0, so nobody acknowledges or keeps them.
@@ -80,7 +82,7 @@ pub struct MessageLoss {
     pub messages: u64,
     /// If false, `messages` is an upper bound.
     pub is_exact: bool,
-    /// Whether the loss comes from disabling a user or a tenant, or from ending a secret, which must not be held up.
+    /// Whether the loss comes from a `deny` rule, from disabling a user or a tenant, or from ending a secret. Those must not be held up.
     pub is_lock_out: bool,
 }
 

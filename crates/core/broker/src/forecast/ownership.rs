@@ -14,7 +14,7 @@ use crate::values::receiver::ReceiverKind;
 use crate::values::settings::Settings;
 
 /// A lower expiry counts if it leaves less than this many seconds, as for a stream.
-const DAY: u32 = 86_400;
+pub(super) const DAY: u32 = 86_400;
 
 pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mut dyn FnMut(MessageLoss)) {
     if let Some(after) = &intent.settings

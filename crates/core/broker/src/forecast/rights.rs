@@ -1,10 +1,13 @@
 //! The rights of clients before and after a change.
+//!
+//! A client loses a right in one of two ways. A `deny` rule *locks it out*, which the operator has said in so many words. Or the right is
+//! *withdrawn*: no rule allows it any more, which is also what a typo does.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use quartet_acl::{AccessList, DecidingRules, Narrowing};
-use quartet_packet::{TopicFilter, Utf8String};
+use quartet_acl::{AccessList, Action, DecidingRules, Decision, Narrowing};
+use quartet_packet::{Topic, TopicFilter, Utf8String};
 
 use crate::broker::Broker;
 use crate::forecast::intent::Intent;
@@ -21,6 +24,7 @@ pub(super) struct NewRights<'a> {
     /// The ACL before and after.
     lists: [AccessList; 2],
     narrowing: Narrowing,
+    withdrawals: Narrowing,
     cluster_version: u16,
 }
 
@@ -41,7 +45,8 @@ impl<'a> NewRights<'a> {
             .as_ref()
             .map(|list| list.with(substitution_in(cluster_version)).unwrap_or_else(|| list.clone()));
         let narrowing = new.as_ref().map(|new| Narrowing::between(&old, new)).unwrap_or_default();
-        Self { intent, lists: [old.clone(), new.unwrap_or(old)], narrowing, cluster_version }
+        let withdrawals = new.as_ref().map(|new| Narrowing::by_withdrawal(&old, new)).unwrap_or_default();
+        Self { intent, lists: [old.clone(), new.unwrap_or(old)], narrowing, withdrawals, cluster_version }
     }
 
     /// Whose rights may shrink.
@@ -88,27 +93,42 @@ impl<'a> NewRights<'a> {
                 || self.narrowing.concerns(self.of(client)[0].0.subject))
     }
 
-    pub(super) fn deciding_rules(&self) -> DecidingRules {
-        DecidingRules::between(&self.lists[0], &self.lists[1])
+    /// Whether every `allow` of the ACL stays.
+    pub(super) fn withdraws_no_rule(&self) -> bool {
+        self.withdrawals.is_empty()
     }
 
-    /// Whether the change takes any topic from a subscription.
-    pub(super) fn narrows(&self, client: &Client, filter: &TopicFilter, rules: &DecidingRules) -> bool {
+    /// Whether the change may withdraw any right of the client.
+    pub(super) fn may_withdraw(&self, client: &Client) -> bool {
+        let [before, after] = &client.groups;
+        let leaves_group = self.lists[0].has_groups() && before.iter().any(|group| !after.contains(group));
+        self.intent.covers_user(&client.user)
+            && (leaves_group || self.withdrawals.concerns(self.of(client)[0].0.subject))
+    }
+
+    pub(super) fn deciding_rules(&self, action: Action) -> DecidingRules {
+        DecidingRules::between(&self.lists[0], &self.lists[1], action)
+    }
+
+    /// Topics of a stored filter, as the client sees them. If the change takes any topic of the filter, it takes one of these.
+    pub(super) fn samples(&self, client: &Client, filter: &TopicFilter, rules: &DecidingRules) -> Vec<Topic> {
         let subject = self.of(client)[0].0.subject;
         let seen = match subject.tenant {
             Some(name) => Namespace(name).seen_filter(filter),
             None => Some(filter.clone()),
         };
-        seen.is_some_and(|seen| {
-            rules
-                .samples(subject, &seen)
-                .any(|topic| self.takes(client, |rights| rights.0.receive(&topic).allowed))
-        })
+        seen.map_or_else(Vec::new, |seen| rules.samples(subject, &seen).collect())
     }
 
     /// Whether the change takes away what `allows` tests.
     pub(super) fn takes(&self, client: &Client, allows: impl Fn(StoredRights<'_>) -> bool) -> bool {
         let [before, after] = self.of(client);
         !allows(after) && allows(before)
+    }
+
+    /// Whether the change takes away what `decide` tests, and no `deny` rule is the reason.
+    pub(super) fn withdraws(&self, client: &Client, decide: impl Fn(StoredRights<'_>) -> Decision) -> bool {
+        let [before, after] = self.of(client);
+        matches!(decide(after), Decision { allowed: false, rule: None }) && decide(before).allowed
     }
 }

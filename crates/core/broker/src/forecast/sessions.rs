@@ -3,7 +3,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cell::Cell;
 
+use quartet_acl::Decision;
 use quartet_packet::TopicFilter;
 
 use crate::broker::Broker;
@@ -22,6 +24,7 @@ use crate::stores::registry::ban::BanTarget;
 use crate::values::message::Message;
 use crate::values::receiver::{QUEUE_PREFIX, QueueName, ReceiverKind, SessionSlot, worker_filter};
 use crate::values::tenant::TenantId;
+use crate::values::tenant::namespace::Namespace;
 
 /// What the change does to the members of one shared subscription, or to the workers of one queue.
 #[derive(Default)]
@@ -80,14 +83,22 @@ pub(super) fn forecast(
     {
         if_ended.iter().flatten().cloned().for_each(&mut *found);
         let Some(Suspect { stock, client, if_unread, bars_characters }) = if_staying else { continue };
+        let is_lock_out = Cell::new(true);
         let judge = |place: &Place, _: &_, message: &Arc<Message>| {
-            let has_characters = bars_characters && message.properties.disallowed().is_some();
-            rights
-                .takes(&client, |rights| may_receive(rights, place, message))
-                .then_some(Cause::Denied)
-                .or(has_characters.then_some(Cause::Characters))
+            let decide = |rights: StoredRights<'_>| decide_delivery(rights, place, message);
+            if rights.takes(&client, |rights| decide(rights).allowed) {
+                is_lock_out.set(is_lock_out.get() && !rights.withdraws(&client, decide));
+                return Some(Cause::Denied);
+            }
+            if bars_characters && message.properties.disallowed().is_some() {
+                is_lock_out.set(false);
+                return Some(Cause::Characters);
+            }
+            None
         };
-        for loss in stock.count(source, if_unread, judge) {
+        let are_unread_locked_out = !bars_characters && !rights.may_withdraw(&client);
+        for mut loss in stock.count(source, if_unread, judge) {
+            loss.is_lock_out = is_lock_out.get() && (loss.is_exact || are_unread_locked_out);
             found(if if_ended.is_some() { loss.at_most() } else { loss });
         }
     }
@@ -152,19 +163,23 @@ fn memberships(session: &Session) -> impl Iterator<Item = &TopicFilter> {
     session.filters.shared().chain(queues).map(|(filter, _)| filter)
 }
 
-fn may_receive(rights: StoredRights<'_>, place: &Place, message: &Message) -> bool {
+/// The first denial of a stored message, if there is one.
+fn decide_delivery(rights: StoredRights<'_>, place: &Place, message: &Message) -> Decision {
+    const ALLOWED: Decision = Decision { allowed: true, rule: None };
     if is_notice(&message.topic) {
-        return true;
+        return ALLOWED;
     }
-    let may_read = match place {
-        Place::Stream { name, .. } => rights.reads_stream(name),
-        Place::Queue | Place::Sent => true,
-    };
-    may_read
-        && Certificate::original(message)
-            .iter()
-            .chain([&message.topic])
-            .all(|topic| rights.receive(topic).allowed)
+    if let Place::Stream { name, .. } = place
+        && !rights.reads_stream(name)
+    {
+        // ACL rules name a stream without its tenant.
+        let seen = Namespace::split_name(name).filter(|_| rights.0.subject.tenant.is_some());
+        let denial = rights.0.rule_against_stream(seen.map_or(name, |(_, seen)| seen));
+        return denial.unwrap_or(Decision { allowed: false, rule: None });
+    }
+    let original = Certificate::original(message);
+    let mut decisions = original.iter().chain([&message.topic]).map(|topic| rights.receive(topic));
+    decisions.find(|decision| !decision.allowed).unwrap_or(ALLOWED)
 }
 
 impl<'a> Scan<'a> {

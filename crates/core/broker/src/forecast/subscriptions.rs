@@ -1,13 +1,15 @@
 //! The subscriptions that a change denies. They may have no stored message, but they miss later ones.
 //!
-//! With the setting `acl_binds_operators`, the subscription of a persistent session counts as soon as it loses any topic.
+//! The subscription of a persistent session counts as soon as it loses any topic.
 
 use alloc::vec::Vec;
 
+use quartet_acl::Action;
 use quartet_packet::{TopicFilter, Utf8String};
 
 use crate::forecast::rights::NewRights;
 use crate::forecast::source::{ForecastSource, each_session};
+use crate::stores::acl::stored_rights::StoredRights;
 use crate::values::receiver::ReceiverKind;
 
 /// The existing subscriptions that miss messages after a change.
@@ -19,7 +21,7 @@ pub struct DeniedSubscriptions {
     pub is_exact: bool,
     /// Whether any of them keeps some of its topics.
     pub is_partly: bool,
-    /// Whether the setting `acl_binds_operators` protects any of them.
+    /// Whether any of them belongs to a persistent session, and loses topics without being locked out.
     pub is_protected: bool,
     /// The client id and the filter of one of them.
     pub example: (Utf8String, TopicFilter),
@@ -41,26 +43,31 @@ pub(super) fn forecast(rights: &NewRights<'_>, source: &impl ForecastSource) -> 
             let user = session.principal.0.as_str();
             let was_disabled = broker.registry.users.get(user).is_some_and(|user| user.is_disabled);
             let is_locked_out = intent.disables(user) && !was_disabled;
-            let is_protected =
-                broker.settings().acl_binds_operators && session.session_expiry > 0 && !is_locked_out;
-            (session.client_id.clone(), client, Vec::from_iter(filters), is_protected)
+            let comes_back = session.session_expiry > 0 && !is_locked_out;
+            (session.client_id.clone(), client, Vec::from_iter(filters), comes_back)
         })
     });
     let mut denied = None;
     let mut rules = None;
     // The filters are judged outside the state, because a single one can be costly.
-    for (id, client, filters, is_protected) in suspects {
+    for (id, client, filters, comes_back) in suspects {
         for (filter, jobs) in filters {
             if !source.has_time() {
                 return denied.map(|so_far| DeniedSubscriptions { is_exact: false, ..so_far });
             }
-            let is_whole = rights.takes(&client, |rights| rights.subscribe(&filter, jobs.as_ref()).allowed);
-            let is_partly = !is_whole
-                && is_protected
-                && rights.narrows(&client, &filter, rules.get_or_insert_with(|| rights.deciding_rules()));
-            if !is_whole && !is_partly {
+            let subscribe = |rights: StoredRights<'_>| rights.subscribe(&filter, jobs.as_ref());
+            let mut lost = Vec::new();
+            if comes_back {
+                let rules = rules.get_or_insert_with(|| rights.deciding_rules(Action::Receive));
+                lost = rights.samples(&client, &filter, rules);
+                lost.retain(|topic| rights.takes(&client, |rights| rights.0.receive(topic).allowed));
+            }
+            let is_whole = rights.takes(&client, |rights| subscribe(rights).allowed);
+            if !is_whole && lost.is_empty() {
                 continue;
             }
+            let is_protected = comes_back && rights.withdraws(&client, subscribe)
+                || lost.iter().any(|topic| rights.withdraws(&client, |rights| rights.0.receive(topic)));
             let all = denied.get_or_insert_with(|| DeniedSubscriptions {
                 count: 0,
                 is_exact: true,
@@ -69,7 +76,7 @@ pub(super) fn forecast(rights: &NewRights<'_>, source: &impl ForecastSource) -> 
                 example: (id.clone(), filter),
             });
             all.count += 1;
-            all.is_partly |= is_partly;
+            all.is_partly |= !is_whole;
             all.is_protected |= is_protected;
         }
     }

@@ -245,7 +245,7 @@ fn cases(broker: &Broker) -> Vec<Case> {
         ..Intent::default()
     };
     let acl = AccessList::restore(&format!("{ACL}deny user ann receive ann")).ok();
-    let settings = Some(Settings { losses_need_force: true, ..broker.settings().clone() });
+    let settings = Some(Settings { events: true, ..broker.settings().clone() });
     let ann = [(Cause::Denied, 2), (Cause::PublisherDenied, 2)];
     vec![
         // What `ann` shares with `bob` is withheld only if both lose their right.

@@ -28,7 +28,7 @@ const SHOWN: usize = 80;
 /// Examples:
 ///   quartet link refused readings
 ///   quartet link refused readings --all --json
-///   quartet link refused readings --clear
+///   quartet link refused readings --clear --force
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {

@@ -52,7 +52,7 @@ pub(crate) struct Retry {
 /// Delete jobs
 ///
 /// Examples:
-///   quartet queue purge orders failed-7
+///   quartet queue purge orders failed-7 --force
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment, group(ArgGroup::new("which").required(true)))]
 pub(crate) struct Purge {

@@ -25,9 +25,9 @@ use crate::commands::whole_plan::WholePlan;
 /// Exit codes: 0 removed; 1 there was none, not everything was committed, or you answered no.
 ///
 /// Examples:
-///   quartet retained delete building/1/door
-///   quartet retained delete 'building/1/#'          asks first, and says how many there are
-///   quartet retained delete 'building/+/door' --yes
+///   quartet retained delete building/1/door --force
+///   quartet retained delete 'building/1/#' --force          asks first, and says how many there are
+///   quartet retained delete 'building/+/door' --force --yes
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {

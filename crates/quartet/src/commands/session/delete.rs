@@ -20,6 +20,7 @@ use crate::commands::target::Target;
 ///
 /// Examples:
 ///   quartet session delete alice
+///   quartet session delete alice --force     if messages wait in it
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {

@@ -1,5 +1,7 @@
 //! Admin operations that read, load and test the access control list (ACL).
 
+use std::collections::BTreeMap;
+
 use super::prelude::*;
 
 operations! {
@@ -7,6 +9,7 @@ operations! {
     ListAccessHistory => AccessHistory: route(GET, "/access/history", Reads);
     GetEarlierAccessList => EarlierText: route(GET, "/access/history/{loaded}", Reads).refuses(404);
     TestAccess => Decision: route(GET, "/access/decision", Reads);
+    PublishersDeniedHere => DeniedPublishers: between_nodes("publishersDeniedHere", Reads).within(crate::PLAN_TIME);
 
     @planned
     LoadAccessList => AccessChanges: route(PUT, "/access", Costly).refuses(409)
@@ -22,6 +25,28 @@ fn loaded(text: &str) -> crate::Audited {
     } else {
         ("acl load", format!("{} lines", text.lines().count()))
     }
+}
+
+/// The publishers of this node from whom a change would withdraw a topic that they use
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PublishersDeniedHere {
+    /// The new ACL, if it changes
+    pub acl: Option<String>,
+    /// The groups that users are going to have; null for one that is removed or disabled
+    pub users: BTreeMap<String, Option<Vec<String>>>,
+    /// Only the users from this name on are checked
+    pub first_user: String,
+    /// The first name that is no longer checked
+    pub next_user: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct DeniedPublishers {
+    pub count: u64,
+    /// Whether the time did not suffice to check all
+    pub is_partial: bool,
+    /// The client id of one of them, and its topic or a filter of its topics
+    pub example: Option<(String, String)>,
 }
 
 /// The ACL in force

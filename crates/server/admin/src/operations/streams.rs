@@ -55,7 +55,7 @@ pub struct GetStream {
     pub name: String,
 }
 
-/// What is left out has its default in a new stream, and stays as it is in a change
+/// A new stream needs `keep` or `maximum`, and has no limit but those. In a change, what is left out stays as it is
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(inline)]
@@ -64,11 +64,11 @@ pub struct StreamValues {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(inner(pattern(grammar::FILTER), length(min = 1)))]
     pub filters: Vec<String>,
-    /// A span such as `7d`, which is the default, or `forever`
+    /// A span such as `7d`, or `forever`
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(grammar::SPAN_OR_FOREVER))]
     pub keep: Option<String>,
-    /// A size such as `50 GiB`, or `unlimited`, which is the default
+    /// A size such as `50 GiB`, or `unlimited`
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(grammar::SIZE))]
     pub maximum: Option<String>,

@@ -1,7 +1,7 @@
-//! Adds this client's messages to the node's topic tree.
+//! Adds this client's messages to the node's topic tree, and notes their topics for the plans of changes.
 
 use quartet_admin::traffic::NotPublished;
-use quartet_broker::{ConnectionCommand, KeyRefusal, Message, Publish, PublishVerdict};
+use quartet_broker::{ConnectionCommand, Delay, KeyRefusal, Message, Publish, PublishVerdict};
 use quartet_connection::{Handshake, Output};
 use quartet_packet::{ReasonCode, Topic};
 
@@ -23,6 +23,11 @@ impl Task {
     /// Returns `None` if the sampler skips the message.
     pub(super) fn count_topic(&mut self, message: &Message) -> Option<UpdateId> {
         let sample = self.topic_sampler.count(message.payload.len())?;
+        let delay = Delay::of(&message.topic);
+        self.mailbox
+            .published
+            .lock()
+            .add(delay.as_ref().map_or(&message.topic, |delay| &delay.topic).as_bytes());
         Some(self.context.topics.lock().add(
             message.topic.as_str(),
             &message.payload,

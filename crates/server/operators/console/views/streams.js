@@ -59,19 +59,21 @@ function describe(stream) {
   );
 }
 
+const NEW_STREAM = "The stream keeps all matching messages from now on. Say how long it keeps them, or how large it may grow.";
+
 /** @param {Stream} [stream] Without one, a stream is added. */
 function edit(stream) {
   const fields = [
     !stream && field("Name (for a tenant: TENANT:NAME)", "name", { required: true }),
     textArea("Topic filters, one in each line", "filters", 2, stream?.filters.join("\n")),
-    field("Keep (7d, 12h, forever)", "keep", { placeholder: stream ? "as it is" : "7d" }),
+    field("Keep (7d, 12h, forever)", "keep", { placeholder: stream ? "as it is" : "" }),
     field("Maximum (50GiB, unlimited)", "maximum", { placeholder: stream ? "as it is" : "unlimited" }),
   ];
   const act = (/** @type {Record<string, string>} */ { name, filters, ...limits }) => {
     const body = { filters: filters.split(/\r?\n/).filter(Boolean), ...filledIn(limits) };
     return planned(stream ? "PATCH" : "PUT", `streams/${encodeURIComponent(stream?.name ?? name)}`, { body });
   };
-  const about = stream ? "Messages beyond the new limits are deleted at once." : "The stream keeps all matching messages from now on.";
+  const about = stream ? "Messages beyond the new limits are deleted at once." : NEW_STREAM;
   ask({ title: stream ? `Change the stream ${stream.name}` : "Add a stream", about, fields, verb: stream ? "Change" : "Add", act });
 }
 

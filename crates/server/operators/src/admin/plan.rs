@@ -2,13 +2,16 @@
 //! file all come here.
 //!
 //! The broker's `Intent::forecast` finds the losses in the state, which it reads through `plan/source.rs`. `plan/summary.rs` adds them up
-//! and puts them into words. `plan/warnings.rs` says what else the change does.
+//! and puts them into words. `plan/publishers.rs` asks all nodes for the publishers that are cut off. `plan/warnings.rs` says what else
+//! the change does.
 
 mod differences;
+mod publishers;
 mod source;
 mod summary;
 mod warnings;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
@@ -47,7 +50,7 @@ impl Planner for Service {
         intent: Intent,
         effect: Effect,
     ) -> BoxFuture<'_, Result<Vec<PlannedLoss>, Status>> {
-        Box::pin(count_losses(self.replica().clone(), intent, effect))
+        Box::pin(count_losses(self, intent, effect))
     }
 
     fn find_warnings(&self, intent: &Intent) -> BoxFuture<'_, Result<Vec<String>, Status>> {
@@ -68,14 +71,15 @@ impl Planner for Service {
 ///
 /// # Errors
 /// Says why the file is not to be loaded.
-pub async fn check_and_log_acl_file_losses(replica: Replica, list: AccessList) -> Result<(), String> {
+pub async fn check_and_log_acl_file_losses(service: Arc<Service>, list: AccessList) -> Result<(), String> {
     // To refuse the first ACL would leave the cluster open.
-    let effect = if replica.access().borrow().list.is_loaded() { Effect::Costly } else { Effect::Urgent };
-    let losses = count_losses(replica, Intent { acl: Some(list), ..Intent::default() }, effect)
+    let has_acl = service.replica().access().borrow().list.is_loaded();
+    let effect = if has_acl { Effect::Costly } else { Effect::Urgent };
+    let losses = count_losses(&service, Intent { acl: Some(list), ..Intent::default() }, effect)
         .await
         .map_err(|status| status.message().to_owned())?;
     if let Some(why) = reason_to_need_force(&losses) {
-        return Err(format!("{why}. To accept that, load the file with quartet acl load --force"));
+        return Err(why);
     }
     for loss in &losses {
         tracing::warn!("the ACL file has changed: {}", loss.text);
@@ -83,12 +87,11 @@ pub async fn check_and_log_acl_file_losses(replica: Replica, list: AccessList) -
     Ok(())
 }
 
-async fn count_losses(replica: Replica, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
-    let outdated =
-        if effect == Effect::Costly { catch_up_if_losses_need_force(&replica).await.err() } else { None };
+async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
+    let replica = service.replica().clone();
+    let outdated = if effect == Effect::Costly { catch_up(&replica, &intent).await.err() } else { None };
     let until = Instant::now() + if effect == Effect::Urgent { URGENT_TIME } else { PLAN_TIME };
     let turn = if effect == Effect::Urgent { None } else { TURNS.acquire().await.ok() };
-    let losses_need_force = replica.read(|broker| broker.settings().losses_need_force);
     let count = move || {
         let _turn = turn;
         let mut summary = Summary::default();
@@ -102,7 +105,7 @@ async fn count_losses(replica: Replica, intent: Intent, effect: Effect) -> Resul
             }
         }
         let denied = intent.forecast(&source, |loss| summary.add(loss));
-        let mut losses = summary.losses(|cause| needs_force(cause, effect, losses_need_force));
+        let mut losses = summary.losses(|cause| needs_force(cause, effect));
         if !losses.iter().any(|loss| loss.cause == summary::OVER_BUDGET)
             && let Some((name, stored)) = source.overfull_tenant(&intent)
         {
@@ -112,53 +115,66 @@ async fn count_losses(replica: Replica, intent: Intent, effect: Effect) -> Resul
         if let Some(denied) = denied {
             losses.push(summary::denied_subscriptions(&denied, may_hold_up));
         }
-        if may_hold_up && source.opens_guarded_cluster(&intent) {
+        if may_hold_up && source.opens_cluster(&intent) {
             losses.push(summary::opened_cluster());
         }
         if source.begins_to_await_acl(&intent) {
             losses.push(summary::awaited_acl());
         }
         losses.extend(outdated);
-        losses
+        let question = if may_hold_up { publishers::question(&intent, &source) } else { None };
+        (losses, question)
     };
-    spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))
-}
-
-/// Waits until this node has the cluster's present state, if a loss may need force. The error says that it still has an older one.
-async fn catch_up_if_losses_need_force(replica: &Replica) -> Result<(), PlannedLoss> {
-    let is_current = |now: &Serving| matches!(now, Serving::Yes | Serving::AccessList | Serving::Standby);
-    // A node that has not caught up since its start does not know the settings either.
-    let needs_force =
-        || replica.origin().borrow().is_none() || replica.read(|broker| broker.settings().losses_need_force);
-    let mut serving = replica.serving();
-    if needs_force() {
-        timeout(CATCHING_UP, serving.wait_for(is_current)).await.ok();
+    let (mut losses, question) =
+        spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))?;
+    if let Some(question) = question {
+        losses.extend(publishers::losses(service, question).await?);
     }
-    if is_current(&serving.borrow()) { Ok(()) } else { Err(summary::outdated_node(needs_force())) }
+    Ok(losses)
 }
 
-/// Without the setting `losses_need_force`, only what earlier releases refused needs force.
-fn needs_force(cause: Cause, effect: Effect, losses_need_force: bool) -> bool {
+/// Waits until this node has the cluster's present state. The error says that it still has an older one.
+async fn catch_up(replica: &Replica, intent: &Intent) -> Result<(), PlannedLoss> {
+    let is_current = |now: &Serving| matches!(now, Serving::Yes | Serving::AccessList | Serving::Standby);
+    let mut serving = replica.serving();
+    if is_current(&serving.borrow()) {
+        return Ok(());
+    }
+    // A new `deny` does not wait. It cannot undo a newer ACL, since the log refuses to replace one that this node has not seen.
+    if let Some(new) = intent.acl.clone() {
+        let old = replica.access().borrow().list.clone();
+        if spawn_blocking(move || old.only_gains_denials_in(&new)).await.unwrap_or(false) {
+            return Err(summary::outdated_node(false));
+        }
+    }
+    timeout(CATCHING_UP, serving.wait_for(is_current)).await.ok();
+    if is_current(&serving.borrow()) { Ok(()) } else { Err(summary::outdated_node(true)) }
+}
+
+/// Whatever can cost a message needs force, unless the change locks a client out.
+fn needs_force(cause: Cause, effect: Effect) -> bool {
     match cause {
         _ if effect == Effect::Urgent => false,
-        Cause::Removed | Cause::OverBudget => true,
-        Cause::Deleted
+        Cause::Removed
+        | Cause::OverBudget
+        | Cause::Deleted
         | Cause::Trimmed
         | Cause::Denied
         | Cause::Filtered
         | Cause::MayBeFiltered
         | Cause::PublisherDenied
-        | Cause::OverLimit => losses_need_force || effect == Effect::CostlyStep,
-        Cause::Disconnected
+        | Cause::OverLimit
+        | Cause::Disconnected
         | Cause::Reassigned
         | Cause::Shortened
+        | Cause::Aged
         | Cause::Redirected
         | Cause::Downgraded
         | Cause::ColumnsDropped
         | Cause::CrowdedOut
         | Cause::Characters
         | Cause::Unchecked
-        | Cause::Skipped => losses_need_force,
+        | Cause::Skipped => true,
         Cause::SetAside => effect == Effect::CostlyStep,
         Cause::Withheld | Cause::LeftInLink | Cause::NoRoomAside | Cause::NotResent => false,
     }

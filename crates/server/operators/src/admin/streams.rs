@@ -21,9 +21,6 @@ use super::service::{Service, refused};
 
 const KIND: CollectorKind = CollectorKind::Stream;
 
-/// How long a stream keeps messages by default, in seconds: a week, as in EMQX and Kafka.
-const USUAL_KEEP: u32 = 7 * 86_400;
-
 /// The maximum number of topic filters of one stream. A single log entry subscribes to all of them.
 const MAXIMUM_FILTERS: usize = 64;
 
@@ -43,7 +40,10 @@ impl Perform<GetStream> for Service {
 
 impl Prepare<AddStream> for Service {
     async fn prepare(&self, AddStream { name, body }: AddStream) -> Prepared<'_, Stream> {
-        Ok(self.add_collector(&name, of_new(&body)?)?.then(|()| self.perform(GetStream { name })))
+        let present_keep = self.replica().read(|broker| present_keep(broker, &name));
+        Ok(self
+            .add_collector(&name, of_declared(&body, present_keep)?)?
+            .then(|()| self.perform(GetStream { name })))
     }
 }
 
@@ -79,9 +79,26 @@ pub(super) fn find<'a>(broker: &'a Broker, name: &str) -> Result<&'a MessageStre
     broker.receivers().stream(name).ok_or_else(|| not_found(KIND, name))
 }
 
-/// Builds a new stream's rules from `values`, with defaults for omitted ones.
-pub(super) fn of_new(values: &StreamValues) -> Result<CollectorRules, Status> {
-    changed(StreamRules { filters: Vec::new(), keep: USUAL_KEEP, maximum: u64::MAX }, values)
+/// How long the stream with this name keeps its messages, in seconds. `None` if there is no such stream.
+pub(super) fn present_keep(broker: &Broker, name: &str) -> Option<u32> {
+    broker.receivers().stream(name).map(|stream| stream.rules.keep)
+}
+
+/// Builds a stream's rules from `values`. No default deletes a message: without `keep`, a new stream has no age limit, and one that
+/// exists has its `present_keep`.
+pub(super) fn of_declared(
+    values: &StreamValues,
+    present_keep: Option<u32>,
+) -> Result<CollectorRules, Status> {
+    let keep = present_keep.unwrap_or(u32::MAX);
+    let rules = changed(StreamRules { filters: Vec::new(), keep, maximum: u64::MAX }, values)?;
+    if present_keep.is_none() && values.keep.is_none() && values.maximum.is_none() {
+        return Err(Status::invalid_argument(
+            "a new stream needs keep or maximum, which say when it deletes its oldest messages, read or not; write for example \
+             --keep 7d, --keep forever or --maximum 50GiB",
+        ));
+    }
+    Ok(rules)
 }
 
 /// Like [`changed`], after single filters are removed and added.

@@ -44,23 +44,14 @@ impl Viewer {
         self.decide(topic).allowed
     }
 
-    /// Whether the payloads of `topic` are hidden in the views that show them by default.
+    /// Whether the payloads of `topic` are hidden. A delayed message is hidden by its own name too.
     pub(super) fn hides_payload(&self, topic: &str) -> bool {
-        self.is_denied(topic) || (self.is_bound_by_acl() && !self.may_see(topic))
+        self.is_denied(topic) || !self.may_see(topic)
     }
 
-    /// Whether a `deny` rule hides what is under this name. The setting `hide_denied_payloads` goes no further, since most ACLs name no
-    /// operator at all.
+    /// Whether a `deny` rule hides what is under this name, such as `$queue/NAME`. No ACL needs to allow those names.
     pub(super) fn is_denied(&self, name: &str) -> bool {
-        self.heeds_denials() && matches!(self.decide(name), Decision { allowed: false, rule: Some(_) })
-    }
-
-    fn heeds_denials(&self) -> bool {
-        self.is_bound_by_acl() || self.replica.read(|broker| broker.settings().hide_denied_payloads)
-    }
-
-    fn is_bound_by_acl(&self) -> bool {
-        self.replica.read(|broker| broker.settings().acl_binds_operators)
+        matches!(self.decide(name), Decision { allowed: false, rule: Some(_) })
     }
 
     /// Removes the errors of links if any payload is hidden from the operator. An error may quote a payload, and does not name its topic.
@@ -68,7 +59,7 @@ impl Viewer {
         let has_error = |link: &Link| {
             link.last_error.is_some() || link.side_queues.iter().any(|side| side.last_error.is_some())
         };
-        if !links.iter().any(has_error) || self.login.is_none() || !self.heeds_denials() {
+        if !links.iter().any(has_error) || self.login.is_none() {
             return;
         }
         let list = self.replica.access().borrow().list.clone();

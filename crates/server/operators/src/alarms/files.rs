@@ -1,6 +1,7 @@
 //! The files that this node cannot use, for the status and the metrics.
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
+use quartet_configuration::access_file;
 use quartet_edge::file_watch::RefusedFile;
 
 use crate::handle::Handle;
@@ -25,7 +26,20 @@ pub(crate) fn refused(handle: &Handle) -> Vec<Alarm> {
         } else {
             AlarmKind::FileRefused
         };
-        Alarm::new(kind, &setting, fault, REMEDY)
+        match handle
+            .alarms
+            .access_file
+            .forcing_command
+            .load_full()
+            .filter(|_| setting == access_file::SETTING)
+        {
+            Some(command) => {
+                let remedy =
+                    format!("the ACL in force stays; correct the file, or accept that with {command}");
+                Alarm::new(kind, &setting, fault, remedy)
+            }
+            None => Alarm::new(kind, &setting, fault, REMEDY),
+        }
     };
     files.into_iter().map(alarm).collect()
 }

@@ -1,8 +1,9 @@
-//! An operator of a strict cluster who makes mistakes, but forces nothing. No acknowledged message may be lost by that.
+//! An operator who makes mistakes, but forces nothing. No acknowledged message may be lost by that.
 
 use std::time::Duration;
 
 use quartet_admin::access::{GetAccessList, LoadAccessList, NewAccessList, ReplaceAccessList};
+use quartet_admin::settings::ChangeSettings;
 use quartet_admin::{Address, Error};
 use tokio::time::{sleep, timeout};
 
@@ -38,7 +39,7 @@ async fn any(node: Address) -> Result<(), Error> {
     let is_known = |subscribed: Duration| subscribed + SPREADING < now();
     let has_subscriber =
         history::with(|history| history.clients.iter().any(|client| client.subscribed.is_some_and(is_known)));
-    match number(1..=2) {
+    match number(1..=3) {
         1 if has_subscriber => {
             let body = NewAccessList { text: pick(&MISTYPED).to_owned(), replaces: None };
             node.ask(LoadAccessList { dry_run: false, body }).await?;
@@ -48,8 +49,12 @@ async fn any(node: Address) -> Result<(), Error> {
             if !list.text.is_empty()
                 && node.ask(ReplaceAccessList { text: String::new(), replaces: list.loaded }).await.is_ok()
             {
-                fail("only force opens a strict cluster", "the ACL is cleared");
+                fail("only force opens a cluster", "the ACL is cleared");
             }
+        }
+        3 if has_subscriber => {
+            let assignments = vec!["maximum_queued_age=2s".to_owned()];
+            node.ask(ChangeSettings { assignments, force: false }).await?;
         }
         _ => {}
     }

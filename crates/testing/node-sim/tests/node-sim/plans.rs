@@ -12,7 +12,7 @@ use crate::SECOND;
 #[test]
 fn node_that_missed_a_subscription_does_not_load_an_acl_that_denies_it() {
     process::test(1, || {
-        let mut cluster = Cluster::start(3, "settings.strict = true");
+        let mut cluster = Cluster::start(3, "");
         let [leader, behind, other] = cluster.roles();
         cluster.inject(Fault::Lines(both_ways(&[behind], &[leader, other]), Line::CUT));
         cluster.add_client(Plan::SUBSCRIBER.at(leader));

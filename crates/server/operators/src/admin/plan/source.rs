@@ -80,15 +80,14 @@ impl NodeSource {
             })
     }
 
-    /// Whether the change opens the cluster to every client, while the setting `acl_binds_operators` guards against that.
-    pub(super) fn opens_guarded_cluster(&self, intent: &Intent) -> bool {
+    /// Whether the change opens the cluster to every client.
+    pub(super) fn opens_cluster(&self, intent: &Intent) -> bool {
         let (settings, access) = self.read(|broker| (broker.settings().clone(), broker.access().clone()));
         let awaits_acl = settings.wait_for_first_acl && access.loaded_at.0 == 0 && !access.list.is_loaded();
-        let opens = match &intent.acl {
+        match &intent.acl {
             Some(new) => access.list.is_opened_by(new) || (awaits_acl && !new.is_loaded()),
             None => awaits_acl && intent.settings.as_ref().is_some_and(|new| !new.wait_for_first_acl),
-        };
-        opens && settings.acl_binds_operators
+        }
     }
 
     /// The retained Sparkplug certificates, if the change turns `sparkplug_aware` off. The node deletes them, and not the core.

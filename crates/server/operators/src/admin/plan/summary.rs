@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quartet_admin::access::DeniedPublishers;
 use quartet_admin::plan::PlannedLoss;
 use quartet_broker::{Cause, DeniedSubscriptions, Loser, MessageLoss};
 use quartet_units::words;
@@ -46,6 +47,7 @@ impl Summary {
             let (name, verb, rescue) = wording(cause);
             let (bound, count) =
                 (if sum.is_bound { "up to " } else { "" }, words::count(sum.messages, "message"));
+            let what = if cause == Cause::Aged { String::new() } else { format!("{bound}{count} of ") };
             PlannedLoss {
                 cause: name.to_owned(),
                 messages: sum.messages,
@@ -53,7 +55,7 @@ impl Summary {
                 can_be_saved: rescue.is_some(),
                 needs_force: sum.may_hold_up && needs_force(cause),
                 text: format!(
-                    "the change {verb} {bound}{count} of {}; {}",
+                    "the change {verb} {what}{}; {}",
                     sum.losers(),
                     rescue.unwrap_or("that cannot be undone")
                 ),
@@ -68,10 +70,10 @@ impl Sum {
         if let [only] = &self.largest[..] {
             return name_of(&only.loser);
         }
-        let largest = self
-            .largest
-            .iter()
-            .map(|loss| format!("{} ({})", name_of(&loss.loser), words::count(loss.messages, "message")));
+        let largest = self.largest.iter().map(|loss| match loss.messages {
+            0 => name_of(&loss.loser),
+            messages => format!("{} ({})", name_of(&loss.loser), words::count(messages, "message")),
+        });
         let more = (self.losers > NAMED).then(|| format!("and {} more", self.losers - NAMED));
         Vec::from_iter(largest.chain(more)).join(", ")
     }
@@ -109,6 +111,34 @@ pub(super) fn denied_subscriptions(denied: &DeniedSubscriptions, may_hold_up: bo
         needs_force: denied.is_protected && may_hold_up,
         ..of_later_messages("subscriptions-denied", text)
     }
+}
+
+/// `None` if all publishers were checked, and keep their topics.
+pub(super) fn denied_publishers(denied: &DeniedPublishers) -> Option<PlannedLoss> {
+    let text = match &denied.example {
+        Some((client_id, topic)) => {
+            let bound = if denied.is_partial { "at least " } else { "" };
+            let count = words::count(denied.count, "connected publisher");
+            format!(
+                "the change takes topics from {bound}{count}, such as {topic:?} from {client_id:?}; later messages on those topics reach \
+                 no subscriber"
+            )
+        }
+        None if denied.is_partial => {
+            "the change may take topics from connected publishers; they are too many to check now".to_owned()
+        }
+        None => return None,
+    };
+    Some(PlannedLoss { needs_force: true, ..of_later_messages("publishers-denied", text) })
+}
+
+/// Only a warning: a node that is down has no publishers, and must not hold up every change of the ACL.
+pub(super) fn unasked_publishers(nodes: &[String]) -> PlannedLoss {
+    let text = format!(
+        "no answer from {}, so the change may take topics from publishers that are connected there",
+        nodes.join(", ")
+    );
+    PlannedLoss { exact: false, ..of_later_messages("unchecked", text) }
 }
 
 pub(super) fn opened_cluster() -> PlannedLoss {
@@ -174,6 +204,11 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
         Cause::Shortened => {
             ("shortened", "leaves less than a day to", Some("undoing it saves those that are left"))
         }
+        Cause::Aged => (
+            "aged",
+            "sets an age limit of less than a day for",
+            Some("the stored messages stay, but each later one is deleted if it waits that long"),
+        ),
         Cause::Redirected => (
             "redirected",
             "gives other topics to",

@@ -10,6 +10,7 @@ use quartet_broker::LinkChange;
 use quartet_broker::{
     AnnotationKey, AnnotationKind, Broker, CollectorKind, CollectorRules, Page, Settings, StreamRules,
 };
+use quartet_replica::Replica;
 use quartet_units::{ByteSize, Span};
 use serde_json::{Value, json};
 use tonic::Status;
@@ -37,7 +38,7 @@ impl ResourceKind for CollectorKind {
         if value.is_null() {
             return Ok((Value::Null, None));
         }
-        let rules = rules(*self, value)?;
+        let rules = rules(*self, &outlook.replica, name, value)?;
         collectors::check_name(name, &rules)?;
         if before.is_null() {
             outlook.replica.read(|broker| collectors::check_room(broker, *self, name))?;
@@ -60,8 +61,11 @@ impl ResourceKind for CollectorKind {
         before: &Value,
         after: &Value,
     ) -> Result<(), Status> {
-        let change =
-            if after.is_null() { LinkChange::Remove } else { LinkChange::Collect(rules(*self, after)?) };
+        let change = if after.is_null() {
+            LinkChange::Remove
+        } else {
+            LinkChange::Collect(rules(*self, &together.replica, name, after)?)
+        };
         if let LinkChange::Collect(CollectorRules::Queue(rules)) = &change {
             together
                 .replica
@@ -139,9 +143,17 @@ fn complete(mut values: WorkValues) -> WorkValues {
     values
 }
 
-fn rules(kind: CollectorKind, value: &Value) -> Result<CollectorRules, Status> {
+fn rules(
+    kind: CollectorKind,
+    replica: &Replica,
+    name: &str,
+    value: &Value,
+) -> Result<CollectorRules, Status> {
     match kind {
-        CollectorKind::Stream => streams::of_new(&deserialize_fields(value)?),
+        CollectorKind::Stream => {
+            let present_keep = replica.read(|broker| streams::present_keep(broker, name));
+            streams::of_declared(&deserialize_fields(value)?, present_keep)
+        }
         CollectorKind::Queue => work_queues::of_new(&deserialize_fields(value)?, true),
     }
 }
