@@ -68,7 +68,11 @@ impl SessionInspector for AdminService {
                 Passage::Stream => node
                     .ask(AddStream {
                         name,
-                        body: StreamValues { filters: vec![filter], ..Default::default() },
+                        body: StreamValues {
+                            filters: vec![filter],
+                            keep: Some("7d".to_owned()),
+                            maximum: None,
+                        },
                     })
                     .await
                     .map(drop),
