@@ -14,6 +14,7 @@ pub(crate) enum FileSet {
     Tls(Box<tls::Config>),
     Authentication(Box<quartet_authentication::Config>),
     Tokens(PathBuf),
+    MetricsToken(PathBuf),
     Acl(PathBuf),
     Oidc(Box<quartet_authentication::oidc::Config>),
     ProxyCredentials(PathBuf),
@@ -25,6 +26,7 @@ impl Config {
             .map(|files| FileSet::Tls(files.into()))
             .chain([FileSet::Authentication(self.authentication.clone().into())])
             .chain(self.http.tokens.clone().map(FileSet::Tokens))
+            .chain(self.http.metrics_token.clone().map(FileSet::MetricsToken))
             .chain(self.access.file.clone().map(FileSet::Acl))
             .chain(self.http.oidc.clone().map(|files| FileSet::Oidc(files.into())))
             .chain(self.forward_proxy.credentials.clone().map(FileSet::ProxyCredentials))
@@ -38,14 +40,24 @@ impl FileSet {
 
     /// Whether the node reads these files only on demand, so that errors in them go unnoticed without an explicit check.
     pub(crate) fn is_read_late(&self) -> bool {
-        matches!(self, Self::Tokens(_) | Self::Acl(_) | Self::Oidc(_) | Self::ProxyCredentials(_))
+        matches!(
+            self,
+            Self::Tokens(_)
+                | Self::MetricsToken(_)
+                | Self::Acl(_)
+                | Self::Oidc(_)
+                | Self::ProxyCredentials(_)
+        )
     }
 
     pub(crate) fn paths(&self) -> Vec<&Path> {
         match self {
             Self::Tls(config) => config.files().collect(),
             Self::Authentication(config) => config.files().collect(),
-            Self::Tokens(path) | Self::Acl(path) | Self::ProxyCredentials(path) => vec![path],
+            Self::Tokens(path)
+            | Self::MetricsToken(path)
+            | Self::Acl(path)
+            | Self::ProxyCredentials(path) => vec![path],
             Self::Oidc(config) => {
                 config.authority.iter().chain([&config.client_secret]).map(PathBuf::as_path).collect()
             }
@@ -61,6 +73,9 @@ impl FileSet {
             }
             Self::Oidc(config) => config.faults().map(|fault| RefusedFile::from(&fault)).collect(),
             Self::Tokens(path) => refused(tokens::SETTING, path, tokens::read(path).err()),
+            Self::MetricsToken(path) => {
+                refused(tokens::METRICS_SETTING, path, tokens::read_metrics_token(path).err())
+            }
             Self::ProxyCredentials(path) => {
                 refused(forward_proxy::CREDENTIALS, path, check_credentials(path).err())
             }

@@ -81,6 +81,8 @@ pub struct ApiConfig {
     pub from_anywhere: bool,
     /// Whether the port speaks TLS, which other machines then have to use.
     pub has_tls: bool,
+    /// The file with the token that opens only `/metrics`.
+    pub metrics_token: Option<PathBuf>,
 }
 
 impl Config {

@@ -14,6 +14,7 @@ use quartet_edge::tls::{self, ClientCertificate, PemFile, Purpose};
 pub struct Config {
     pub address: Option<SocketAddr>,
     pub(crate) tls: Option<tls::Config>,
+    pub(crate) metrics_token: Option<PathBuf>,
     pub tokens: Option<PathBuf>,
     pub(crate) from: ApiClients,
     pub(crate) oidc: Option<quartet_authentication::oidc::Config>,
@@ -46,6 +47,10 @@ impl Config {
             "PEM file with a certificate and its chain. With it the port speaks HTTPS too, and other machines can use the API and the \
              console only over HTTPS. A renewed file is used without a restart.").file();
         let key = section.key("key", Restart, "PEM file with the private key of `http.certificate`.").file();
+        let metrics_token = section.key("metrics_token", Restart,
+            "File with a token of 20 characters or more, which opens `/metrics` and nothing else, also without TLS. Once the cluster has a \
+             tenant, other machines need it to see the names of tenants, links, streams and work queues. Without it they get sums. The file \
+             is read at each request.").file();
         if certificate.is_some() != key.is_some() {
             let written = if key.is_some() { "http.key" } else { "http.certificate" };
             reader.problem(written, "HTTPS needs both http.certificate and http.key; write both or none");
@@ -76,7 +81,7 @@ impl Config {
         if oidc.is_some() && address.is_none() {
             reader.problem("http.oidc.issuer", "http.oidc is for the console, and there is no http.address; write one under [http]");
         }
-        Self { address, tls, tokens, from, oidc }
+        Self { address, tls, metrics_token, tokens, from, oidc }
     }
 
     /// Returns the extra loopback address for the API, if there is a tokens file and `address` does not cover loopback. Only requests over
@@ -103,6 +108,7 @@ impl Config {
             oidc: self.oidc.clone(),
             from_anywhere,
             has_tls: self.tls.is_some(),
+            metrics_token: self.metrics_token.clone(),
         };
         Some(HttpConfig { address: self.address?, on_loopback: self.loopback(), tls: self.tls.clone(), api })
     }
@@ -116,7 +122,14 @@ mod tests {
     fn api_gets_an_extra_loopback_address_only_if_the_http_address_lacks_one() {
         let second = |address: &str, tokens: Option<&str>| {
             let (address, tokens) = (address.parse().ok(), tokens.map(PathBuf::from));
-            let config = Config { address, tls: None, tokens, from: ApiClients::Loopback, oidc: None };
+            let config = Config {
+                address,
+                tls: None,
+                metrics_token: None,
+                tokens,
+                from: ApiClients::Loopback,
+                oidc: None,
+            };
             config.on_loopback().map(|address| address.to_string())
         };
         for address in ["192.0.2.1:7", "[2001:db8::1]:7"] {

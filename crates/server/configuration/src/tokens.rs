@@ -22,6 +22,9 @@ use quartet_text_file as text_file;
 /// The configuration key that names the tokens file.
 pub const SETTING: &str = "http.api.tokens";
 
+/// The configuration key that names the file with the token for `/metrics`.
+pub const METRICS_SETTING: &str = "http.metrics_token";
+
 /// The maximum lifetime of a sign-in cookie, in seconds: a long working day.
 pub const LONGEST_SIGN_IN: u32 = 12 * 3600;
 
@@ -147,6 +150,27 @@ fn parse(text: &str) -> Result<Vec<TokenLine>, (usize, String)> {
         }
     }
     Ok(operators)
+}
+
+/// Reads the file that has only the token for `/metrics`. Prometheus reads the same file, and also ignores the white space around it.
+pub(crate) fn read_metrics_token(path: &Path) -> Result<String, String> {
+    let text = text_file::read(path, MAXIMUM_FILE).map_err(|fault| fault.at(path))?;
+    let token = text.trim();
+    if token.len() < MINIMUM_TOKEN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(format!(
+            "{}: write only a token of at least {MINIMUM_TOKEN} ASCII characters into it, such as the output of openssl rand -hex 32",
+            path.display()
+        ));
+    }
+    Ok(token.to_owned())
+}
+
+/// Whether `token` is the one in the file at `path`. An invalid file matches none, and the node's status reports it.
+pub async fn is_metrics_token(path: PathBuf, token: &str) -> bool {
+    match quartet_host::thread::spawn_blocking(move || read_metrics_token(&path)).await {
+        Ok(Ok(known)) => verify_slices_are_equal(known.as_bytes(), token.as_bytes()).is_ok(),
+        Ok(Err(_)) | Err(_) => false,
+    }
 }
 
 /// The operator who has this token.

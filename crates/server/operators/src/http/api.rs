@@ -335,7 +335,12 @@ mod tests {
     fn remote_api_access_must_be_enabled_and_needs_tls_unless_insecure() {
         let admits = |address: &str, [from_anywhere, has_tls, tls, cookie]: [bool; 4]| {
             let peer = HttpPeer { address: address.parse().expect("an address"), tls };
-            refusal(&ApiConfig { oidc: None, tokens: None, from_anywhere, has_tls }, peer, cookie).is_none()
+            refusal(
+                &ApiConfig { oidc: None, tokens: None, from_anywhere, has_tls, metrics_token: None },
+                peer,
+                cookie,
+            )
+            .is_none()
         };
         assert!(admits("[::1]:1", [false, true, false, true]));
         assert!(!admits("192.0.2.1:1", [false, true, true, false]));
