@@ -1,6 +1,7 @@
 //! Tenants on real nodes. The rules are tested in `crates/core/broker`, and MQTT itself in `tests/mqtt/protocol`.
 
 mod features;
+mod metrics;
 mod operators;
 mod quotas;
 mod sources;

@@ -40,7 +40,7 @@ fn http_publish_is_deduplicated_by_key_and_checked_against_the_users_acl() -> Re
         let rules = plant.cluster.directory().join("rules");
         for text in ["default deny", "allow everyone publish %u/#\nallow anonymous receive #\n"] {
             fs::write(&rules, text)?;
-            plant.run(&format!("acl load {}", rules.display())).await?;
+            plant.run(&format!("acl load {} --force", rules.display())).await?;
         }
         plant.run("settings set maximum_user_retained_messages=1").await?;
         let (shop, erp) = (

@@ -9,6 +9,11 @@ const LONGEST_QUERY = 4000;
 
 const OLDER_NODE = "The node that has answered runs an older release, which cannot show this. Finish the upgrade, or open a newer node.";
 
+const PAGE_KEY = "Quartet-Page-Key";
+
+/** @type {string | undefined} */
+let unstoredKey;
+
 /** Who is signed in. */
 export const operator = {
   name: "",
@@ -20,6 +25,21 @@ export const operator = {
     return this.role === "write" || this.role === "users";
   },
 };
+
+/**
+ * The sign-in cookie counts only beside this key. Other ports of this host get the cookie too, but have a storage of their own.
+ * @param {string} [given] The key of a new single sign-on.
+ */
+export function pageKey(given) {
+  const random = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  try {
+    if (given || !localStorage.getItem(PAGE_KEY)) localStorage.setItem(PAGE_KEY, given ?? random());
+    return localStorage.getItem(PAGE_KEY) ?? "";
+  } catch {
+    // Where the browser allows no storage, the sign-in lasts as long as the page.
+    return (unstoredKey = given ?? unstoredKey ?? random());
+  }
+}
 
 /** The nodes, as the last answer has listed them. */
 export const known = { nodes: [] };
@@ -39,7 +59,7 @@ export async function respond(path, query, options) {
     const headers = { "X-HTTP-Method-Override": options.method ?? "GET" };
     [url, options] = [address(path), { ...options, method: "POST", headers, body: url.search.slice(1) }];
   }
-  const response = await fetch(url, options).catch(() => {
+  const response = await fetch(url, { ...options, headers: { ...options.headers, [PAGE_KEY]: pageKey() } }).catch(() => {
     throw Object.assign(new Error("This node does not answer. Every other node has the same page."), { isDown: true });
   });
   if (response.ok) return response;

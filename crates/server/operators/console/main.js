@@ -1,6 +1,6 @@
 // Signs in, and shows the view that the address names: #VIEW?QUERY.
 
-import { change, operator, queryText, read } from "./api.js";
+import { change, operator, pageKey, queryText, read } from "./api.js";
 import { h, nodes, update } from "./dom.js";
 import { button, card, field, form, nodeIsDown, submit } from "./parts.js";
 
@@ -28,7 +28,7 @@ const ROLES = { read: " (reads only)", users: " (manages users)" };
 
 const NO_COOKIE =
   "The token is right, but its cookie does not come back. Allow cookies for this host. " +
-  "A proxy must pass the headers Cookie, Origin and Referer, and all nodes behind it need the same tokens.";
+  "A proxy must pass the headers Cookie, Origin, Referer and Quartet-Page-Key, and all nodes behind it need the same tokens.";
 
 const MIXED_FILES =
   "The files of this view did not load. During an upgrade a balancer may mix those of two releases: open one node directly, or try again.";
@@ -110,6 +110,12 @@ async function offerSingleSignOn(error, signal) {
 }
 
 function start() {
+  // A single sign-on returns with the key for its cookie, and then the view.
+  const [, key, view] = location.hash.match(/^#key=(\w+)&(.*)/) ?? [];
+  if (key) {
+    pageKey(key);
+    history.replaceState(null, "", `#${view}`);
+  }
   // `quartet dev` prints an address with a token. Browsers do not send this part to servers.
   const token = location.hash.match(/^#token=(.+)/)?.[1];
   if (token) history.replaceState(null, "", "#overview");

@@ -1,6 +1,6 @@
 // The part of MQTT 5.0 that the page needs: one connection over the node's WebSocket, with a session that ends with it.
 
-import { address } from "./api.js";
+import { address, pageKey } from "./api.js";
 
 const [CONNECT, CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBSCRIBE, SUBACK] = [1, 2, 3, 4, 5, 6, 7, 8, 9];
 const [PINGREQ, DISCONNECT] = [12, 14];
@@ -95,7 +95,7 @@ function writeProperties({ user, ...others }) {
 
 /** It makes one request at a time, so all have the packet identifier 1. */
 export class MqttConnection {
-  #socket = new WebSocket(address("mqtt").href.replace(/^http/, "ws"), "mqtt");
+  #socket = new WebSocket(address("mqtt").href.replace(/^http/, "ws"), ["mqtt", `quartet-page-key.${pageKey()}`]);
   #input = new Uint8Array();
   #end;
   #answered;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   GET /livez  /startupz  /readyz     `?verbose` lists each check and its result   probes.rs
-//!   GET /metrics                       OpenMetrics, or the text of Prometheus       metrics.rs, exposition.rs
+//!   GET /metrics                       OpenMetrics, or the text of Prometheus       exposition.rs, named_series.rs
 //!   /api/v1/…                          for operators with a token                   api.rs, described in /openapi.json
 //!   GET /console/                      a web page that uses the API                 console.rs
 //! ```
@@ -17,6 +17,7 @@ pub(crate) mod api;
 mod connection;
 mod console;
 mod exposition;
+mod named_series;
 mod room;
 mod routes;
 

@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const http = require("node:http");
 const net = require("node:net");
 
-const { READER, api, connect, eventually, file, open, origin, printed, quartet, run } = require("./stage.cjs");
+const { READER, api, connect, eventually, file, open, origin, printed, quartet, run, token } = require("./stage.cjs");
 
 let tab;
 const topics = async (query, headers) => (await api(`topics?${query}`, headers && { headers })).json();
@@ -166,6 +166,9 @@ run({
     assert.doesNotMatch(await tab.text(), /healthy/);
     await tab.isUsable();
     await tab.follow("node-2");
+    // Each origin has a sign-in of its own.
+    await tab.fill({ Token: token() });
+    await tab.press("Sign in");
     await tab.sees("degraded: node-1 does not answer");
     assert(tab.page.url().startsWith(origin(2)));
     await balanced.sees("degraded: node-1 does not answer");

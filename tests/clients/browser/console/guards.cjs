@@ -175,13 +175,28 @@ const steps = {
     assert.doesNotMatch(await quartet("retained list"), /foreign/);
   },
 
+  async "a server on another port gets the cookie, and cannot use it either"() {
+    let received;
+    const server = http.createServer((request, response) => response.end((received = request.headers.cookie))).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const foreign = await tab.page.context().newPage();
+    await foreign.goto(`http://127.0.0.1:${server.address().port}/api/v1/node`);
+    assert.match(received, /quartet-sign-in=/);
+    assert.equal(await foreign.evaluate(() => localStorage.length), 0);
+    const headers = { Cookie: received, Origin: origin(1), "Sec-Fetch-Site": "same-origin" };
+    assert.equal((await api("node", { headers })).status, 401);
+    assert.equal((await api("node", { headers: { ...headers, "Quartet-Page-Key": "0".repeat(32) } })).status, 401);
+    assert.equal((await api("backup?page_key=", { headers })).status, 401);
+  },
+
   async "a sign-in ends with its token, or when one signs out"() {
     const client = await socket(asReader);
     fs.writeFileSync(file("quartet-dev/tokens"), `dev ${token()}\n`);
     await eventually(() => !client.connected);
     await guest.sees("Sign in");
     const [{ name, value }] = await tab.page.context().cookies();
-    const headers = { Cookie: `${name}=${value}`, Origin: origin(1) };
+    const key = await tab.page.evaluate(() => localStorage.getItem("Quartet-Page-Key"));
+    const headers = { Cookie: `${name}=${value}`, Origin: origin(1), "Quartet-Page-Key": key };
     assert.equal((await api("node", { headers })).status, 200);
     assert.equal((await api("sign-in", { method: "POST", headers })).status, 401, "a cookie renews itself");
     await tab.press("Sign out");

@@ -30,7 +30,7 @@ const steps = {
   async "a person with a role signs in and out, and is named"() {
     const tab = await signIn("ann");
     await says(tab, "sso:ann");
-    await tab.page.evaluate(() => fetch("../api/v1/users", { method: "POST", body: '{"name": "press"}' }));
+    await tab.page.evaluate(async () => (await import("./api.js")).change("POST", "users", { body: { name: "press" } }));
     await tab.row("sso:ann", "by single sign-on", "user add");
     await tab.press("Sign out");
     // Keycloak still knows this browser.

@@ -7,11 +7,11 @@ const { Provider, newKeys } = require("./provider.cjs");
 const { PUBLIC_URL, api, connect, file, open, origin, run, singleSignOn } = require("./stage.cjs");
 
 const provider = new Provider();
-let tab;
+let tab, key;
 
 const get = (url, Cookie = "") => fetch(url, { redirect: "manual", headers: { Cookie } });
 const cookies = (answer) => answer.headers.getSetCookie().map((line) => line.split(";")[0]);
-const as = (Cookie, path, method) => api(path, { method, headers: { Cookie, "Sec-Fetch-Site": "same-origin" } }, 3);
+const as = (Cookie, path, method) => api(path, { method, headers: { Cookie, "Sec-Fetch-Site": "same-origin", "Quartet-Page-Key": key } }, 3);
 
 /** Begins a login at node-1, and visits the provider. */
 async function begin() {
@@ -78,7 +78,7 @@ const steps = {
     await isRefused(await finish({ ...own, iss: "https://other.example.org" }), /another issuer/);
     await isRefused(await finish({ ...own, error: "access_denied" }), /access_denied/);
     await isRefused(await finish({ ...own, code: other.code }), /refuses the code/);
-    assert.equal((await finish(own)).headers.get("location"), `${PUBLIC_URL}/console/#`);
+    assert.equal((await finish(own)).headers.get("location").replace(/key=\w{32}&$/, ""), `${PUBLIC_URL}/console/#`);
     await isRefused(await finish(own), /refuses the code/);
     for (const view of ["https://other.example.org", "//other.example.org", "token=x", "a?\r\nb"])
       await isRefused(await get(`${origin(1)}/api/v1/oidc/login?${new URLSearchParams({ view })}`), /return address/);
@@ -87,7 +87,11 @@ const steps = {
   async "a role from the user info holds on all nodes until the sign-out, and cannot be raised"() {
     provider.lies = { claims: { groups: undefined }, userInfo: { groups: ["staff"] } };
     provider.keys = newKeys();
-    const cookie = cookies(await finish(await begin())).at(-1);
+    const finished = await finish(await begin());
+    const cookie = cookies(finished).at(-1);
+    key = "of another page";
+    assert.equal((await as(cookie, "sign-in")).status, 401);
+    [, key] = finished.headers.get("location").match(/#key=(\w+)/);
     assert.deepEqual(await (await as(cookie, "sign-in")).json(), { name: "sso:ann", role: "read" });
     assert.equal((await as(cookie, "reload", "POST")).status, 403);
     assert.doesNotMatch(await (await as(cookie, "topics")).text(), /printing/);

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 
 const { READING, RULES, plant } = require("./plant.cjs");
-const { api, connect, eventually, file, open, origin, port, quartet, run, start } = require("./stage.cjs");
+const { api, connect, eventually, file, open, origin, port, quartet, run, start, token } = require("./stage.cjs");
 
 let tab, clients;
 const kill = (node) => process.kill(Number(fs.readFileSync(file(`quartet-dev/node-${node}/pid`))), "SIGKILL");
@@ -223,7 +223,9 @@ run({
     await tab.follow("Overview");
     await tab.row("node-1 has restarted");
     assert.match(await quartet("status --history").catch(({ stdout }) => stdout), /ended +critical +node-3 +node-3 does not answer/);
-    await tab.page.goto(`${origin(2)}/console/#members`);
+    // Each origin has a sign-in of its own.
+    await tab.page.goto(`${origin(2)}/console/#token=${token()}`);
+    await tab.follow("Members");
     await tab.press("Make leader: node-2");
     await tab.confirm("Make leader");
     await tab.row("node-2", /servesleader/);

@@ -158,7 +158,7 @@ pub struct Published {
 struct GetOperator {}
 
 /// Exchange a token for a cookie that is valid for 12 hours. If a proxy uses the Authorization header itself, send the token in the header
-/// Quartet-Token
+/// Quartet-Token. If the request has a secret of your choice in the header Quartet-Page-Key, the cookie counts only beside that header
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 struct SignIn {}
 

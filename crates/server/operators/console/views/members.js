@@ -1,6 +1,6 @@
 // The members of the cluster, and its backup.
 
-import { address, change, operator, read } from "../api.js";
+import { address, change, operator, pageKey, read } from "../api.js";
 import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, checkbox, field, table } from "../parts.js";
@@ -27,7 +27,7 @@ export default function members(_, signal) {
       "Backup",
       h("p", "One file with all sessions, messages and settings. ", h("code", "quartet backup restore"), " makes a new cluster of it."),
       operator.mayChange
-        ? h("a.button", { href: address("backup"), download: file }, "Download a backup")
+        ? h("a.button", { href: address("backup", { page_key: pageKey() }), download: file }, "Download a backup")
         : h("p.faint", "Your token is read-only."),
     ),
   ];

@@ -6,7 +6,7 @@
 //! ```
 //! Every API request is checked, because the port may be open to all machines for probes and metrics. Web pages of other origins cannot use
 //! the API: there is no CORS, no browser sends the `Authorization` header by itself, and cookies in their requests are ignored
-//! (`own_page.rs`).
+//! (`own_page.rs`). A server on another port gets the cookie, but cannot use it (`page_key.rs`).
 
 mod body;
 mod cookie;
@@ -14,6 +14,7 @@ mod forbidden;
 mod link_keys;
 mod misunderstood;
 mod own_page;
+mod page_key;
 mod publish;
 mod sign_in;
 mod single_sign_on;
@@ -21,6 +22,7 @@ mod streams;
 mod user_login;
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -43,6 +45,7 @@ use body::BodyRoom;
 pub(super) use publish::PublishRoute;
 use quartet_configuration::for_node::ApiConfig;
 use quartet_configuration::tokens::{Operator, SETTING};
+pub(super) use sign_in::bearer_token;
 use sign_in::{Credential, SignIns};
 use single_sign_on::SingleSignOn;
 use streams::Streams;
@@ -106,6 +109,11 @@ impl Api {
         self.sign_ins.is_possible()
     }
 
+    /// The file of `http.metrics_token`. That token is none of the API's, and works while the API is off.
+    pub(super) fn metrics_token_file(&self) -> Option<&Path> {
+        self.config.metrics_token.as_deref()
+    }
+
     /// Answers a request that came from `peer`.
     pub(super) async fn answer(&self, peer: HttpPeer, request: Request<Body>) -> Answer {
         self.checked(peer, request).await.unwrap_or_else(|refusal| refusal)
@@ -131,7 +139,7 @@ impl Api {
             self.forbid(actor, asked).await;
             return Err(Answer::error(StatusCode::FORBIDDEN, only_for(&requester.operator)));
         }
-        let mut target = request.uri().to_string();
+        let mut target = page_key::loggable(request.uri());
         if overriding.is_some() {
             let (query, _) = self.bodies.text(request.body_mut()).await.map_err(failed)?;
             parameters.add_query(&query).map_err(missed)?;
@@ -186,7 +194,7 @@ impl Api {
         let headers = &head.headers;
         let (cookies, token) = match is_sign_in && head.method == Method::POST {
             true => (Vec::new(), Credential::for_sign_in(headers)),
-            false => (Credential::cookies(headers), Credential::bearer(headers)),
+            false => (Credential::cookies(head), Credential::bearer(headers)),
         };
         let needs_cookie = is_sign_in || (token.is_none() && !cookies.is_empty());
         let is_remote = !is_for_localhost(headers);

@@ -10,7 +10,7 @@ use hyper::{HeaderMap, StatusCode, Uri};
 
 use super::answer::Answer;
 use super::api::HttpPeer;
-use super::{Sources, console, exposition};
+use super::{Sources, console, exposition, named_series};
 use crate::admin::TABLE;
 
 /// The API's OpenAPI description, as JSON.
@@ -53,11 +53,21 @@ async fn readyz(State(sources): State<Arc<Sources>>, uri: Uri) -> Answer {
     Answer::readiness(&checks, has_flag(&uri, "verbose"), fails_with_404)
 }
 
-async fn metrics(State(sources): State<Arc<Sources>>, headers: HeaderMap) -> Answer {
-    match sources.node.get() {
-        Some(node) => exposition::answer(&headers, node.metrics_text(&node.replica.status())),
-        None => Answer::not_yet(),
+async fn metrics(
+    State(sources): State<Arc<Sources>>,
+    Extension(peer): Extension<HttpPeer>,
+    headers: HeaderMap,
+) -> Answer {
+    let Some(node) = sources.node.get() else { return Answer::not_yet() };
+    let has_tenants = || node.replica.read(|broker| !broker.registry().tenants().is_empty());
+    let may_see_names = named_series::may_see_names(sources.api.get(), peer, &headers).await;
+    // The first tenant may come, and the last one go, while the text is made.
+    let had_tenants = has_tenants();
+    let mut text = node.metrics_text(&node.replica.status());
+    if !may_see_names && (had_tenants || has_tenants()) {
+        text = named_series::without_names(&text);
     }
+    exposition::answer(&headers, text)
 }
 
 async fn api(

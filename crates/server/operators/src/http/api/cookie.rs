@@ -1,5 +1,5 @@
 //! Signed cookies of the form `END.NONCE.ORIGIN.PART.SIGNATURE`, where END is the expiry time. A cookie is valid on every node that has the
-//! signing key, and no node stores it.
+//! signing key, and no node stores it. The NONCE of the console's cookie ends in `-` and the hash of its page's key (`page_key.rs`).
 //!
 //! A cookie for a token from the tokens file has no PART field. Cookies of release 0.3.0 have no ORIGIN field either. Old and new releases
 //! accept each other's cookies.
@@ -13,6 +13,8 @@ use hyper::HeaderMap;
 use hyper::header::COOKIE;
 use quartet_authentication::api_token;
 use quartet_broker::CookieId;
+
+use super::page_key;
 
 /// The name of the sign-in cookie, followed by `=`.
 pub(super) const COOKIE_PREFIX: &str = "quartet-sign-in=";
@@ -28,9 +30,17 @@ pub(super) fn values<'a>(headers: &'a HeaderMap, prefix: &'a str) -> impl Iterat
 }
 
 /// Builds a cookie value signed with `key`. It expires at `end`, in seconds since 1970.
-pub(super) fn cookie(key: &[u8], origin: &str, part: Option<&[u8]>, end: u64) -> String {
+pub(super) fn cookie(
+    key: &[u8],
+    origin: &str,
+    part: Option<&[u8]>,
+    page_key: Option<&str>,
+    end: u64,
+) -> String {
+    let binding = page_key.map(|page_key| format!("-{}", page_key::hash(page_key))).unwrap_or_default();
     let part = part.map(|part| format!(".{}", URL_SAFE_NO_PAD.encode(part))).unwrap_or_default();
-    let signed = format!("{end}.{:x}.{}{part}", rand::random::<u64>(), URL_SAFE_NO_PAD.encode(origin));
+    let signed =
+        format!("{end}.{:x}{binding}.{}{part}", rand::random::<u64>(), URL_SAFE_NO_PAD.encode(origin));
     format!(
         "{signed}.{}",
         URL_SAFE_NO_PAD.encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), signed.as_bytes()))
@@ -51,6 +61,14 @@ pub(super) fn part_in(cookie: &str) -> Option<Vec<u8>> {
 pub(super) fn origin_in(cookie: &str) -> Option<String> {
     let origin = cookie.rsplit_once('.')?.0.split('.').nth(2)?;
     String::from_utf8(URL_SAFE_NO_PAD.decode(origin).ok()?).ok()
+}
+
+/// Whether a request with this key may use the cookie. A program that signs in without a key gets a cookie that needs none.
+pub(super) fn is_for_page(cookie: &str, page_key: Option<&str>) -> bool {
+    match cookie.split('.').nth(1).and_then(|nonce| nonce.split_once('-')) {
+        Some((_, hash)) => page_key.is_some_and(|page_key| page_key::hash(page_key) == hash),
+        None => true,
+    }
 }
 
 pub(super) fn is_signed(cookie: &str, key: &[u8], now: u64) -> bool {
@@ -76,8 +94,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn cookie_of_a_page_needs_its_key_and_cannot_be_freed_of_it() {
+        let bound = cookie(b"ann", "http://a", None, Some("key"), 200);
+        assert!(is_signed(&bound, b"ann", 100) && is_for_page(&bound, Some("key")));
+        assert!(!is_for_page(&bound, None) && !is_for_page(&bound, Some(&page_key::hash("key"))));
+        let freed = bound.replace(&format!("-{}", page_key::hash("key")), "");
+        assert!(is_for_page(&freed, None) && !is_signed(&freed, b"ann", 100));
+    }
+
+    #[test]
     fn cookie_is_rejected_if_expired_modified_or_signed_with_another_key() {
-        let cookie = cookie(b"ann", "http://a", Some(&[7; 32]), 200);
+        let cookie = cookie(b"ann", "http://a", Some(&[7; 32]), None, 200);
         assert_eq!((origin_in(&cookie).as_deref(), part_in(&cookie)), (Some("http://a"), Some(vec![7; 32])));
         let moved = cookie.replace(&URL_SAFE_NO_PAD.encode("http://a"), &URL_SAFE_NO_PAD.encode("http://b"));
         assert!(is_signed(&cookie, b"ann", 199));

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use hyper::header::{AUTHORIZATION, ORIGIN, SET_COOKIE};
+use hyper::http::request::Parts;
 use hyper::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use quartet_admin::exchanges;
@@ -16,6 +17,7 @@ use serde_json::json;
 use super::Requester;
 use super::cookie::{self, COOKIE_PREFIX, cookie, id_of, is_signed, now, origin_in, part_in};
 use super::own_page::{self, text};
+use super::page_key;
 use super::single_sign_on::SingleSignOn;
 use crate::admin::Service;
 use crate::http::answer::Answer;
@@ -31,6 +33,11 @@ const MAXIMUM_ENDED: usize = 1024;
 const LONGEST_ORIGIN: usize = 270;
 const TOKEN_HEADER: &str = "quartet-token";
 
+pub(in crate::http) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = text(headers, AUTHORIZATION)?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
 /// The credential that a request presents.
 pub(super) enum Credential {
     Token(String),
@@ -39,8 +46,7 @@ pub(super) enum Credential {
 
 impl Credential {
     pub(super) fn bearer(headers: &HeaderMap) -> Option<Self> {
-        let (scheme, token) = text(headers, AUTHORIZATION)?.split_once(' ')?;
-        scheme.eq_ignore_ascii_case("bearer").then(|| Self::Token(token.trim().to_owned()))
+        bearer_token(headers).map(|token| Self::Token(token.to_owned()))
     }
 
     /// Extracts the token from a sign-in request. The console sends it in a custom header, since a proxy may use or replace
@@ -51,9 +57,11 @@ impl Credential {
     }
 
     /// The request's sign-in cookies. They are ignored unless the request comes from the console's own page.
-    pub(super) fn cookies(headers: &HeaderMap) -> Vec<Self> {
+    pub(super) fn cookies(head: &Parts) -> Vec<Self> {
+        let headers = &head.headers;
         cookie::values(headers, COOKIE_PREFIX)
             .filter(|cookie| own_page::is_sender(headers, origin_in(cookie).as_deref()))
+            .filter(|cookie| cookie::is_for_page(cookie, page_key::of_request(head)))
             .map(|cookie| Self::Cookie(cookie.to_owned()))
             .collect()
     }
@@ -144,9 +152,12 @@ impl SignIns {
         let origin =
             text(headers, ORIGIN).filter(|origin| origin.len() <= LONGEST_ORIGIN).unwrap_or_default();
         let end = now() + u64::from(LONGEST_SIGN_IN);
+        let page_key = page_key::in_header(headers);
         let cookie = match self.of_cluster(token) {
-            Some(known) => cookie(&known.digest.0, origin, Some(&api_token::cookie_part(token)), end),
-            None => cookie(token.as_bytes(), origin, None, end),
+            Some(known) => {
+                cookie(&known.digest.0, origin, Some(&api_token::cookie_part(token)), page_key, end)
+            }
+            None => cookie(token.as_bytes(), origin, None, page_key, end),
         };
         // Also mark the cookie `Secure` for an HTTPS origin, because a proxy on this machine may have terminated TLS.
         let secure = if requester.peer.tls || origin.starts_with("https:") { "; Secure" } else { "" };

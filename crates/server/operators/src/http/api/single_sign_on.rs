@@ -26,6 +26,7 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 
 use super::cookie::{self, COOKIE_PREFIX, cookie, is_signed, now, part_in};
+use super::page_key;
 use crate::http::answer::Answer;
 
 /// The prefix of names from single sign-on, so that a person cannot get the rights that the ACL gives to a token of the same name.
@@ -83,8 +84,13 @@ impl SingleSignOn {
                 return Err(LoginError::Refused("the return address is no view of the console".to_owned()));
             }
             let secret = self.secret().await?;
-            let sealed =
-                cookie(self.key(&secret, "login").as_bytes(), "", Some(view.as_bytes()), now() + LOGIN_LASTS);
+            let sealed = cookie(
+                self.key(&secret, "login").as_bytes(),
+                "",
+                Some(view.as_bytes()),
+                None,
+                now() + LOGIN_LASTS,
+            );
             let login = self.login(&secret, &sealed);
             let url = Provider::discover(&self.config).await?.login_url(&login)?;
             Ok(Answer::empty(StatusCode::SEE_OTHER)
@@ -114,9 +120,11 @@ impl SingleSignOn {
             let Person { name, subject, role } = provider.person(&code, &login, &secret).await?;
             tracing::info!(who = format!("{NAME_PREFIX}{name}"), subject, role = role.name(), "a person has signed in");
             let (person, seconds) = (json!([name, subject, role.name()]).to_string(), self.config.lifetime.as_secs());
-            let signed = cookie(self.key(&secret, "person").as_bytes(), &self.origin, Some(person.as_bytes()), now() + seconds);
+            // A browser sends the fragment of an address to no server, so only the console's page gets this key.
+            let page_key = page_key::generate();
+            let signed = cookie(self.key(&secret, "person").as_bytes(), &self.origin, Some(person.as_bytes()), Some(&page_key), now() + seconds);
             Ok(Answer::empty(StatusCode::SEE_OTHER)
-                .with(LOCATION, [self.url("/console/#").into_bytes(), part_in(sealed).unwrap_or_default()].concat())
+                .with(LOCATION, [self.url(&format!("/console/#key={page_key}&")).into_bytes(), part_in(sealed).unwrap_or_default()].concat())
                 .with(SET_COOKIE, self.login_cookie(&login, "", 0))
                 .with(SET_COOKIE, format!("{COOKIE_PREFIX}{signed}; SameSite=Strict; {}", self.attributes("/api/v1", seconds))))
         })
