@@ -141,3 +141,6 @@ monitoring: false
 monitoringLabels: {}
 # The namespace that may scrape the nodes.
 monitoringNamespace: monitoring
+# A Secret of yours whose key `token` shows the names of tenants in /metrics. Empty: `monitoring` makes `quartet-metrics`.
+# Argo CD would make that anew at each sync.
+metricsSecret: ""

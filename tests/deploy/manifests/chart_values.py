@@ -41,6 +41,11 @@ def of_monitoring():
         yield chart.the(kind, "quartet")["metadata"]["labels"].get("release"), "stack"
     yield admitted(chart, "quartet", "http"), [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "watch"}}}]
     yield str(chart.the("PrometheusRule", "quartet")).count("> 180 * 3600"), 1
+    yield len(chart.the("Secret", "quartet-metrics")["data"]["token"]), 56
+    chart = rendered.helmed("monitoring=true,metricsSecret=mine")
+    [endpoint] = chart.the("PodMonitor", "quartet")["spec"]["podMetricsEndpoints"]
+    yield (endpoint["authorization"]["credentials"]["name"], chart.pod()["volumes"][-1]["secret"]["secretName"]), ("mine", "mine")
+    yield len(chart.of("Secret")), 0
 
 
 def of_http():

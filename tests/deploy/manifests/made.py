@@ -26,12 +26,9 @@ def alerts():
 
 def chart():
     """The manifests under the chart's values: all but the dashboard, which is Grafana's own file."""
-    documents = rendered.kustomized(
-        rendered.KUBERNETES / "production", rendered.KUBERNETES / "tls", rendered.KUBERNETES / "monitoring", rendered.KUBERNETES / "backup"
-    )
-    kept = [document for document in documents if document["metadata"]["name"] != "quartet-dashboard"]
+    kept = list(rendered.kustomized(rendered.KUBERNETES / "production", rendered.KUBERNETES / "tls", rendered.KUBERNETES / "backup"))
     # Without the patches of these components: the templates make those changes only on demand.
-    for file in "http/network-policy.yaml", "http-tls/certificate.yaml":
+    for file in "monitoring/pod-monitor.yaml", "monitoring/alerts.yaml", "http/network-policy.yaml", "http-tls/certificate.yaml":
         kept += rendered.documents((rendered.KUBERNETES / file).read_text())
     return HEAD.format("deploy/kubernetes") + yaml.safe_dump_all(kept, sort_keys=False, width=140)
 

@@ -139,7 +139,11 @@ def every_volume_is_there(rendered):
         yield f"volumes {sorted(volumes)}, mounted {sorted(mounts)}"
     made = {certificate["spec"]["secretName"] for certificate in rendered.of("Certificate")}
     secrets = {volume["secret"]["secretName"] for volume in pod["volumes"] if "secret" in volume}
-    if made and secrets - made != {"quartet-passwords"}:
+    scraping = [endpoint for monitor in rendered.of("PodMonitor") for endpoint in monitor["spec"]["podMetricsEndpoints"]]
+    tokens = {endpoint["authorization"]["credentials"]["name"] for endpoint in scraping}
+    if tokens - secrets:
+        yield f"Prometheus brings the token of {sorted(tokens)}, which the nodes do not have"
+    if made and secrets - made - tokens != {"quartet-passwords"}:
         yield f"secrets {sorted(secrets)}, made {sorted(made)}: the one of passwords is people's"
 
 

@@ -54,7 +54,13 @@ SPECS = {
         podMetricsEndpoints={
             "type": "array",
             "minItems": 1,
-            "items": closed(["port"], port=TEXT, path=TEXT, interval=DURATION),
+            "items": closed(
+                ["port"],
+                port=TEXT,
+                path=TEXT,
+                interval=DURATION,
+                authorization=closed(["credentials"], credentials=closed(["name", "key"], name=TEXT, key=TEXT)),
+            ),
         },
     ),
     "monitoring.coreos.com/v1 PrometheusRule": closed(

@@ -60,6 +60,11 @@
     {{- $secret := dict "secretName" ($values.http.secret | default "quartet-http") "defaultMode" 288 }}
     {{- $_ := include "quartet.mount" (list $pod "/etc/quartet/http" (dict "name" "http-certificate" "secret" $secret)) }}
   {{- end }}
+  {{- if or $values.monitoring $values.metricsSecret }}
+    {{- $env = append $env (dict "name" "QUARTET__HTTP__METRICS_TOKEN" "value" "/etc/quartet/metrics/token") }}
+    {{- $secret := dict "secretName" ($values.metricsSecret | default "quartet-metrics") "defaultMode" 288 }}
+    {{- $_ := include "quartet.mount" (list $pod "/etc/quartet/metrics" (dict "name" "metrics-token" "secret" $secret)) }}
+  {{- end }}
   {{- /* Helm 4 refuses a name that comes twice, so a variable of extraEnv replaces the chart's own. */}}
   {{- range $extra := $values.extraEnv }}
     {{- range $own := $env }}{{ if eq $own.name $extra.name }}{{ $env = without $env $own }}{{ end }}{{ end }}

@@ -53,6 +53,8 @@
   {{- $_ := include "quartet.pod" (list $document.spec.jobTemplate.spec.template $values) }}
   {{- with $backup.schedule }}{{ $_ := set $document.spec "schedule" . }}{{ end }}
   {{- with $backup.keep }}{{ $_ := set (first (first $pod.containers).env) "value" (toString .) }}{{ end }}
+{{- else if eq $kind "PodMonitor" }}
+  {{- with $values.metricsSecret }}{{ $_ := set (first $document.spec.podMetricsEndpoints).authorization.credentials "name" . }}{{ end }}
 {{- else if eq $kind "PersistentVolumeClaim" }}
   {{- with $backup.size }}{{ $_ := set $document.spec.resources.requests "storage" . }}{{ end }}
   {{- with $backup.class }}{{ $_ := set $document.spec "storageClassName" . }}{{ end }}
