@@ -12,9 +12,10 @@ use quartet_admin::resources::{Kind, Resource};
 use serde_json::{Value, json};
 
 use crate::commands::table::escaped;
+use crate::input_file::SizeLimit;
 
 /// Maximum size of a cluster file in bytes: a few hundred for each of a million users.
-const LARGEST: u64 = 256 << 20;
+const LARGEST: SizeLimit = SizeLimit { largest: 256 << 20, memory_per_byte: 32 };
 
 /// Maximum number of errors that are printed. A longer list usually has a single cause.
 const SHOWN: usize = 20;
@@ -169,9 +170,12 @@ fn find_word(text: &str, word: &str) -> Option<usize> {
 /// Combines the mistakes into one error, with a `FILE:LINE: text` line for each of the first `SHOWN`.
 pub(crate) fn report(path: &Path, mut mistakes: Vec<Mistake>) -> anyhow::Error {
     mistakes.sort();
-    let line = |(line, text): &Mistake| match line {
-        0 => format!("{}: {}\n", path.display(), escaped(text)),
-        _ => format!("{}:{line}: {}\n", path.display(), escaped(text)),
+    let line = |(line, text): &Mistake| {
+        let text = quartet_configuration::without_long_middle(text.clone());
+        match line {
+            0 => format!("{}: {}\n", path.display(), escaped(&text)),
+            _ => format!("{}:{line}: {}\n", path.display(), escaped(&text)),
+        }
     };
     let more =
         if mistakes.len() > SHOWN { format!("and {} more; ", mistakes.len() - SHOWN) } else { String::new() };

@@ -1,26 +1,74 @@
 //! Reads a command's input from a file, or from standard input if the path is `-`.
 
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail};
+use nix::sys::resource::{Resource, getrlimit};
 use quartet_text_file as text_file;
 use quartet_units::words;
 
-/// Reads the text at `path`, or standard input for `-`. Fails if the input exceeds `largest` bytes.
-pub(crate) fn read(path: &Path, largest: u64) -> anyhow::Result<String> {
-    let text = match path == Path::new("-") {
-        true => {
-            let mut bytes = Vec::new();
-            std::io::copy(&mut std::io::Read::take(std::io::stdin(), largest + 1), &mut bytes)
-                .context("standard input")?;
-            ensure!(
-                bytes.len() as u64 <= largest,
-                "standard input has more than {}; give it in parts",
-                words::bytes(largest)
-            );
-            text_file::text(bytes)
+/// How large one kind of input may be.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SizeLimit {
+    /// Its most bytes, however much memory there is.
+    pub(crate) largest: u64,
+    /// The bytes of memory that the command needs for each byte of it.
+    pub(crate) memory_per_byte: u64,
+}
+
+impl SizeLimit {
+    /// The most bytes that this process can take.
+    pub(crate) fn here(self) -> u64 {
+        let of_shell = [Resource::RLIMIT_AS, Resource::RLIMIT_DATA]
+            .map(|limit| getrlimit(limit).ok().map(|(soft, _)| soft));
+        let memory = of_shell.into_iter().chain([quartet_edge::system::allowed_memory()]).flatten().min();
+        self.largest.min(memory.unwrap_or(u64::MAX) / self.memory_per_byte)
+    }
+
+    /// Says that an input has more than [`here`](Self::here) bytes.
+    pub(crate) fn excess(self) -> String {
+        let (most, largest) = (self.here(), words::size(self.largest));
+        if most == self.largest {
+            return format!("it has more than the {largest} that such a file may have");
         }
-        false => text_file::read(path, largest),
+        format!(
+            "it has more than the {} for which this process has memory; with more memory, the limit is {largest}",
+            words::bytes(most)
+        )
+    }
+
+    /// Reads all of a file or a pipe. `None` if that is too much.
+    pub(crate) fn read(self, source: impl Read, known_size: u64) -> io::Result<Option<Vec<u8>>> {
+        let most = self.here();
+        if known_size > most {
+            return Ok(None);
+        }
+        let mut bytes = Vec::with_capacity(usize::try_from(known_size).unwrap_or(0));
+        source.take(most + 1).read_to_end(&mut bytes)?;
+        Ok((bytes.len() as u64 <= most).then_some(bytes))
+    }
+}
+
+/// Reads the text at `path`, or standard input for `-`.
+pub(crate) fn read(path: &Path, limit: SizeLimit) -> anyhow::Result<String> {
+    let (place, bytes) = if path == Path::new("-") {
+        ("standard input".to_owned(), limit.read(io::stdin(), 0))
+    } else {
+        let Some((size, file)) = open(path) else {
+            // This says why the file cannot be opened, and what to do.
+            return text_file::read(path, limit.here()).map_err(|fault| anyhow!(fault.at(path)));
+        };
+        (path.display().to_string(), limit.read(file, size))
     };
-    text.map_err(|fault| anyhow!(fault.at(path)))
+    let Some(bytes) = bytes.with_context(|| format!("{place}: it cannot be read"))? else {
+        bail!("{place}: {}. Is it the right one? Then give it in parts", limit.excess());
+    };
+    text_file::text(bytes).map_err(|fault| anyhow!(fault.at(path)))
+}
+
+fn open(path: &Path) -> Option<(u64, File)> {
+    let about = path.metadata().ok().filter(|about| !about.is_dir())?;
+    Some((about.len(), File::open(path).ok()?))
 }

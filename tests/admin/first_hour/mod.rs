@@ -2,6 +2,7 @@
 
 mod configuration;
 mod help;
+mod large_files;
 mod running;
 
 use std::process::Stdio;

@@ -162,7 +162,9 @@ fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
 /// # Errors
 /// Fails if the bytes are not plain text in UTF-8 or UTF-16.
 pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
-    decode(bytes).map(|text| plain_line_ends(&text))
+    let text = decode(bytes)?;
+    // A file can be large, so it is copied only if it changes.
+    Ok(if text.contains('\r') { plain_line_ends(&text) } else { text })
 }
 
 /// Like [`text`], but keeps the line ends.
@@ -170,7 +172,7 @@ pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
 /// # Errors
 /// Fails if the bytes are not plain text in UTF-8 or UTF-16.
 pub fn decode(bytes: Vec<u8>) -> Result<String, TextFileError> {
-    let text = match bytes.as_slice() {
+    let mut text = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             return Err(TextFileError::whole("it is saved as UTF-32; save it as UTF-8"));
         }
@@ -182,7 +184,9 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, TextFileError> {
         },
     };
     // Old editors end a file with Ctrl-Z.
-    let text = text.strip_suffix('\u{1a}').unwrap_or(&text);
+    if text.ends_with('\u{1a}') {
+        text.pop();
+    }
     if let Some(at) = text.find('\0') {
         let wrong =
             "there is a NUL byte: the file was cut off while it was written, or is no text; write it anew";
@@ -191,7 +195,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, TextFileError> {
     if text.starts_with(r"{\rtf") {
         return Err(TextFileError::whole("it is a formatted document (RTF); save it as plain text"));
     }
-    Ok(text.to_owned())
+    Ok(text)
 }
 
 fn utf8(mut bytes: Vec<u8>) -> Result<String, TextFileError> {

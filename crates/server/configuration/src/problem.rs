@@ -13,10 +13,23 @@ pub struct Problem {
     pub(crate) text: String,
 }
 
+/// The characters that stay at each end of a long message. It begins with where the fault is, and ends with what to do.
+const KEPT: usize = 400;
+
+/// Cuts the middle out of a message that quotes a long line or value.
+#[must_use]
+pub fn without_long_middle(text: String) -> String {
+    let start = text.char_indices().nth(KEPT);
+    match start.zip(text.char_indices().nth_back(KEPT)) {
+        Some(((start, _), (end, _))) if start < end => format!("{} … {}", &text[..start], &text[end..]),
+        Some(_) | None => text,
+    }
+}
+
 impl Problem {
     /// A fault at `origin`.
     pub(crate) fn new(origin: Origin, text: String) -> Self {
-        Self { origin, text }
+        Self { origin, text: without_long_middle(text) }
     }
 }
 

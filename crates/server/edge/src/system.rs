@@ -78,7 +78,7 @@ fn cores_within(cores: usize, memory: Option<u64>) -> usize {
 }
 
 /// The bytes of memory that this process may use: the machine's memory, or its cgroup limit if that is lower.
-pub(crate) fn allowed_memory() -> Option<u64> {
+pub fn allowed_memory() -> Option<u64> {
     static OF_A_MAC: LazyLock<Option<u64>> = LazyLock::new(|| sysctl_number("hw.memsize"));
     if !IS_LINUX {
         return *OF_A_MAC;

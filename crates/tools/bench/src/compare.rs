@@ -19,7 +19,7 @@ const NOISE: f64 = 0.05;
 ///
 /// The file cannot be read or is not a result.
 pub fn read(path: &Path) -> Result<Report, Error> {
-    let text = std::fs::read(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
+    let text = crate::input::read(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
     let not_one = |source| Error::NotAResult { path: path.to_owned(), source };
     let value: Value = serde_json::from_slice(&text).map_err(not_one)?;
     if let Some(found) = value.get("format").and_then(Value::as_u64)

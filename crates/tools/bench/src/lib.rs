@@ -21,6 +21,7 @@ mod formatting;
 mod frames;
 mod histogram;
 mod holder;
+mod input;
 mod load_connection;
 mod load_state;
 mod logins;

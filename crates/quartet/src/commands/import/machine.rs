@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use quartet_edge::tls::defect::{CertificateDefect, CertificateUse};
 use quartet_import::{CertificateHolder, Machine};
 use quartet_text_file as text_file;
-use quartet_units::words;
 
 use crate::commands::{calendar, ownership};
+use crate::input_file::SizeLimit;
 use crate::system;
 
 pub(super) struct ThisMachine {
@@ -47,24 +47,18 @@ impl Machine for ThisMachine {
     }
 
     fn bytes(&self, path: &Path, most: u64) -> Result<Vec<u8>, String> {
-        let (file, mut bytes) = match &self.pipe {
+        let (file, start) = match &self.pipe {
             Some(pipe) if pipe.path == path => {
                 (pipe.rest.try_clone().map_err(|error| unreadable(path, &error))?, pipe.start.clone())
             }
             _ => (open(path)?, Vec::new()),
         };
         let size = file.metadata().map_or(0, |metadata| metadata.len());
-        if size <= most {
-            file.take(most + 1).read_to_end(&mut bytes).map_err(|error| unreadable(path, &error))?;
-        }
-        match size.max(bytes.len() as u64) <= most {
-            true => Ok(bytes),
-            false => Err(format!(
-                "{}: it has more than the {} that can be imported",
-                path.display(),
-                words::bytes(most)
-            )),
-        }
+        // The import keeps what it makes of a file beside the file.
+        let limit = SizeLimit { largest: most, memory_per_byte: 4 };
+        let bytes =
+            limit.read(start.as_slice().chain(file), size).map_err(|error| unreadable(path, &error))?;
+        bytes.ok_or_else(|| format!("{}: {}", path.display(), limit.excess()))
     }
 
     fn text(&self, path: &Path, bytes: Vec<u8>) -> Result<String, String> {

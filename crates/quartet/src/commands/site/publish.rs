@@ -1,7 +1,7 @@
 //! `quartet site publish`: publishes the messages that `quartet site rejoin` saved from the log of a lost site.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -13,6 +13,7 @@ use super::newest_lines::NewestLines;
 use crate::commands::calendar;
 use crate::commands::progress::{Progress, interruptible};
 use crate::commands::target::Target;
+use crate::input_file::SizeLimit;
 
 /// Publish the messages that `quartet site rejoin` has saved
 ///
@@ -121,9 +122,21 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         .try_for_each(|(_, note)| writeln!(anstream::stderr(), "note: {note}"))?)
 }
 
+/// A line holds a message of up to 256 MiB, which its encoding can make larger.
+const LONGEST_LINE: SizeLimit = SizeLimit { largest: 2 << 30, memory_per_byte: 4 };
+
 /// Reads a file of saved messages, and yields each message with the length of its line in bytes.
 fn lines(file: &Path) -> anyhow::Result<impl Iterator<Item = anyhow::Result<(SavedMessage, usize)>>> {
-    let lines = BufReader::new(File::open(file).with_context(|| file.display().to_string())?).lines();
+    let mut input = BufReader::new(File::open(file).with_context(|| file.display().to_string())?);
+    let longest = LONGEST_LINE.here();
+    let lines = std::iter::from_fn(move || {
+        let mut line = String::new();
+        match input.by_ref().take(longest + 1).read_line(&mut line) {
+            Ok(0) => None,
+            Ok(length) if length as u64 > longest => Some(Err(std::io::Error::other(LONGEST_LINE.excess()))),
+            read => Some(read.map(|_| line)),
+        }
+    });
     let read = |line: String| {
         let mut message: SavedMessage = serde_json::from_str(line.trim_start_matches('\u{feff}'))?;
         message.date = calendar::parse(&message.time, calendar::now());

@@ -27,10 +27,11 @@ use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 use crate::commands::tenant::has_tenants;
 use crate::commands::whole_plan::WholePlan;
+use crate::input_file::SizeLimit;
 
 /// Maximum size of an import file in bytes, enough for two million users with long notes. The whole file is validated before anything is
 /// sent.
-const LARGEST: u64 = 1 << 30;
+const LARGEST: SizeLimit = SizeLimit { largest: 1 << 30, memory_per_byte: 4 };
 
 /// Maximum bytes of user data (names, notes and so on) in one request, to keep its log entry small.
 const BATCH_BYTES: usize = 512 << 10;

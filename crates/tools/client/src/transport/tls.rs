@@ -1,5 +1,6 @@
 //! TLS towards a broker: the flags, their files, the handshake, and advice when it fails.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, fs, io};
@@ -171,13 +172,30 @@ fn is_hash_name(name: &str) -> bool {
     })
 }
 
+/// The most bytes of a PEM file. A system's whole bundle of CAs has a quarter of a MiB.
+const LARGEST_PEM: u64 = 16 << 20;
+
+fn read(flag: &str, path: &Path) -> Result<Vec<u8>, TlsError> {
+    let mut text = Vec::new();
+    let mut file = fs::File::open(path).map_err(|error| file_error(flag, path, error))?.take(LARGEST_PEM + 1);
+    file.read_to_end(&mut text).map_err(|error| file_error(flag, path, error))?;
+    if file.limit() == 0 {
+        return Err(file_error(
+            flag,
+            path,
+            "it has more than the 16 MiB that such a file may have; is it the right one?",
+        ));
+    }
+    Ok(text)
+}
+
 fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let text = fs::read(path).map_err(|error| file_error(flag, path, error))?;
+    let text = read(flag, path)?;
     tls::certificates(&text).ok_or_else(|| file_error(flag, path, "it has no certificate in PEM"))
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let text = fs::read(path).map_err(|error| file_error("--key", path, error))?;
+    let text = read("--key", path)?;
     PrivateKeyDer::from_pem_slice(&text).map_err(|_| {
         file_error(
             "--key",
