@@ -61,7 +61,8 @@ fn link_waits_at_another_cluster_on_one_connection() -> Result<()> {
         small_queue(&hub, "acme/up").await?;
         stage.run("tenant add acme").await?;
         stage.run("tenant add bolt").await?;
-        stage.add("hub", &format!("--filter +/up --to mqtt://{}", hub.address(0))).await?;
+        super::tenants::let_own_clients_reach_tenants(&stage).await?;
+        stage.add("hub", &format!("--filter +/up --all-tenants --to mqtt://{}", hub.address(0))).await?;
         stage.send("acme/up", large_payloads(150)).await?;
         // That another tenant waits behind them makes them no dead letters.
         stage.send("bolt/up", ["behind"]).await?;

@@ -130,7 +130,10 @@ fn metrics_list_at_most_200_tenants_and_status_warns_of_overcommitted_quotas() -
         ensure!(!status.contains("tenant"), "{status}");
         plant.run("link add copy --filter acme/t --to local:// --topic alarms/t").await?;
         hosting.shows("status", "through the link copy").await?;
-        plant.tries("tenant add alarms").await?.says(&["the clients of alarms get its messages"])?;
+        plant
+            .tries("tenant add alarms")
+            .await?
+            .says(&[r#"the link copy leaves out the topics of tenants that match "alarms/t""#])?;
         plant.run("tenant remove alarms").await?;
         plant.run("settings set maximum_sessions=599").await?;
         hosting.shows("status", "sessions add up to 600").await

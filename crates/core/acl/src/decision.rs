@@ -12,6 +12,11 @@ pub struct Decision {
     pub rule: Option<LineNumber>,
 }
 
+impl Decision {
+    /// A client without a tenant is denied a topic of a tenant, for want of a rule that gives it that right. No list has this line.
+    pub const NO_RIGHT_TO_TENANTS: Self = Self { allowed: false, rule: Some(LineNumber(NonZeroU32::MAX)) };
+}
+
 /// The number of a line, from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LineNumber(NonZeroU32);

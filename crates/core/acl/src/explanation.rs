@@ -12,6 +12,10 @@ impl AccessList {
     #[must_use]
     pub fn reason(&self, decision: Decision) -> String {
         match decision.rule {
+            _ if decision == Decision::NO_RIGHT_TO_TENANTS => {
+                "since it concerns the topics of a tenant, and no rule with the scope no-tenant allows it"
+                    .into()
+            }
             Some(line) => format!("by line {line}: {}", self.line(line).unwrap_or_default()),
             None if !self.is_loaded() => "since there is no access list".into(),
             None => "by default: no rule matches".into(),

@@ -1,5 +1,7 @@
 //! The compiled ACL and its decisions.
 
+mod tenants;
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,6 +13,7 @@ use core::hash::{Hash, Hasher};
 
 use quartet_packet::{Topic, TopicFilter};
 
+use crate::list::tenants::{TenantNames, compile_tenant_rules};
 use crate::name_patterns::{NamePattern, NamePatterns, Overlap, has_name, has_name_inside_level};
 use crate::parse::{self, Parsed};
 use crate::rule::Quoted;
@@ -22,9 +25,14 @@ use crate::{
     Action, Decision, Format, LineNumber, Problem, Rule, RuleSubject, Subject, Substitution, typed_text,
 };
 
-/// An ACL, or none ([`Default`]), which allows everything. Cheap to clone; compared and hashed by its text.
+/// An ACL, or none ([`Default`]), which allows everything but the topics of [tenants](Self::add_tenant). Cheap to clone; compared and
+/// hashed by its text.
 #[derive(Clone, Default)]
-pub struct AccessList(Option<Arc<Compiled>>);
+pub struct AccessList {
+    rules: Option<Arc<Compiled>>,
+    /// `None` without tenants.
+    tenants: Option<Arc<TenantNames>>,
+}
 
 /// A parsed ACL, with its rules arranged in a trie for fast decisions.
 pub(crate) struct Compiled {
@@ -48,9 +56,15 @@ pub(crate) struct Compiled {
     groups: SortedNames<NodeIndex>,
     /// The names of groups that rules refer to, but that no `group` line declares.
     undeclared: Vec<String>,
+    /// The rules that give the right to the topics of tenants, if there are any.
+    tenant_rules: Option<AccessList>,
 }
 
 impl AccessList {
+    fn of(rules: Compiled) -> Self {
+        Self { rules: Some(Arc::new(rules)), tenants: None }
+    }
+
     /// Parses a hand-written ACL in either format, after the corrections and checks of the module `typed_text`. Every release parses the
     /// corrected [`text`](Self::text) in the same way.
     ///
@@ -67,16 +81,16 @@ impl AccessList {
     /// truncated file does not allow everything.
     pub fn parse(text: &str) -> Result<Self, Vec<Problem>> {
         let parsed = parse::parse(text)?;
-        Ok(Self(Some(Arc::new(Compiled::new(text, &parsed, Substitution::Text)))))
+        Ok(Self::of(Compiled::new(text, &parsed, Substitution::Text)))
     }
 
     /// Returns a copy of the ACL with this substitution, or `None` if the ACL already uses it.
     #[must_use]
     pub fn with(&self, substitution: Substitution) -> Option<Self> {
         let list =
-            self.0.as_deref().filter(|list| list.substitution.is_some_and(|own| own != substitution))?;
+            self.rules.as_deref().filter(|list| list.substitution.is_some_and(|own| own != substitution))?;
         let parsed = parse::parse(&list.text).ok()?;
-        Some(Self(Some(Arc::new(Compiled::new(&list.text, &parsed, substitution)))))
+        Some(Self::of(Compiled::new(&list.text, &parsed, substitution)).with_tenants_of(self))
     }
 
     /// Rebuilds an ACL from its stored [`text`](Self::text). An empty text means that there is no ACL.
@@ -107,31 +121,31 @@ impl AccessList {
     /// The text that the ACL was read from; empty if there is no list.
     #[must_use]
     pub fn text(&self) -> &str {
-        self.0.as_deref().map_or("", |list| &list.text)
+        self.rules.as_deref().map_or("", |list| &list.text)
     }
 
-    /// Whether there is a list. Without one everything is allowed.
+    /// Whether there is a list. See also [`restricts`](Self::restricts).
     #[must_use]
     pub fn is_loaded(&self) -> bool {
-        self.0.is_some()
+        self.rules.is_some()
     }
 
     /// The ACL's format; `None` if there is no list.
     #[must_use]
     pub fn format(&self) -> Option<Format> {
-        self.0.as_deref().map(|list| list.format)
+        self.rules.as_deref().map(|list| list.format)
     }
 
     /// Whether actions without a matching rule are allowed.
     #[must_use]
     pub fn default_allows(&self) -> bool {
-        self.0.as_deref().is_none_or(|list| list.default_allows)
+        self.rules.as_deref().is_none_or(|list| list.default_allows)
     }
 
     /// The number of rules.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.as_deref().map_or(0, |list| list.rules)
+        self.rules.as_deref().map_or(0, |list| list.rules)
     }
 
     /// Whether the ACL has no rules: there is no list, or only a default.
@@ -143,20 +157,20 @@ impl AccessList {
     /// Whether a rule is for a group, so that the groups of a [`Subject`] matter.
     #[must_use]
     pub fn has_groups(&self) -> bool {
-        self.0.as_deref().is_some_and(|list| !list.groups.is_empty())
+        self.rules.as_deref().is_some_and(|list| !list.groups.is_empty())
     }
 
     /// The groups that rules name without a `group` line. Their members come from the cluster's users alone. Releases before 0.4.0 refuse
     /// such a list.
     #[must_use]
     pub fn undeclared_groups(&self) -> &[String] {
-        self.0.as_deref().map_or(&[], |list| &list.undeclared)
+        self.rules.as_deref().map_or(&[], |list| &list.undeclared)
     }
 
     /// Whether a line names a [`Scope`](crate::Scope). Releases before 0.6.0 refuse such a list.
     #[must_use]
     pub fn has_scopes(&self) -> bool {
-        self.0.as_deref().is_some_and(|list| list.scopes.is_some())
+        self.rules.as_deref().is_some_and(|list| list.scopes.is_some())
     }
 
     /// The text of a line, without the spaces around it.
@@ -179,21 +193,24 @@ impl AccessList {
     /// levels times the number of matching trie branches, plus one comparison for each pattern with `%u` or `%c` inside a level.
     #[must_use]
     pub fn decide(&self, subject: Subject<'_>, action: Action, topic: &Topic) -> Decision {
-        let Some(list) = self.0.as_deref() else {
-            return Decision { allowed: true, rule: None };
-        };
         let right = match action {
             Action::Publish => Right::Publish,
             Action::Receive | Action::Subscribe => Right::Receive,
         };
-        list.decision(list.verdict(subject, right, &TopicName(topic.as_bytes())))
+        let decision = match self.rules.as_deref() {
+            Some(list) => list.decision(list.verdict(subject, right, &TopicName(topic.as_bytes()))),
+            None => Decision { allowed: true, rule: None },
+        };
+        let is_of_tenant = || self.tenant_of(topic.as_str()).is_some();
+        self.guard_tenants(decision, subject, is_of_tenant, |rules| rules.decide(subject, action, topic))
     }
 
     /// Whether a client may subscribe: if it may receive at least one topic that the filter matches. Each delivery must be checked too
     /// ([`Action::Receive`]).
     ///
     /// A shared subscription needs the right to *all* topics of its filter, because any member may be given any of its messages. Its
-    /// deliveries need no further check.
+    /// deliveries need no further check. One that has a wildcard in place of a tenant's name needs no right to tenants, or the first
+    /// tenant would end every `$share/g/#`. Such a member is not given the tenants' messages.
     #[must_use]
     pub fn decide_filter(&self, subject: Subject<'_>, filter: &TopicFilter) -> Decision {
         let mut steps = usize::MAX;
@@ -204,10 +221,14 @@ impl AccessList {
     /// in a shared subscription.
     #[must_use]
     pub fn decide_whole_filter(&self, subject: Subject<'_>, filter: &TopicFilter) -> Decision {
-        match self.0.as_deref() {
+        let decision = match self.rules.as_deref() {
             Some(list) => crate::shared_filter::decide(list, subject, filter),
             None => Decision { allowed: true, rule: None },
-        }
+        };
+        let is_of_tenant = || self.may_match_tenants(filter.pattern());
+        self.guard_tenants(decision, subject, is_of_tenant, |rules| {
+            rules.decide_whole_filter(subject, filter)
+        })
     }
 
     /// Like [`decide_filter`](Self::decide_filter), but subtracts the work from `steps`, a budget that many filters share. A step takes
@@ -219,7 +240,20 @@ impl AccessList {
         filter: &TopicFilter,
         steps: &mut usize,
     ) -> Decision {
-        let Some(list) = self.0.as_deref() else {
+        let decision = self.decide_filter_by_rules(subject, filter, steps);
+        let is_of_tenant = || self.tenant_of(filter.pattern()).is_some();
+        self.guard_tenants(decision, subject, is_of_tenant, |rules| {
+            rules.decide_filter_by_rules(subject, filter, steps)
+        })
+    }
+
+    fn decide_filter_by_rules(
+        &self,
+        subject: Subject<'_>,
+        filter: &TopicFilter,
+        steps: &mut usize,
+    ) -> Decision {
+        let Some(list) = self.rules.as_deref() else {
             return Decision { allowed: true, rule: None };
         };
         if filter.is_shared() {
@@ -241,6 +275,7 @@ impl Compiled {
                 named.entry(&rule.scope).or_default().push(rule);
             }
         }
+        let tenant_rules = compile_tenant_rules(parsed, substitution);
         let substitution = (!named.is_empty()).then_some(substitution);
         let is_text = substitution == Some(Substitution::Text);
         let (mut name_patterns, mut scopes) = (NamePatterns::default(), Scopes::default());
@@ -310,6 +345,7 @@ impl Compiled {
             name_patterns,
             scopes: parsed.has_scopes.then(|| Box::new(scopes)),
             substitution,
+            tenant_rules,
         }
     }
 
@@ -393,7 +429,7 @@ impl Compiled {
 
 impl PartialEq for AccessList {
     fn eq(&self, other: &Self) -> bool {
-        match (&self.0, &other.0) {
+        match (&self.rules, &other.rules) {
             (Some(one), Some(other)) => Arc::ptr_eq(one, other) || one.text == other.text,
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
@@ -412,7 +448,7 @@ impl Hash for AccessList {
 /// Prints the size, not the text.
 impl fmt::Debug for AccessList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
+        match &self.rules {
             Some(list) => write!(f, "AccessList({} rules, {} bytes)", list.rules, list.text.len()),
             None => f.write_str("AccessList(none)"),
         }

@@ -15,6 +15,7 @@
 //! | `fan_out` | finds the receivers of an admitted message, and sends or queues a copy for each |
 //! | `outbound` | checks a message against its receiver's rights, just before it is sent |
 //! | `access` | replaces the ACL, and checks new subscriptions against it |
+//! | `tenants` | tells the ACL which tenants to guard |
 //! | `idempotency` | recognises a repeated message by its idempotency key |
 //! | `delayed` | stores a delayed message, and publishes it when it is due |
 //! | `events` | publishes what happens to clients under `$events` |
@@ -32,3 +33,4 @@ pub(crate) mod idempotency;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod room;
+mod tenants;

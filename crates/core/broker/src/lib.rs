@@ -248,6 +248,7 @@ pub use values::settings::{
 pub use values::stream_request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest};
 pub use values::subscription::Subscription;
 pub use values::tenant::id_mask::IdMask;
+pub use values::tenant::link_tenants::LinkTenants;
 pub use values::tenant::namespace::{Namespace, TENANT_NAMES};
 pub use values::tenant::{Quota, Tenant, TenantId, TenantState};
 pub use values::timestamp::{LogIndex, Timestamp};

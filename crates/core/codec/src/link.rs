@@ -1,10 +1,20 @@
-//! Encodes a link's Kafka partitions and its notes (key-value pairs that the link keeps in the replicated state), for log commands and
+//! Encodes a link's tenants, its Kafka partitions and its notes (key-value pairs that the link keeps in the replicated state), for log commands and
 //! stored rows.
 
-use quartet_broker::{LinkNote, Partition};
+use quartet_broker::{LinkNote, LinkTenants, Partition};
 
 use crate::reader::{Malformed, Reader};
+use crate::registry::{put_texts, texts};
 use crate::writer::Writer;
+
+pub(crate) fn put_link_tenants(out: &mut Writer<'_>, LinkTenants { all, named }: &LinkTenants) {
+    out.bool(*all);
+    put_texts(out, named);
+}
+
+pub(crate) fn link_tenants(reader: &mut Reader) -> Result<LinkTenants, Malformed> {
+    Ok(LinkTenants { all: reader.bool()?, named: texts(reader)? })
+}
 
 pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &Partition) {
     out.bytes(topic.as_bytes());

@@ -55,6 +55,8 @@ pub struct LinkDefinition {
     pub patience: Option<String>,
     /// Which messages keep their order: all of the `link`, or those of each `tenant`. With `tenant`, one tenant holds up no other.
     pub order: Option<String>,
+    /// Whether the link may read and write the topics of all tenants. Otherwise it reaches only the tenants that it names.
+    pub all_tenants: bool,
     /// Whether the target gets keys that stay the same over retries and restores, and message ids.
     pub derive_keys: bool,
     /// Whether a message that deletes a retained value or a Kafka key bypasses `where` and `body`.
@@ -194,6 +196,7 @@ impl LinkDefinition {
             "derive_keys" | "skip_columns" | "pass_deletions" => {
                 Some(Capability::KeysAcrossLinks.first_version())
             }
+            "all_tenants" => Some(Capability::SafeDefaults.first_version()),
             "order" => Some(Capability::TenantIsolation.first_version()),
             "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.first_version()),
             "decode" | "linger" => Some(Capability::LinkNotes.first_version()),

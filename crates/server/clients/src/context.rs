@@ -1,5 +1,7 @@
 //! The state shared by all client connections of this node.
 
+mod open_tenants;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,6 +17,7 @@ use tokio_util::task::TaskTracker;
 use crate::client_events::ClientEventMemory;
 use crate::cluster_overrides::ClusterOverrides;
 use crate::connect_lines::ConnectLines;
+use crate::context::open_tenants::OpenTenantPublishers;
 use crate::finish::RecentConnections;
 use crate::loans::Loans;
 use crate::mailboxes::Mailboxes;
@@ -72,6 +75,8 @@ pub struct ClientContext {
     pub rejections: Rejections,
     /// Each tenant's publish rate on this node, for enforcing its quota.
     pub tenant_rates: TenantRates,
+    /// Who publishes into tenants without the right to do so.
+    pub open_tenant_publishers: OpenTenantPublishers,
     /// The account of the messages that wait for room on this node.
     pub held_messages: Arc<HeldAccount>,
     /// The clients whose messages those are, for operators.
@@ -138,6 +143,7 @@ impl ClientContext {
             refusal_events: RefusalEvents::default(),
             rejections: Rejections::default(),
             tenant_rates: TenantRates::default(),
+            open_tenant_publishers: OpenTenantPublishers::default(),
             held_messages: Arc::new(HeldAccount::new(memory.payloads.limit_of_held())),
             waits: Waits::default(),
             topics: Mutex::default(),

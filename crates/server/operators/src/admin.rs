@@ -38,7 +38,7 @@ mod sites;
 mod sparkplug;
 mod status;
 mod streams;
-mod tenants;
+pub(crate) mod tenants;
 mod tokens;
 mod topic_details;
 mod topic_tree;

@@ -12,6 +12,7 @@ mod conditions;
 pub(crate) mod files;
 mod history;
 mod notices;
+mod open_tenants;
 mod quotas;
 mod readings;
 mod recent;
@@ -56,6 +57,8 @@ pub struct Alarms {
     stalls: Mutex<Vec<(Alarm, u64)>>,
     /// The alarms for link secrets that this standby node lacks. They are cached because the check reads files.
     missing_secrets: Mutex<Vec<Alarm>>,
+    /// The subscribers and links that depend on `open_tenants`. They are cached because the search visits all sessions.
+    open_tenants: Mutex<open_tenants::Dependants>,
 }
 
 impl Alarms {
@@ -70,6 +73,7 @@ impl Alarms {
             history: Mutex::new(History::new(wall_clock().0)),
             stalls: Mutex::default(),
             missing_secrets: Mutex::default(),
+            open_tenants: Mutex::default(),
         }
     }
 
@@ -82,9 +86,11 @@ impl Alarms {
         alarms.extend(conditions::of(handle, status, backlog).into_iter().map(|alarm| alarm.on(&self.node)));
         alarms.extend(conditions::of_room(backlog));
         let mut queues = handle.backlog.queues_that_keep(&handle.replica);
-        for [urgent, other] in
-            [abandoned::of(handle, &queues, backlog.budget_bytes), waiting::of_lines(handle, &self.node)]
-        {
+        for [urgent, other] in [
+            abandoned::of(handle, &queues, backlog.budget_bytes),
+            waiting::of_lines(handle, &self.node),
+            open_tenants::of(handle, &self.node),
+        ] {
             alarms.extend(urgent);
             notices.extend(other);
         }
@@ -137,6 +143,7 @@ pub async fn watch(handle: Handle) {
         watch_counters(&handle),
         watch_queues(&handle),
         crate::waiting::watch(&handle),
+        open_tenants::watch(&handle),
         watch_secrets(&handle)
     );
 }

@@ -88,6 +88,7 @@ pub(crate) fn add(broker: &Broker) -> ClusterCommand {
         LinkChange::Define {
             definition: "{}".into(),
             filters,
+            tenants: quartet_broker::LinkTenants::default(),
             options: SubscriptionOptions::new(QoS::AtLeastOnce),
         },
     )

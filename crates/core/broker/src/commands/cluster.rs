@@ -117,6 +117,7 @@ impl Configure {
             effects.push(Effect::Route(RouteChange::SparkplugAware(self.settings.sparkplug_aware)));
         }
         broker.cluster.settings = self.settings;
+        broker.follow_open_tenants();
         if !broker.cluster.awaits_full_queues() {
             broker.receivers.full_queues.clear();
         }
@@ -147,6 +148,7 @@ impl Upgrade {
             broker.cluster.begin_era(broker.cluster.time);
         }
         broker.reread_access();
+        broker.guard_tenants_after_upgrade();
     }
 }
 

@@ -82,6 +82,22 @@ pub struct Will {
     pub delay_interval: u32,
 }
 
+impl Broker {
+    /// Whether a client of this user may connect to the session. One that was imported without a known user goes only to the user to whom
+    /// an operator has given its client id, since anybody can choose that id.
+    pub(crate) fn may_resume(&self, session: &Session, principal: &Principal) -> bool {
+        let is_assigned = || {
+            let owner =
+                self.registry.users.owner_of(session.login.tenant, session.login.seen_id(&session.client_id));
+            owner.is_some_and(|owner| *owner.name == *principal.0.as_str())
+        };
+        session.admits(principal)
+            && (session.principal == *principal
+                || !self.cluster.has(Capability::SafeDefaults)
+                || is_assigned())
+    }
+}
+
 impl Connect {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         if !broker.cluster.proposal_cursors.alive(self.connection.origin())
@@ -110,7 +126,11 @@ impl Connect {
         broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
         if is_persistent
             && !self.clean_start
-            && broker.receivers.sessions.get(slot).is_some_and(|session| session.admits(&self.principal))
+            && broker
+                .receivers
+                .sessions
+                .get(slot)
+                .is_some_and(|session| broker.may_resume(session, &self.principal))
         {
             broker.publish_due_will(slot, effects);
             return self.attach_to_session(broker, slot, true, effects);
@@ -183,7 +203,7 @@ impl Connect {
         {
             return Some(CloseReason::Revoked(why));
         }
-        let own = session.filter(|session| session.admits(&self.principal));
+        let own = session.filter(|session| broker.may_resume(session, &self.principal));
         if let Some(foreign) = session
             && own.is_none()
             && (foreign.link.is_some() || !self.may_replace_other_users_session(broker, foreign))
@@ -197,6 +217,7 @@ impl Connect {
             // The client's node has already checked the will against the client's token.
             grants: None,
             tenant: self.login.tenant,
+            link: None,
         };
         if let Some(will) = &self.will
             && broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse

@@ -41,6 +41,7 @@ use crate::values::receiver::{
 };
 use crate::values::stream_request::StreamRequest;
 use crate::values::subscription::Subscription;
+use crate::values::tenant::link_tenants::LinkTenants;
 use crate::values::timestamp::{LogIndex, NEVER, Timestamp};
 
 /// An operator adds, changes or removes a link (a bridge to another system), a stream or a work queue.
@@ -65,6 +66,8 @@ pub enum LinkChange {
         filters: Vec<TopicFilter>,
         /// The subscription options for all of the filters.
         options: SubscriptionOptions,
+        /// The tenants whose topics the link may read and write. Empty before cluster version 9.
+        tenants: LinkTenants,
     },
     /// Stops running the link. Its messages are queued meanwhile.
     Pause,
@@ -122,11 +125,17 @@ impl ChangeLink {
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
         broker.stop_side_queue_runners(&self.name, effects);
         let (index, before) = (broker.cluster.index, broker.receivers.current_epoch(slot));
+        let has_tenant_rights = broker.cluster.has(Capability::SafeDefaults);
         broker.receivers.sessions.change(slot, |session| {
             let Some(link) = &mut session.link else { return };
             link.changed_at = index;
             match &self.change {
-                LinkChange::Define { definition, .. } => link.definition = Arc::clone(definition),
+                LinkChange::Define { definition, tenants, .. } => {
+                    link.definition = Arc::clone(definition);
+                    if has_tenant_rights {
+                        link.tenants.clone_from(tenants);
+                    }
+                }
                 LinkChange::Pause => link.paused = true,
                 LinkChange::Resume => link.paused = false,
                 LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
@@ -231,6 +240,7 @@ impl Broker {
             added_at: index,
             changed_at: index,
             marks: Arc::default(),
+            tenants: LinkTenants::default(),
         }));
         let slot = self.receivers.sessions.insert(session);
         self.receivers.add_link_name(name.detach(), slot);

@@ -15,6 +15,7 @@
 
 pub(crate) mod changes;
 mod settings;
+mod tenants;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -75,6 +76,7 @@ impl Broker {
         }
         let before = &self.cluster.settings;
         let mut migration = settings::migrate(before, |setting| self.is_declared(setting));
+        tenants::keep_open(self, &mut migration);
         let migrating = Migrating {
             broker: self,
             after: &migration.settings,

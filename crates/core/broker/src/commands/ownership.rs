@@ -200,6 +200,7 @@ impl Broker {
                     kind: session.kind(),
                     grants: session.grants.as_deref(),
                     tenant: session.login.tenant,
+                    link: session.link.as_deref().and_then(|link| link.tenants_as(session.kind())),
                 };
                 let subscriber = Subscriber { filters: &session.filters, client, access, seed };
                 let mut pulls = Pulls::new(slot, &subscriber, groups);

@@ -53,7 +53,7 @@ impl PublishSuperseded {
         let session = sessions.find(by.client_id.as_bytes()).and_then(|slot| sessions.get(slot));
         session.is_some_and(|session| {
             let may_replace = broker.cluster.settings.clean_start_across_users && session.link.is_none();
-            !session.ending && !session.admits(&Principal(by.user.clone())) && !may_replace
+            !session.ending && !broker.may_resume(session, &Principal(by.user.clone())) && !may_replace
         })
     }
 }

@@ -49,7 +49,7 @@ impl Broker {
             history.add(EarlierAccess::new(old.text().into(), loaded_at, self.cluster.date()));
         }
         self.set_access(AccessState {
-            list,
+            list: list.with_tenants_of(&old),
             history,
             loaded_at: self.cluster.index,
             checked_from: self.store.messages.next(),
@@ -93,6 +93,9 @@ impl Broker {
         let rights = self.acl.rights(&self.registry, &self.cluster);
         if !rights.restricts(session.client()) {
             return None;
+        }
+        if !rights.may_name_stream(session.client(), filter) {
+            return Some(ReasonCode::NotAuthorized);
         }
         let jobs = self.job_topics(filter);
         if filter.is_shared() && jobs.is_none() && !rights.reads_births(session.client(), filter) {

@@ -72,7 +72,7 @@ impl AccessState {
         grants: &AccessList,
         subject: impl FnOnce() -> Subject<'a>,
     ) -> Result<Cleared, DeniedBy> {
-        if !self.list.is_loaded() && !grants.is_loaded() {
+        if !self.list.restricts(false) && !grants.is_loaded() {
             return Ok(Cleared(message));
         }
         let birth = Certificate::original(&message);
@@ -82,7 +82,10 @@ impl AccessState {
             return Ok(Cleared(message));
         }
         let subject = subject();
-        let denies = |list| {
+        let denies = |list: &AccessList| {
+            if !list.restricts(subject.tenant.is_some()) {
+                return false;
+            }
             let rights = ClientRights { list, subject, cluster_version: NEWEST_CLUSTER_VERSION };
             birth.iter().chain([&message.topic]).any(|topic| !StoredRights(rights).receive(topic).allowed)
         };

@@ -2,11 +2,12 @@
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use crate::receivers::inspector::Inspector;
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::{in_tenant, user};
-use crate::values::receiver::SessionSlot;
+use crate::values::receiver::{ReceiverKind, SessionSlot};
 
 /// A session of a user.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +36,18 @@ impl<'a> Inspector<'a> {
         let hash = user(self.cluster.seed, name.as_bytes());
         let tenants = self.receivers.sessions.indexes().tenants().with_user(hash);
         tenants.map(move |tenant| in_tenant(hash, Some(tenant))).chain([hash])
+    }
+
+    /// The first ids of anonymous clients with a session, `most` at most, and the number of all sessions of clients. Meant for a cluster
+    /// without users, where the search ends soon.
+    #[must_use]
+    pub fn first_anonymous_clients(self, most: usize) -> (Vec<&'a str>, usize) {
+        let sessions = &self.receivers.sessions;
+        let all = sessions.clients_after(b"").filter_map(|id| sessions.get(sessions.find(id.as_bytes())?));
+        let anonymous =
+            all.filter(|session| session.kind() == ReceiverKind::Client && session.principal.0.is_empty());
+        let first = anonymous.take(most).map(|session| session.client_id.as_str()).collect();
+        (first, sessions.len().saturating_sub(self.receivers.links.len()))
     }
 
     /// The sessions of these users.

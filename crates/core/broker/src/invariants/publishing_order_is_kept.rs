@@ -26,6 +26,8 @@ pub const ID: &str = "publishing-order-is-kept";
 /// # Errors
 /// Reports the first session whose messages are out of order.
 pub fn check(broker: &Broker, stored_early: &BTreeSet<MessageHandle>) -> Result<(), Violation> {
+    // Beside tenants, a shared subscription may give its copy straight to a consumer that has another (`gate/fan_out/filtered_share.rs`).
+    let has_direct_shares = broker.registry.head.tenants_added > 0;
     for (slot, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         let mut flights: Vec<_> = outbound.inflight().values().collect();
@@ -42,7 +44,8 @@ pub fn check(broker: &Broker, stored_early: &BTreeSet<MessageHandle>) -> Result<
             let is_exempt =
                 stored_early.contains(&handle) || delivery.passed_on || delivery.mark != Mark::None;
             let follows = last.is_none_or(|last| {
-                let copy = last.subscription_identifiers != delivery.subscription_identifiers;
+                let copy =
+                    has_direct_shares || last.subscription_identifiers != delivery.subscription_identifiers;
                 last.handle < handle || (copy && last.handle == handle)
             });
             require((is_exempt || follows) && handle < broker.store.messages.next(), ID, || {

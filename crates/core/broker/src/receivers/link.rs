@@ -21,6 +21,8 @@ use alloc::sync::Arc;
 use quartet_packet::Utf8String;
 
 use crate::values::digest::{DigestHasher, DigestKind, length};
+use crate::values::receiver::ReceiverKind;
+use crate::values::tenant::link_tenants::LinkTenants;
 use crate::values::timestamp::LogIndex;
 
 /// The maximum number of links in a cluster. Each link costs a connection to its target, metrics, and a window of messages in memory.
@@ -52,6 +54,8 @@ pub struct Link {
     pub changed_at: LogIndex,
     /// The progress that a node needs when it takes over the link from another node.
     pub marks: Arc<LinkMarks>,
+    /// The tenants whose topics the link may read and write.
+    pub tenants: LinkTenants,
 }
 
 /// The progress that a link needs after a failover, beyond its queue and send window: skipped messages, dead letters and Kafka offsets. It
@@ -97,11 +101,17 @@ impl LinkMarks {
 }
 
 impl Link {
+    /// The tenants that a receiver of this kind may reach. `None` for the kinds that only store messages, whose readers are checked.
+    #[inline]
+    pub(crate) fn tenants_as(&self, kind: ReceiverKind) -> Option<&LinkTenants> {
+        (kind == ReceiverKind::Link).then_some(&self.tenants)
+    }
+
     /// The link's hash in the digest. Sessions are hashed often, so `changed_at` is hashed instead of the long text of the definition.
     pub(crate) fn digest_part(&self) -> u64 {
-        let Self { definition, paused, added_at, changed_at, marks } = self;
+        let Self { definition, paused, added_at, changed_at, marks, tenants } = self;
         let hasher = DigestHasher::new(DigestKind::Link).word(length(definition.len())).flag(*paused);
-        let hasher = hasher.word(added_at.0).word(changed_at.0);
+        let hasher = tenants.add_to_digest(hasher.word(added_at.0).word(changed_at.0));
         // The link's progress is hashed only if any is recorded, so that older releases get the same digest.
         if marks.is_empty() { hasher.finish() } else { marks.add_to_digest(hasher).finish() }
     }

@@ -51,11 +51,12 @@ use crate::values::message::PublishedBy;
 use crate::values::principal::Principal;
 use crate::values::receiver::{Receiver, ReceiverKind, link_name_from_client_id};
 use crate::values::tenant::TenantId;
+use crate::values::tenant::link_tenants::LinkTenants;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 use crate::values::waiting::Wait;
 
-/// Marks a session that was imported from another broker without its user, so that any user may resume it. It is stored as `last_connect`,
+/// Marks a session that was imported from another broker without its user, so that a user may take it over. It is stored as `last_connect`,
 /// and no real CONNECT can have this log index.
 pub(crate) const UNCLAIMED: LogIndex = LogIndex(0);
 
@@ -205,7 +206,14 @@ impl Session {
             kind: self.kind(),
             grants,
             tenant: self.login.tenant,
+            link: self.link_tenants(),
         }
+    }
+
+    /// The tenants that the session may reach, if it is that of a link to another system.
+    #[inline]
+    pub(crate) fn link_tenants(&self) -> Option<&LinkTenants> {
+        self.link.as_deref()?.tenants_as(self.kind())
     }
 
     pub(crate) fn as_publisher(&self) -> Arc<PublishedBy> {
@@ -213,7 +221,7 @@ impl Session {
         Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None, key: None })
     }
 
-    /// Whether a client of this user may connect to the session. Any user may claim an imported session whose user is unknown.
+    /// Whether the session is this user's, or is an imported one whose user is unknown. See also `Broker::may_resume`.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
         self.kind().is_created_by_clients() && (self.principal == *principal || is_unclaimed)

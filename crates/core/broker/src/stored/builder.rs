@@ -389,6 +389,7 @@ impl BrokerBuilder {
         for tenant in Vec::from_iter(self.broker.registry.tenants.after("").cloned()) {
             self.broker.copy_quotas_to_stores(&tenant);
         }
+        self.broker.name_all_tenants_to_acl();
         for (id, group) in self.groups {
             let tenant = self.broker.registry.tenants.of_share(&group.filter);
             if !self.broker.receivers.groups.restore(id, group, tenant) {

@@ -63,7 +63,7 @@ pub struct ImportedState {
 pub struct ImportedSession {
     /// The client's id.
     pub client_id: Utf8String,
-    /// The session's user. Without one, the session belongs to the first client that connects with its id.
+    /// The session's user. Without one, the session is that of an anonymous client, until an operator gives its client id to a user.
     pub user: Option<Utf8String>,
     /// Session Expiry Interval in seconds; not 0.
     pub session_expiry: u32,

@@ -21,7 +21,7 @@
 //!
 //! Changing a user's groups changes its rights, so queued messages are then checked again, as after loading a new ACL.
 //!
-//! Without an ACL everything is allowed.
+//! Without an ACL everything is allowed, except that a client without a tenant reaches no tenant's topics (`gate/tenants.rs`).
 //!
 //! A connection may also have [`Grants`]: a second list of rules, from its JWT or login service. Then both lists must allow an action.
 
@@ -47,7 +47,9 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 use crate::values::principal::Principal;
 use crate::values::receiver::{GroupId, ReceiverKind};
+use crate::values::stream_request::StreamRequest;
 use crate::values::tenant::TenantId;
+use crate::values::tenant::link_tenants::LinkTenants;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::LogIndex;
 
@@ -107,10 +109,11 @@ impl AccessState {
             .finish()
     }
 
-    /// Whether a message must be authorized again before it is sent, because it was published under an earlier ACL.
+    /// Whether a message must be authorized again before it is sent, because it was published under an earlier ACL, or has bypassed
+    /// the log and so has the handle 0.
     #[must_use]
     pub fn needs_check(&self, handle: MessageHandle) -> bool {
-        handle < self.checked_from && self.list.is_loaded()
+        (handle < self.checked_from || handle == MessageHandle(0)) && self.list.restricts(false)
     }
 }
 
@@ -124,7 +127,10 @@ impl Acl {
             users: &registry.users,
             tenants: &registry.tenants,
             cluster_version: cluster.cluster_version,
-            version: self.text_hash ^ registry.digest() ^ u64::from(has_certificates),
+            version: self.text_hash
+                ^ registry.digest()
+                ^ u64::from(has_certificates)
+                ^ u64::from(self.access.list.guards_tenants()) << 1,
         }
     }
 }
@@ -147,6 +153,7 @@ impl<'a> Rights<'a> {
     /// Whether the client may publish to this topic. A tenant's client may publish only within its tenant.
     pub(crate) fn may_publish(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         client.namespace().is_none_or(|namespace| namespace.contains(topic))
+            && self.is_open_to_link(client, topic)
             && self.allow(client, |rights| rights.publish(topic).allowed)
     }
 
@@ -161,7 +168,23 @@ impl<'a> Rights<'a> {
 
     /// Whether the client may receive a message with this topic.
     pub(crate) fn may_receive(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
-        self.allow(client, |rights| rights.receive(topic).allowed)
+        self.is_open_to_link(client, topic) && self.allow(client, |rights| rights.receive(topic).allowed)
+    }
+
+    /// False if the client is a link, and lacks the right to the topic's tenant.
+    #[inline]
+    fn is_open_to_link(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
+        client.link.is_none_or(|tenants| tenants.may_reach(self.list, topic.as_str()))
+    }
+
+    /// False if `filter` reads a tenant's stream, and the client has the right to none of that tenant's topics. Its messages would be
+    /// denied anyway, but the stream's notices tell how many there are.
+    pub(crate) fn may_name_stream(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
+        let stream = StreamRequest::parse(filter.as_str())
+            .filter(|_| client.tenant.is_none() && self.list.guards_tenants());
+        let Some(tenant) = stream.and_then(|stream| self.tenants.of_name(stream.name)) else { return true };
+        let Ok(topics) = TopicFilter::try_from([&tenant.name, "/#"].concat().as_str()) else { return false };
+        self.of(client).is_none_or(|rights| rights.subscribe(&topics, None).allowed)
     }
 
     /// Whether the client may read the named stream. It may, unless a rule denies that name or the stream is outside its tenant.
@@ -204,10 +227,10 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// Whether any rules can restrict this client: an ACL is loaded, or its JWT or login service limits its topics.
+    /// Whether any rules can restrict this client: an ACL is loaded, tenants are closed to it, or its JWT or login service limits its topics.
     #[inline]
     pub(crate) fn restricts(self, client: ClientIdentity<'a>) -> bool {
-        self.list.is_loaded() || client.grants.is_some()
+        self.list.restricts(client.tenant.is_some()) || client.grants.is_some()
     }
 
     /// Runs the check `allows` against the ACL, and against the topic rules from the client's credentials. Both must allow the action. A
@@ -223,10 +246,10 @@ impl<'a> Rights<'a> {
             && client.grants.map(of_grants).map(StoredRights).is_none_or(&allows)
     }
 
-    /// The client's rights under the ACL. `None` if no ACL is loaded, or for the internal session of a bridge, stream or work queue, to
-    /// which the ACL does not apply.
+    /// The client's rights under the ACL. `None` if it can deny this client nothing, or for the internal session of a bridge, stream or
+    /// work queue, to which the ACL does not apply.
     pub(crate) fn of(self, client: ClientIdentity<'a>) -> Option<StoredRights<'a>> {
-        (self.list.is_loaded() && client.kind.is_created_by_clients()).then(|| {
+        (self.list.restricts(client.tenant.is_some()) && client.kind.is_created_by_clients()).then(|| {
             StoredRights(ClientRights {
                 list: self.list,
                 subject: self.subject(client),
@@ -250,6 +273,8 @@ pub(crate) struct ClientIdentity<'a> {
     pub(crate) kind: ReceiverKind,
     pub(crate) grants: Option<&'a Grants>,
     pub(crate) tenant: Option<TenantId>,
+    /// For a link, the tenants that it may reach.
+    pub(crate) link: Option<&'a LinkTenants>,
 }
 
 impl<'a> ClientIdentity<'a> {

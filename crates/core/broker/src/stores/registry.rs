@@ -70,8 +70,8 @@ pub struct Registry {
 pub struct RegistryHead {
     /// Whether a user was ever added. From then on user names are checked, so that removing the last user does not admit everyone.
     pub has_had_users: bool,
-    /// The log index at which a user with sessions last had its ACL groups changed. Nodes watch it to notice that clients' rights have
-    /// changed.
+    /// The log index at which a user with sessions last had its ACL groups changed, or the ACL its tenants. Nodes watch it to notice that
+    /// clients' rights have changed.
     pub regrouped_at: LogIndex,
     /// The running scan for connections whose access was revoked. `None` if no scan is running.
     pub sweep: Option<Sweep>,

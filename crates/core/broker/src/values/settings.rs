@@ -171,6 +171,9 @@ settings! {
     /// always true. Otherwise a stream deletes its oldest messages at the disk budget or a tenant's quota, and a retained message from an
     /// MQTT 3.x client is delivered but not retained.
     52 wait_for_room: bool = false => true, Flag, since 8;
+    /// Whether clients without a tenant, and links, reach the topics of all tenants without having been given that right. The upgrade of a
+    /// cluster that has tenants turns it on, and an alarm names those that depend on it.
+    53 open_tenants: bool = false, Flag, since 9;
 }
 
 choice! {

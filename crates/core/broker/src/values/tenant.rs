@@ -1,17 +1,18 @@
 //! Tenants: customers whose clients each see a broker of their own (invariant 37).
 //!
 //! A connection prefixes every topic, filter and client id with the tenant's name (`tenant/namespace.rs`), and the state holds only the
-//! prefixed names. So routing is unaware of tenants, and clients without a tenant see the topics of all tenants. These files do what a
-//! prefix cannot:
+//! prefixed names. So routing is unaware of tenants. These files do what a prefix cannot:
 //!
 //! | file | job |
 //! | --- | --- |
 //! | `stores/registry/tenants.rs` | lists the tenants, and finds the tenant that owns a name |
 //! | `commands/registry/tenants.rs`, `commands/registry/tenant_removal.rs` | add, change and remove a tenant |
+//! | `gate/tenants.rs`, `values/tenant/link_tenants.rs` | keep clients without a tenant, and links, out of the tenants' topics |
 //! | `values/tenant/sums.rs`, `inspect/tenant_usage.rs` | track what each tenant uses, for its quotas |
 //! | `values/tenant/id_mask.rs` | masks message ids, which would reveal the traffic of other tenants |
 
 pub(crate) mod id_mask;
+pub(crate) mod link_tenants;
 pub(crate) mod namespace;
 pub(crate) mod sums;
 

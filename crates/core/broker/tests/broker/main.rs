@@ -2,6 +2,7 @@
 
 mod access;
 mod frozen;
+mod imported;
 mod large;
 mod plan_reads;
 mod random;

@@ -341,7 +341,12 @@ fn link_commands_encode_to_the_expected_bytes() {
     let (filters, options) =
         (vec!["a/#".try_into().expect("valid")], SubscriptionOptions::new(QoS::AtLeastOnce));
     golden(
-        change(LinkChange::Define { definition: "{}".into(), filters, options }),
+        change(LinkChange::Define {
+            definition: "{}".into(),
+            filters,
+            options,
+            tenants: quartet_broker::LinkTenants::default(),
+        }),
         b"\x1c\x02db\x05\x01\x02{}\x01\x01\x03a/#",
     );
     golden(change(LinkChange::Rename(text("n"))), b"\x1c\x02db\x05\x09\x01n");

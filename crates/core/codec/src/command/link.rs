@@ -1,8 +1,8 @@
 //! Encodes the log commands for links (bridges to other systems), for idempotent publishing, and for reports of refused clients.
 //!
 //! ```text
-//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect, 7 jobs, 8 note)
-//!                   [definition options(1) count filter* | position | rules | request jobs | key value]
+//!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect, 7 jobs, 8 note, 9 rename,
+//!                   10 define with tenants) [[tenants] definition options(1) count filter* | position | rules | request jobs | key value]
 //!   TakeLink        name node boot serial read-at window
 //!   PublishOnce     node boot serial key(16) content(8) valid-until message [login]
 //!   PublishBatch    round count (scope PublishOnce)*; each login has a byte that says whether it is there
@@ -12,15 +12,15 @@
 use alloc::boxed::Box;
 
 use quartet_broker::{
-    ChangeLink, ConnectionId, KeyScope, LinkChange, LogIndex, Origin, PublishBatch, PublishKey, PublishOnce,
-    ReportRefusal, TakeLink, Timestamp,
+    ChangeLink, ConnectionId, KeyScope, LinkChange, LinkTenants, LogIndex, Origin, PublishBatch, PublishKey,
+    PublishOnce, ReportRefusal, TakeLink, Timestamp,
 };
 
 use super::collector::{job_change, put_job_change};
 use super::kind;
 use super::origin::{origin, put_origin_fields};
 use crate::collector::{put_rules, rules};
-use crate::link::{note, put_note};
+use crate::link::{link_tenants, note, put_link_tenants, put_note};
 use crate::message::{message, put_message};
 use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
@@ -36,6 +36,7 @@ const COLLECT: u8 = 6;
 const JOBS: u8 = 7;
 const NOTE: u8 = 8;
 const RENAME: u8 = 9;
+const DEFINE_WITH_TENANTS: u8 = 10;
 
 pub(super) fn put_change_link(out: &mut Writer<'_>, command: &ChangeLink) {
     out.u8(kind::CHANGE_LINK);
@@ -46,8 +47,13 @@ pub(super) fn put_fields(out: &mut Writer<'_>, ChangeLink { name, read_at, chang
     out.bytes(name.as_bytes());
     out.u64(read_at.0);
     match change {
-        LinkChange::Define { definition, filters, options } => {
-            out.u8(DEFINE);
+        LinkChange::Define { definition, filters, options, tenants } => {
+            if *tenants == LinkTenants::default() {
+                out.u8(DEFINE);
+            } else {
+                out.u8(DEFINE_WITH_TENANTS);
+                put_link_tenants(out, tenants);
+            }
             out.bytes(definition.as_bytes());
             out.u8(pack_options(*options));
             out.length(filters.len());
@@ -83,7 +89,8 @@ pub(super) fn put_fields(out: &mut Writer<'_>, ChangeLink { name, read_at, chang
 pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> {
     let (name, read_at) = (reader.string()?, LogIndex(reader.u64()?));
     let change = match reader.u8()? {
-        DEFINE => LinkChange::Define {
+        kind @ (DEFINE | DEFINE_WITH_TENANTS) => LinkChange::Define {
+            tenants: if kind == DEFINE { LinkTenants::default() } else { link_tenants(reader)? },
             definition: reader.text()?,
             options: unpack_options(reader.u8()?)
                 .ok_or_else(|| reader.malformed("unknown subscription options"))?,

@@ -122,7 +122,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     if left_at.is_some() || has_more {
         out.u64(left_at.map_or(0, |at| at.0));
     }
-    if let Some(Link { definition, paused, added_at, changed_at, marks: _ }) = link.as_deref() {
+    if let Some(Link { definition, paused, added_at, changed_at, marks: _, tenants: _ }) = link.as_deref() {
         out.bytes(definition.as_bytes());
         out.bool(*paused);
         out.u64(added_at.0);
@@ -205,7 +205,14 @@ fn link(reader: &mut Reader) -> Result<Option<Box<Link>>, Malformed> {
         return Ok(None);
     }
     let (paused, added_at, changed_at) = (reader.bool()?, LogIndex(reader.u64()?), LogIndex(reader.u64()?));
-    Ok(Some(Box::new(Link { definition, paused, added_at, changed_at, marks: Default::default() })))
+    Ok(Some(Box::new(Link {
+        definition,
+        paused,
+        added_at,
+        changed_at,
+        marks: Default::default(),
+        tenants: Default::default(),
+    })))
 }
 
 fn put_repetitions(out: &mut Writer<'_>, repetitions: &Repetitions) {

@@ -8,14 +8,14 @@ use core::num::{NonZeroU16, NonZeroU64};
 use bytes::BytesMut;
 use quartet_broker::{
     ClosedTo, Deduplication, DeduplicationTimes, FreeingAnswers, Habits, IdCount, KnownMessage, LinkMarks,
-    Login, Outcomes, RecentIds, SessionPart, WindowLimits,
+    LinkTenants, Login, Outcomes, RecentIds, SessionPart, WindowLimits,
 };
 
 use super::backlog::{backlog, put_backlog};
 use super::collector::{cursor, put_cursor, put_reading, reading};
 use super::undelivered::{put_undelivered, undelivered};
 use crate::grants::{grants, put_grants};
-use crate::link::{partition, put_partition};
+use crate::link::{link_tenants, partition, put_link_tenants, put_partition};
 use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
 use crate::waiting::{put_wait, wait};
@@ -53,6 +53,7 @@ const WINDOW_CLOSED_TO_JOBS: u8 = 24;
 const ANSWER_WINDOW: u8 = 25;
 const WAIT: u8 = 26;
 const WILL_FINGERPRINT: u8 = 27;
+const LINK_TENANTS: u8 = 30;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -161,6 +162,10 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(WILL_FINGERPRINT);
         out.raw(&fingerprint.get().to_be_bytes());
     }
+    if let Some(link) = session.link.as_ref().filter(|link| link.tenants != LinkTenants::default()) {
+        out.u8(LINK_TENANTS);
+        put_link_tenants(out, &link.tenants);
+    }
     bytes
 }
 
@@ -222,6 +227,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                 }
             }
             LINK_MARKS if let Some(link) = &mut session.link => link.marks = Arc::new(marks(reader)?),
+            LINK_TENANTS if let Some(link) = &mut session.link => link.tenants = link_tenants(reader)?,
             _ => return Err(reader.malformed("unknown addition; run a newer release")),
         }
     }

@@ -11,7 +11,8 @@ use core::mem;
 use core::ops::Range;
 
 use quartet_broker::{
-    Broker, Delivery, History, HistoryRequest, Mark, SessionSlot, SignatureFilter, TopicSignature,
+    AccessState, Broker, Delivery, History, HistoryRequest, LinkTenants, Mark, SessionSlot, SignatureFilter,
+    TopicSignature,
 };
 use quartet_codec::backlog::sift_piece;
 use quartet_packet::TopicFilter;
@@ -44,6 +45,9 @@ pub struct Search {
     signatures: SignatureFilter,
     /// The ranges of stream positions that were skipped, for example by a restore, and hold no messages. In ascending order.
     gaps: Vec<Range<u64>>,
+    /// For a link that may not reach all tenants: those that it may, and the ACL, which knows the rest. A client's node checks each
+    /// message itself.
+    link: Option<(LinkTenants, AccessState)>,
     findings: Findings,
     /// How many more items the current step may examine.
     budget: u64,
@@ -215,7 +219,7 @@ impl Search {
         if let Some(known) = self.findings.topics.get(&signature) {
             return Ok(Some(known.is_some()));
         }
-        let mut is_wanted = self.request.filter.as_str() == "#";
+        let mut is_wanted = self.request.filter.as_str() == "#" && self.link.is_none();
         if !is_wanted {
             let Some(message) = source.message(item.handle)? else { return Ok(None) };
             // A message that a recovery could not read was replaced by a placeholder, which lacks the original topic. Treat it as a match,
@@ -223,7 +227,9 @@ impl Search {
             if message.is_lost() {
                 return Ok(Some(true));
             }
-            is_wanted = matches_levels(&self.request.filter, message.topic.as_str());
+            let topic = message.topic.as_str();
+            is_wanted = matches_levels(&self.request.filter, topic)
+                && self.link.as_ref().is_none_or(|(tenants, access)| tenants.may_reach(&access.list, topic));
             self.budget = budget.saturating_sub(MESSAGE_COST);
         }
         if self.findings.topics.len() < MAX_TOPICS {
@@ -290,6 +296,12 @@ impl Searches {
             Search {
                 signatures: broker.disk_reads().signature_filter(&request.filter),
                 gaps: broker.disk_reads().stream_gaps(request.backlog).to_vec(),
+                link: match broker.tenants_of_link(request.session) {
+                    Some(tenants) if !tenants.all && broker.access().list.guards_tenants() => {
+                        Some((tenants.clone(), broker.access().clone()))
+                    }
+                    Some(_) | None => None,
+                },
                 request,
                 findings,
                 budget: STEP_BUDGET,

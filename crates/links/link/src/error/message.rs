@@ -42,6 +42,8 @@ pub enum MessageError {
 pub enum ForbiddenMessage {
     #[error("topics under $sparkplug/ belong to a cluster that is Sparkplug Aware")]
     SparkplugTopic,
+    #[error("its topic belongs to a tenant that the link may not reach; give the link --all-tenants")]
+    TopicOfTenant,
     #[error(
         "the topic or a property has the character {character:?}, at which clients close their connection"
     )]

@@ -9,9 +9,12 @@ use clap::{Args, ValueEnum};
 use quartet_acl::{Decision, Subject};
 use quartet_admin::Error;
 use quartet_admin::settings::GetSettings;
+use quartet_admin::tenants::{GetTenant, ListTenants};
 use quartet_admin::users::GetUser;
 use quartet_admin::work_queues::GetWorkQueue;
-use quartet_broker::{ClientRights, NEWEST_CLUSTER_VERSION, Namespace, QUEUE_PREFIX, queue_named_by};
+use quartet_broker::{
+    Capability, ClientRights, NEWEST_CLUSTER_VERSION, Namespace, QUEUE_PREFIX, queue_named_by,
+};
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::commands::style::{BAD, GOOD};
@@ -44,7 +47,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "TOPIC")]
     topic: String,
 
-    /// Test the ACL in this file; no cluster is needed
+    /// Test the ACL in this file; no cluster is needed, and no topic counts as that of a tenant
     #[arg(long, value_name = "FILE", conflicts_with_all = ["dir", "address"])]
     file: Option<PathBuf>,
 
@@ -75,7 +78,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<ExitCode> {
     let list = match &arguments.file {
         Some(file) => super::read(file)?,
         None => {
-            let (member, _, list) = super::in_force(&arguments.target).await?;
+            let (member, _, mut list) = super::in_force(&arguments.target).await?;
             match member.address.ask(GetUser { name: arguments.user.clone() }).await {
                 Ok(user) if arguments.user != "-" => {
                     groups.extend(user.groups.into_iter().map(Box::from));
@@ -106,17 +109,31 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<ExitCode> {
                     Err(error) => bail!("{} {error}", member.name),
                 }
             }
-            if arguments.topic.contains("$sparkplug/") {
-                let settings = member.ask(GetSettings {}).await?.settings;
-                has_certificates = settings
-                    .iter()
-                    .any(|one| one.key == "sparkplug_aware" && one.value.as_deref() == Some("true"));
-            }
+            let settings = member.ask(GetSettings {}).await?.settings;
+            has_certificates = settings
+                .iter()
+                .any(|one| one.key == "sparkplug_aware" && one.value.as_deref() == Some("true"));
             cluster_version = member
                 .status
                 .iter()
                 .find_map(|status| status.cluster_version.try_into().ok())
                 .unwrap_or(cluster_version);
+            let is_open =
+                settings.iter().any(|one| one.key == "open_tenants" && one.value.as_deref() == Some("true"));
+            if arguments.tenant.is_none() && !is_open && Capability::SafeDefaults.is_in(cluster_version) {
+                // A wildcard matches every tenant, so any one stands for all.
+                let any = member.ask(ListTenants { limit: 1, ..ListTenants::default() }).await?.tenants.pop();
+                if let Some(any) = any {
+                    list.add_tenant(&any.name);
+                    for name in arguments.possible_tenants(jobs.as_ref()) {
+                        match member.address.ask(GetTenant { name }).await {
+                            Ok(tenant) => list.add_tenant(&tenant.name),
+                            Err(Error::Absent(_)) => {}
+                            Err(error) => bail!("{} {error}", member.name),
+                        }
+                    }
+                }
+            }
             list
         }
     };
@@ -140,6 +157,12 @@ impl Arguments {
     fn subject(&self) -> Subject<'_> {
         let user = if self.user == "-" { "" } else { &self.user };
         Subject { tenant: self.tenant.as_deref(), ..Subject::new(user, &self.client_id) }
+    }
+
+    /// The levels that can name the tenant of the topic, after any prefix such as `$share/NAME/$aws/`, or of a work queue's topics.
+    fn possible_tenants(&self, jobs: Option<&TopicFilter>) -> Vec<String> {
+        let levels = jobs.map_or(self.topic.as_str(), TopicFilter::as_str).split('/').take(4);
+        levels.filter(|level| Namespace(level).is_valid()).map(str::to_owned).collect()
     }
 
     /// Why a Sparkplug Aware cluster would deny the action, though the ACL allows its topic.

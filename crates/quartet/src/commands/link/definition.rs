@@ -33,6 +33,10 @@ pub(super) struct DefinitionFlags {
     /// tenant does not block the others
     #[arg(long, value_name = "SCOPE")]
     order: Option<String>,
+    /// Let the link read and write the topics of all tenants. Without it a link reaches only the tenants that it names, unless it uses a
+    /// message's tenant in a field or in --order
+    #[arg(long)]
+    all_tenants: bool,
     /// Send the message id and an idempotency key with each message. The key stays the same after a retry, and after a restore from a
     /// backup
     #[arg(long)]
@@ -212,6 +216,7 @@ impl DefinitionFlags {
             linger: self.linger.map(|linger| format!("{}ms", linger.as_millis())),
             patience: self.patience.map(|time| format!("{}s", time.as_millis().div_ceil(1000))),
             order: self.order,
+            all_tenants: self.all_tenants,
             decode: self.decode,
             rebirth: self.rebirth,
             derive_keys: self.derive_keys,

@@ -10,7 +10,7 @@
 //!                                                            and if the client's token denies it
 //!   SUBSCRIBE to a work queue ────────► proposed as refused  if the client may not receive all of the queue's topics
 //! ```
-//! If no ACL is loaded, these checks cost one comparison per message.
+//! Without an ACL and without tenants, these checks cost a few comparisons per message.
 
 use std::sync::Arc;
 
@@ -25,6 +25,7 @@ use quartet_replica::Replica;
 use tokio::sync::watch;
 
 use super::Task;
+use crate::context::ClientContext;
 use crate::disconnects::{RefusalDetail, RefusedRequest};
 use crate::trace::packet_text;
 use quartet_metrics::{DeniedAction, MessageDropped};
@@ -45,6 +46,8 @@ struct Client {
     tenant: Option<TenantId>,
     /// The groups of the client's user, looked up on first use.
     groups: Option<UserGroups>,
+    /// Whether the node knows that the client depends on `open_tenants`.
+    is_noted: bool,
 }
 
 impl Client {
@@ -85,17 +88,25 @@ impl Rights {
         if self.source.has_changed().unwrap_or(false) {
             self.access = self.source.borrow_and_update().clone();
             self.client.groups = None;
+            self.client.is_noted = false;
         }
         &self.access
     }
 
-    fn check_publish(&mut self, replica: &Replica, topic: &Topic) -> bool {
-        !self.reads_only && self.ask(replica, |rights| rights.publish(topic))
+    fn check_publish(&mut self, context: &ClientContext, topic: &Topic) -> bool {
+        let is_allowed = !self.reads_only && self.ask(&context.replica, |rights| rights.publish(topic));
+        let list = &self.access.list;
+        if is_allowed && list.has_open_tenants() && self.client.tenant.is_none() && !self.client.is_noted {
+            let subject = self.client.subject(list, &context.replica);
+            self.client.is_noted = context.open_tenant_publishers.note(list, subject, topic);
+        }
+        is_allowed
     }
 
-    /// Evaluates `decide` for this client against the ACL, and returns whether the action is allowed. Without an ACL, everything is.
+    /// Evaluates `decide` for this client against the ACL, and returns whether the action is allowed.
     fn ask(&mut self, replica: &Replica, decide: impl FnOnce(StoredRights<'_>) -> Decision) -> bool {
-        if !self.now().list.is_loaded() {
+        let has_tenant = self.client.tenant.is_some();
+        if !self.now().list.restricts(has_tenant) {
             return true;
         }
         let list = &self.access.list;
@@ -114,7 +125,7 @@ impl Task {
     pub(super) fn check_will(&mut self, connect: &Connect) {
         if let Some(will) = &connect.will
             && self.context.replica.drops_denied_wills()
-            && !self.rights.check_publish(&self.context.replica, &will.message.topic)
+            && !self.rights.check_publish(&self.context, &will.message.topic)
         {
             self.report_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
         }
@@ -124,7 +135,7 @@ impl Task {
 
     /// Whether the ACL allows this QoS 0 message, which gets no answer. A denied one is logged, and counted as dropped.
     pub(super) fn authorize_qos0(&mut self, message: &Message) -> bool {
-        let may = self.rights.check_publish(&self.context.replica, &message.topic);
+        let may = self.rights.check_publish(&self.context, &message.topic);
         if !may {
             self.trace(|| packet_text::DENIED.to_owned());
             self.context.metrics.denied(DeniedAction::Publish, 1);
@@ -138,8 +149,7 @@ impl Task {
     /// Checks a PUBLISH against the ACL. A denied one is marked as rejected and stripped of its content, to keep that out of the Raft log.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
         let topic = &publish.message.topic;
-        if publish.verdict != PublishVerdict::Admit || self.rights.check_publish(&self.context.replica, topic)
-        {
+        if publish.verdict != PublishVerdict::Admit || self.rights.check_publish(&self.context, topic) {
             return;
         }
         publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);

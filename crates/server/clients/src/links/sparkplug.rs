@@ -75,6 +75,7 @@ pub(super) fn widening(broker: &Broker, link: &LinkView, plan: &LinkPlan) -> Opt
         filters: subscriptions_with_certificates(broker, plan, &Newcomers::default()),
         // Do not send the retained messages again: the link received them when it first subscribed.
         options: SubscriptionOptions { retain_handling: RetainHandling::DoNotSend, ..plan.options() },
+        tenants: link.link.tenants.clone(),
     };
     Some(ClusterCommand::ChangeLink(ChangeLink {
         name: link.name.clone(),

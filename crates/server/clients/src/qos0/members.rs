@@ -15,6 +15,7 @@ pub(super) struct MemberRights(RwLock<Known>);
 
 struct Known {
     access: watch::Receiver<AccessState>,
+    /// Whether anything can be denied to a member.
     has_acl: bool,
     /// Grows with each change of rights, so that what was read before the change is not stored.
     generation: u64,
@@ -23,7 +24,7 @@ struct Known {
 
 impl MemberRights {
     pub(super) fn new(mut access: watch::Receiver<AccessState>) -> Self {
-        let has_acl = access.borrow_and_update().list.is_loaded();
+        let has_acl = access.borrow_and_update().list.restricts(false);
         Self(RwLock::new(Known { access, has_acl, generation: 0, members: BTreeMap::new() }))
     }
 
@@ -56,7 +57,7 @@ impl Known {
 
     fn refresh(&mut self) -> u64 {
         if self.is_stale() || self.members.len() >= MAX_MEMBERS {
-            self.has_acl = self.access.borrow_and_update().list.is_loaded();
+            self.has_acl = self.access.borrow_and_update().list.restricts(false);
             self.generation += 1;
             self.members.clear();
         }

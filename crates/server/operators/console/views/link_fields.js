@@ -56,6 +56,7 @@ export const SECTIONS = {
     ["linger", "Wait for a batch to fill", "text", BATCHING, "0s"],
     ["patience", "Wait for a flaky target", "text", BATCHING, "15min"],
     ["order", "Keep the order of each", ["tenant", "link"], except()],
+    ["all_tenants", "Reach the topics of all tenants", "flag", except()],
     ["derive_keys", "Send derived keys and message ids", "flag", except()],
     ["pass_deletions", "Deletions bypass the filter and the new payload", "flag", ["mqtt", "local", "kafka"]],
     ["time_zone", "Time zone", "text", ["postgresql"], "the database's"],

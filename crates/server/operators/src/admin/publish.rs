@@ -171,6 +171,16 @@ impl Service {
         })
     }
 
+    fn note_use_of_open_tenants(&self, user: &str, topic: &Topic) {
+        if self.replica().access().borrow().list.has_open_tenants() {
+            self.replica().read(|broker| {
+                let subject =
+                    Subject::new(user, HTTP_CLIENT_ID).in_groups(broker.registry().users().groups_of(user));
+                self.handle.context.open_tenant_publishers.note(&broker.access().list, subject, topic);
+            });
+        }
+    }
+
     /// Records the publisher in `message.published_by`. Returns the login details if the publisher is a user.
     fn stamp_publisher_and_build_login(
         &self,
@@ -212,6 +222,9 @@ impl Service {
                     "messages of users over HTTP",
                 )?;
                 let tenant = tenancy.as_ref().map(|tenancy| &tenancy.tenant);
+                if tenant.is_none() {
+                    self.note_use_of_open_tenants(identity.principal.0.as_str(), &message.topic);
+                }
                 let in_tenant = tenant.and_then(|tenant| tenant.namespace().stored_client_id(HTTP_CLIENT_ID));
                 message.published_by =
                     by(in_tenant.as_deref().unwrap_or(HTTP_CLIENT_ID), identity.principal.0.as_str());

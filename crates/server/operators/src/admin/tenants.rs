@@ -1,6 +1,7 @@
 //! Adds, changes and removes tenants.
 
 pub(super) mod fields;
+pub(crate) mod links;
 mod list;
 pub(super) mod new_names;
 

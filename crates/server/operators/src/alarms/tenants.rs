@@ -21,6 +21,7 @@ pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
         alarms.extend(replica.read(full_receiver));
     }
     if tenants >= 1
+        && !replica.access().borrow().list.guards_tenants()
         && let Some(address) = handle.overlooking_tenants
     {
         let cause = format!(

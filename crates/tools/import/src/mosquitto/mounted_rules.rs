@@ -26,7 +26,12 @@ pub(super) fn translate<'a>(
     let names = || tenants.iter().copied().flatten();
     let file = import.installation.files.get(ACCESS_LIST).filter(|_| names().next().is_some());
     let shared = match file.map(|file| parse(&String::from_utf8_lossy(file))) {
-        None => return BTreeMap::new(),
+        None => {
+            if tenants.contains(&None) && names().next().is_some() {
+                keep_tenants_open(import);
+            }
+            return BTreeMap::new();
+        }
         Some(Ok(shared)) => shared,
         Some(Err(why)) => return names().map(|name| (name, why.clone())).collect(),
     };
@@ -63,6 +68,15 @@ pub(super) fn translate<'a>(
         });
     }
     refused
+}
+
+/// Without an ACL, the clients of a listener without a mount point have all topics. There is no rule that could say so.
+fn keep_tenants_open(import: &mut Import<'_>) {
+    let key = import.installation.set("settings", "open_tenants", true);
+    let text = format!(
+        "{key}: their clients go on reaching all tenants. An alarm names those that do, until you end that (docs/tenants.md)"
+    );
+    import.notes.add("listeners", "without a mount point", Outcome::Differs, text);
 }
 
 fn parse(text: &str) -> Result<AccessList, String> {

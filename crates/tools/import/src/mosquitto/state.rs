@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use quartet_broker::{
-    ImportedDelivery, ImportedLink, ImportedSession, ImportedState, ImportedTraffic, LinkChange, Message,
-    Subscription,
+    ImportedDelivery, ImportedLink, ImportedSession, ImportedState, ImportedTraffic, LinkChange, LinkTenants,
+    Message, Subscription,
 };
 use quartet_link::LinkPlan;
 use quartet_packet::{
@@ -101,7 +101,7 @@ pub(super) fn translate(
         note("wills and shared subscriptions", Outcome::Same, text);
         let unclaimed = state.sessions.iter().filter(|session| session.user.is_none()).count();
         if unclaimed > 0 {
-            let text = "each belongs to the first client that connects with its id. Until then it has the rights of anonymous clients";
+            let text = "each is that of an anonymous client. A user gets it only after `quartet user change NAME --client-id ID`";
             note(&format!("sessions without a known user: {unclaimed}"), Outcome::Differs, text);
         }
     }
@@ -274,6 +274,9 @@ impl Contents {
         // Each link after the first takes the queued messages that match its filters. The first link, handled last, keeps the remaining
         // messages and the open handshakes.
         for (nth, (name, mut definition)) in bridge.links.into_iter().enumerate().rev() {
+            // A bridge of Mosquitto sees the topics under every mount point.
+            definition.all_tenants = !self.state.tenants.is_empty();
+            let tenants = LinkTenants { all: definition.all_tenants, named: Vec::new() };
             definition.client_id = (nth == 0).then(|| remote_id.clone());
             let mut plan =
                 LinkPlan::new(&name, definition).map_err(|why| bridge.connection.fault(&why.to_string()))?;
@@ -291,7 +294,7 @@ impl Contents {
                 _ => traffic.take(),
             };
             let (definition, options) = (plan.definition.to_json().into(), plan.options());
-            let define = LinkChange::Define { definition, filters: plan.filters, options };
+            let define = LinkChange::Define { definition, filters: plan.filters, options, tenants };
             let name =
                 Utf8String::try_from(name).map_err(|error| bridge.connection.fault(&error.to_string()))?;
             self.state.links.push(ImportedLink { name, define, traffic });

@@ -31,6 +31,8 @@ pub enum MigrationChange {
     },
     /// Streams and the retained store begin to make publishers wait.
     StoresWait,
+    /// Clients without a tenant, and links, go on reaching the cluster's tenants without that right.
+    TenantsStayOpen,
     /// A user, session, link or work queue gets a rule of its own.
     Rule {
         /// Whose rule it is.
@@ -76,6 +78,10 @@ impl fmt::Display for MigrationChange {
             Self::StoresWait => {
                 out.write_str("streams and retained messages make publishers wait when they have no room")
             }
+            Self::TenantsStayOpen => out.write_str(
+                "open_tenants is true, so that clients without a tenant and links go on reaching all tenants; give that right to those \
+                 that quartet status names, then run quartet settings set open_tenants=false",
+            ),
             Self::Rule { holder, when_full, reason } => {
                 write_holder(holder, out)?;
                 let why = match reason {

@@ -128,6 +128,7 @@ impl Broker {
     fn new_tenant(&mut self, name: &str, added: Timestamp) -> Tenant {
         let id = NonZeroU32::MIN.saturating_add(self.registry.head.tenants_added);
         self.registry.set_head(RegistryHead { tenants_added: id.get(), ..self.registry.head });
+        self.change_guarded_tenants(|list| list.add_tenant(name));
         Tenant {
             id: TenantId(id),
             name: name.into(),

@@ -1,4 +1,5 @@
-//! Chooses the receiver for shared subscriptions that were granted without an ACL check (see the setting `when_subscription_denied`).
+//! Chooses the receiver for shared subscriptions whose consumers may lack the right to some of their topics: those that were granted
+//! without an ACL check (see the setting `when_subscription_denied`), and those outside the tenants that match topics of tenants.
 //!
 //! A message in a shared subscription's queue may go to any consumer, so only consumers that may read all topics of the filter take
 //! messages from that queue. If there is no such consumer, each message goes straight to the session of one consumer that may read its
@@ -30,7 +31,7 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
     if broker.receivers.is_taken_by_queue(&broker.cluster, filter, topic) {
         return ShareReceiver::WorkQueue;
     }
-    if !broker.acl_filters_messages_only() {
+    if !broker.acl_filters_messages_only() && !reaches_into_tenants(broker, filter) {
         return ShareReceiver::Group;
     }
     let mut allowed = Vec::new();
@@ -63,4 +64,11 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
         subscription_identifiers: subscription.identifier.iter().map(|id| id.get()).collect(),
     };
     ShareReceiver::Consumer(*slot, copy)
+}
+
+fn reaches_into_tenants(broker: &Broker, filter: &TopicFilter) -> bool {
+    let list = &broker.access().list;
+    list.guards_tenants()
+        && broker.registry.tenants.of_share(filter).is_none()
+        && list.may_match_tenants(filter.pattern())
 }

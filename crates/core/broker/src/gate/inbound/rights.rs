@@ -52,6 +52,7 @@ impl Broker {
                         kind: ReceiverKind::Client,
                         grants: None,
                         tenant: login.tenant,
+                        link: None,
                     };
                     self.registry
                         .refusal(client_id.as_str(), user.as_str(), login, self.cluster.date())
@@ -124,8 +125,14 @@ impl Broker {
             .receivers
             .receiver(client_id.as_str())
             .map_or(ReceiverKind::Client, |receiver| receiver.kind);
-        let client =
-            ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind, grants: None, tenant };
+        let client = ClientIdentity {
+            principal: &Principal(by.user.clone()),
+            client_id,
+            kind,
+            grants: None,
+            tenant,
+            link: None,
+        };
         // Two reasons that would reject a CONNECT do not block an already accepted message: the client id now belongs to another user, or
         // the tenant is disabled, which keeps all its data.
         !is_removed

@@ -92,7 +92,11 @@ impl ClientRights<'_> {
 
     /// Whether the client may take the messages of a shared subscription.
     pub(crate) fn share(self, filter: &TopicFilter) -> Decision {
-        self.list.decide_filter(self.subject, filter)
+        if filter.is_shared() {
+            self.receive_all(filter)
+        } else {
+            self.list.decide_filter(self.subject, filter)
+        }
     }
 
     /// The broker republishes Sparkplug birth messages under `$sparkplug/certificates/`. For a filter on those copies, this checks the

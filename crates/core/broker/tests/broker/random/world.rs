@@ -561,7 +561,8 @@ impl World {
                     && !dup
                     && !access.needs_check(*handle)
                 {
-                    let subject = Subject::new(user, client_id)
+                    let tenant = self.tenants.get(&to).map(|tenant| &*tenant.name);
+                    let subject = Subject { tenant, ..Subject::new(user, client_id) }
                         .in_groups(self.first.registry().users().groups_of(user));
                     let decision = access.list.decide(subject, Action::Receive, topic);
                     prop_assert!(decision.allowed, "{} was sent to {}, which is denied it", topic, client_id);

@@ -236,6 +236,7 @@ pub(crate) fn link(definition: &str) -> LinkChange {
     LinkChange::Define {
         definition: definition.into(),
         filters: vec![filter("b/#"), filter("dead/#")],
+        tenants: LinkTenants::ALL,
         options: SubscriptionOptions {
             retain_handling: RetainHandling::SendIfNew,
             ..SubscriptionOptions::new(QoS::AtLeastOnce)

@@ -49,9 +49,9 @@ impl World {
             let change = put_tenant(name, false, &[(Quota::StoredBytes, QUOTA as u64)]);
             world.run(request(&world.subject.broker, change));
         }
-        let LinkChange::Define { definition, options, .. } = commands::link("{}") else { panic!() };
+        let LinkChange::Define { definition, options, tenants, .. } = commands::link("{}") else { panic!() };
         let filters = Vec::from_iter((direction == Direction::Out).then(|| filter("+/1")));
-        let (change, read_at) = (LinkChange::Define { definition, filters, options }, world.index());
+        let (change, read_at) = (LinkChange::Define { definition, filters, options, tenants }, world.index());
         world.run(ClusterCommand::ChangeLink(ChangeLink { name: text("out"), read_at, change }));
         world.take(RUNNER);
         world.relay(

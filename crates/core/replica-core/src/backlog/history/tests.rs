@@ -109,6 +109,7 @@ impl Stream {
                 request,
                 signatures,
                 gaps: vec![self.gap.clone()],
+                link: None,
                 findings: Findings::default(),
                 budget,
             },

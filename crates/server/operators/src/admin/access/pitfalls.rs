@@ -18,6 +18,7 @@ fn find(list: &AccessList, has_tenants: bool) -> Vec<String> {
     [
         first(&|rule| leaves_open && !rule.allows() && rule.filter == "#", "does not deny $SYS, $events or other topics that begin with $, and the default allows them; deny those too"),
         first(&|rule| has_tenants && rule.allows() && rule.scope.is_none() && matches!(rule.subject, RuleSubject::Client(_)), "allows a client id in every tenant; give the rule a scope"),
+        first(&|rule| has_tenants && rule.gives_right_to_tenants() && rule.subject == RuleSubject::Everyone && AccessList::spans_tenants(&rule.filter), "lets every client without a tenant reach all tenants; name a user or a group"),
     ].into_iter().flatten().collect()
 }
 
@@ -32,6 +33,8 @@ mod tests {
             ("default allow\ndeny anonymous all #\ndeny anonymous all $SYS/#", false, 0),
             ("deny anonymous all #\nallow client c all #", false, 0),
             ("allow client c all #", true, 1),
+            ("allow no-tenant all #", true, 1),
+            ("allow no-tenant user archive all #\nallow no-tenant all office/#", true, 0),
         ] {
             assert_eq!(find(&AccessList::parse(text).expect("valid"), has_tenants).len(), warnings, "{text}");
         }

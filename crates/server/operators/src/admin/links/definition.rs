@@ -12,6 +12,7 @@ use quartet_replica::Replica;
 use tonic::Status;
 
 use crate::admin::service::{check_cluster_version, refused, topic_filter};
+use crate::admin::tenants;
 
 /// Validates a link's new definition, and that it may replace the previous one. A stream that the link reads need not exist yet.
 pub(in crate::admin) fn checked_plan(
@@ -95,6 +96,7 @@ pub(in crate::admin) fn define(
     Ok(LinkChange::Define {
         definition: plan.definition.to_json().into(),
         options: plan.options(),
+        tenants: tenants::links::asked_for(broker, plan, &new.tenants),
         filters: match &plan.definition.from_stream {
             Some(stream) => vec![stream_filter(broker, stream, plan, before, new)?],
             None => subscriptions_with_certificates(broker, plan, new),

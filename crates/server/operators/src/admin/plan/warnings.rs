@@ -110,6 +110,7 @@ fn warnings_for_links(replica: &Replica, intent: &Intent) -> Vec<String> {
         let texts = warnings_of_change(before.get(name), after.get(name), &others);
         all.extend(texts.iter().map(|text| format!("the link {name}: {text}")));
     }
+    all.extend(new_names::of_defined_links(replica, intent));
     all
 }
 

@@ -3,9 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_acl::{AccessList, Rule, Scope};
-use quartet_broker::{Intent, LinkChange, NameUse, Namespace, Receiver, filter_for_all_tenants};
-use quartet_link::LinkDefinition;
+use quartet_broker::{
+    Broker, Capability, Intent, LinkChange, LinkTenants, NameUse, Namespace, Receiver, ReceiverKind,
+    filter_for_all_tenants,
+};
+use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_replica::Replica;
+
+use super::links::beyond_its_right;
 
 /// How many delayed messages are read from the state at a time, so that log entries can be applied in between.
 const STEP: usize = 8192;
@@ -101,22 +106,26 @@ pub(in crate::admin) fn planned_warnings(replica: &Replica, intent: &Intent) -> 
 
 fn warnings_after(replica: &Replica, names: &[Box<str>], intent: &Intent) -> Vec<String> {
     let acl = intent.acl.clone().unwrap_or_else(|| replica.read(|broker| broker.access().list.clone()));
+    let are_open = replica.read(|broker| are_tenants_open(broker, intent));
     let mut collecting = replica.read(|broker| Vec::from_iter(broker.inspect().collecting_all_tenants()));
-    let mut definitions = replica.read(|broker| {
+    let mut links = replica.read(|broker| {
         BTreeMap::from_iter(
-            broker.inspect().links().map(|view| (view.name.to_string(), view.link.definition)),
+            broker
+                .inspect()
+                .links()
+                .map(|view| (view.name.to_string(), (view.link.definition, view.link.tenants))),
         )
     });
     for (name, change) in &intent.links {
         let receiver = Receiver::from_suffixed_name(name);
         let filters = match change {
-            LinkChange::Define { definition, filters, .. } => {
-                definitions.insert(name.clone(), definition.clone());
+            LinkChange::Define { definition, filters, tenants, .. } => {
+                links.insert(name.clone(), (definition.clone(), tenants.clone()));
                 &filters[..]
             }
             LinkChange::Collect(rules) => rules.filters(),
             LinkChange::Remove => {
-                definitions.remove(name);
+                links.remove(name);
                 &[]
             }
             LinkChange::Pause
@@ -129,17 +138,69 @@ fn warnings_after(replica: &Replica, names: &[Box<str>], intent: &Intent) -> Vec
         collecting.retain(|(other, _)| *other != receiver);
         collecting.extend(filter_for_all_tenants(filters.iter()).map(|filter| (receiver, filter)));
     }
-    let mut all = of_acl(&acl, names);
+    let mut all = of_acl(&acl, names, are_open);
     for (Receiver { kind, name }, filter) in collecting {
+        let is_kept_out = !are_open
+            && kind == ReceiverKind::Link
+            && links.get(name.as_str()).is_some_and(|(_, tenants)| !tenants.all);
+        if is_kept_out {
+            continue;
+        }
+        let more = if kind == ReceiverKind::WorkQueue && !are_open {
+            "; its workers need the right to them"
+        } else {
+            ""
+        };
         all.push(format!(
-            "the {} {name} gets messages of all tenants, by its filter {filter:?}",
+            "the {} {name} gets messages of all tenants, by its filter {filter:?}{more}",
             kind.name()
         ));
     }
-    all.extend(
-        definitions.iter().filter_map(|(link, definition)| of_publishing_link(link, definition, names)),
-    );
+    for (link, (definition, tenants)) in &links {
+        if are_open || tenants.all {
+            all.extend(of_publishing_link(link, definition, names));
+        } else if !intent.links.iter().any(|(changed, _)| changed == link) {
+            all.extend(of_link_without_right(link, definition, tenants, |name| {
+                names.iter().any(|new| **new == *name)
+            }));
+        }
+    }
     all
+}
+
+fn are_tenants_open(broker: &Broker, intent: &Intent) -> bool {
+    intent.settings.as_ref().unwrap_or(broker.settings()).open_tenants
+        || !Capability::SafeDefaults.is_in(broker.cluster_version())
+}
+
+/// Warns of each link that a change defines, if it matches topics of tenants that it may not reach.
+pub(in crate::admin) fn of_defined_links(replica: &Replica, intent: &Intent) -> Vec<String> {
+    let is_guarded = |broker: &Broker| {
+        !(are_tenants_open(broker, intent)
+            || broker.registry().tenants().is_empty() && intent.tenants.is_empty())
+    };
+    let mut all = Vec::new();
+    if replica.read(is_guarded) {
+        for (link, change) in &intent.links {
+            if let LinkChange::Define { definition, tenants, .. } = change {
+                all.extend(of_link_without_right(link, definition, tenants, |_| false));
+            }
+        }
+    }
+    all
+}
+
+fn of_link_without_right(
+    link: &str,
+    definition: &str,
+    tenants: &LinkTenants,
+    is_tenant: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let plan = LinkPlan::new(link, LinkDefinition::from_json(definition).ok()?).ok()?;
+    let pattern = beyond_its_right(&plan, tenants, is_tenant)?;
+    Some(format!(
+        "the link {link} leaves out the topics of tenants that match {pattern:?}; if it is meant for them, give it --all-tenants"
+    ))
 }
 
 /// Warns of a link that publishes under the name of a new tenant, which then reads its messages.
@@ -153,16 +214,18 @@ fn of_publishing_link(link: &str, definition: &str, names: &[Box<str>]) -> Optio
     Some(format!("the link {link} publishes to {start:?}, so the clients of {name} get its messages"))
 }
 
-fn of_acl(acl: &AccessList, names: &[Box<str>]) -> Vec<String> {
+fn of_acl(acl: &AccessList, names: &[Box<str>], are_open: bool) -> Vec<String> {
     let (rules, names) = (acl.rules(), BTreeSet::from_iter(names.iter().map(|name| &**name)));
     let reaches = |rule: &&Rule| {
         let level = Namespace::of_topic(&rule.filter).map_or(rule.filter.as_str(), |namespace| namespace.0);
         let is_open = ["+", "#"].contains(&level) || (rule.substitutes && level.contains('%'));
-        rule.allows()
-            && matches!(rule.scope, None | Some(Scope::NoTenant))
-            && (is_open || names.contains(level))
+        let admits = match rule.scope {
+            None | Some(Scope::NoTenant) if are_open => rule.allows(),
+            _ => rule.gives_right_to_tenants(),
+        };
+        admits && (is_open || names.contains(level))
     };
-    let from_outside = if acl.default_allows() {
+    let from_outside = if are_open && acl.default_allows() {
         let why = if acl.is_loaded() { "the ACL allows by default" } else { "there is no ACL" };
         Some(format!(
             "{why}, so each client without a tenant can read and write the topics of all tenants; see docs/tenants.md"

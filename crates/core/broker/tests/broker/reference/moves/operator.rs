@@ -89,6 +89,7 @@ impl World {
         let change = LinkChange::Define {
             definition: leaves_out.map_or("{}".to_owned(), |divisor| divisor.to_string()).into(),
             filters: vec![filter("+/1")],
+            tenants: LinkTenants::ALL,
             options: SubscriptionOptions::new(QoS::AtLeastOnce),
         };
         let plan = Plan::of(&Intent::of_link(self.name, change.clone()), self);

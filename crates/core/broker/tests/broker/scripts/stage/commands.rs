@@ -326,6 +326,13 @@ impl Stage {
         let change = match line.word(2)? {
             "define" => LinkChange::Define {
                 definition: "{}".into(),
+                tenants: match line.text("tenants") {
+                    None => quartet_broker::LinkTenants::ALL,
+                    Some(names) => quartet_broker::LinkTenants {
+                        all: false,
+                        named: names.split(',').map(Box::from).collect(),
+                    },
+                },
                 filters: line.words[3..].iter().map(filter).collect::<Outcome<_>>()?,
                 options: SubscriptionOptions { no_local: true, ..SubscriptionOptions::new(qos(line)?) },
             },

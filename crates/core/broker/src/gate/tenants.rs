@@ -1,0 +1,68 @@
+//! Keeps the ACL's copy of the tenants' names current, by which it keeps clients without a tenant out of their topics.
+//!
+//! That copy is not stored. It is part of the ACL because every way in and out asks the ACL, also those on the nodes beside the log.
+
+use quartet_acl::AccessList;
+
+use crate::broker::Broker;
+use crate::stores::registry::RegistryHead;
+use crate::values::capability::Capability;
+use crate::values::receiver::SessionSlot;
+use crate::values::tenant::link_tenants::LinkTenants;
+
+impl Broker {
+    /// The tenants that the link with this session may reach. For a side queue, those of its link. `None` for a client.
+    #[must_use]
+    pub fn tenants_of_link(&self, slot: SessionSlot) -> Option<&LinkTenants> {
+        self.receivers.sessions.get(self.receivers.link_of(slot))?.link_tenants()
+    }
+
+    /// Gives the ACL the names of all tenants, in a state that was loaded or has just been upgraded.
+    pub(crate) fn name_all_tenants_to_acl(&mut self) {
+        if !self.cluster.has(Capability::SafeDefaults) {
+            return;
+        }
+        for tenant in self.registry.tenants.after("") {
+            self.acl.access.list.add_tenant(&tenant.name);
+        }
+        self.acl.access.list.set_tenants_open(self.cluster.settings.open_tenants);
+    }
+
+    /// Begins to guard the tenants that a cluster has when it is upgraded.
+    pub(crate) fn guard_tenants_after_upgrade(&mut self) {
+        if !self.registry.tenants.is_empty() && !self.acl.access.list.may_match_tenants("#") {
+            self.name_all_tenants_to_acl();
+            self.change_guarded_tenants(|_| {});
+        }
+    }
+
+    /// Follows a change of the setting `open_tenants`. When it ends, what is queued for clients without the right is checked again.
+    pub(crate) fn follow_open_tenants(&mut self) {
+        let list = &self.acl.access.list;
+        let differs =
+            if self.cluster.settings.open_tenants { list.guards_tenants() } else { list.has_open_tenants() };
+        if differs {
+            self.change_guarded_tenants(|_| {});
+            self.recheck_messages();
+        }
+    }
+
+    /// Forgets a tenant that is removed. After the last one, more consumers of shared subscriptions may take what waits there.
+    pub(crate) fn stop_guarding_tenant(&mut self, name: &str) {
+        let was_guarding = self.acl.access.list.guards_tenants();
+        self.change_guarded_tenants(|list| list.remove_tenant(name));
+        if was_guarding && !self.acl.access.list.guards_tenants() {
+            self.recheck_messages();
+        }
+    }
+
+    /// Changes the ACL's tenants, and has the nodes take a new copy of it.
+    pub(crate) fn change_guarded_tenants(&mut self, change: impl FnOnce(&mut AccessList)) {
+        if !self.cluster.has(Capability::SafeDefaults) {
+            return;
+        }
+        change(&mut self.acl.access.list);
+        self.acl.access.list.set_tenants_open(self.cluster.settings.open_tenants);
+        self.registry.set_head(RegistryHead { regrouped_at: self.cluster.index, ..self.registry.head });
+    }
+}
