@@ -27,7 +27,9 @@ chmod 0755 "$root"
 
 install -D -m 0755 "$binary" "$root/usr/bin/quartet"
 "${strip[@]}" --strip-unneeded "$root/usr/bin/quartet"
-install -D -m 0644 quartet.toml "$root/etc/quartet/quartet.toml"
+# No conffile: dpkg would replace an unchanged one in an upgrade, and so change who may connect. postinst copies it once.
+install -D -m 0644 quartet.toml "$root/usr/share/quartet/quartet.toml"
+install -d "$root/etc/quartet"
 install -D -m 0644 sysusers.conf "$root/usr/lib/sysusers.d/quartet.conf"
 install -D -m 0644 -t "$root/lib/systemd/system" ../systemd/*
 ../release/manual.py "$root/usr/share/doc/quartet"
@@ -42,8 +44,7 @@ install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions
 "${program[@]}" completions fish >"$root/usr/share/fish/vendor_completions.d/quartet.fish"
 
 install -d "$root/DEBIAN"
-install -m 0755 postinst prerm "$root/DEBIAN"
-echo /etc/quartet/quartet.toml >"$root/DEBIAN/conffiles"
+install -m 0755 postinst prerm postrm "$root/DEBIAN"
 cat >"$root/DEBIAN/control" <<CONTROL
 Package: quartet
 Version: $version

@@ -5,6 +5,7 @@ mod again;
 pub(super) mod backends;
 mod bans;
 mod files;
+mod first;
 mod guesses;
 mod operators;
 mod secrets;

@@ -37,8 +37,8 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    pub(super) fn new(counters: AuthenticationMetrics) -> Self {
-        let hashing = Hashing::new(counters.clone());
+    pub(super) fn new(memory_mark: Option<u64>, counters: AuthenticationMetrics) -> Self {
+        let hashing = Hashing::new(memory_mark, counters.clone());
         let (attempts, wrong, remembered) = (
             FailedAttempts::default(),
             WrongPasswords::default(),
@@ -122,7 +122,7 @@ impl LoginAttempt<'_> {
     /// # Errors
     /// Fails if the client is throttled (see [`begin`](Self::begin)) or the hashing queue is full (see [`Hashing::run`]).
     pub(super) async fn verify(&mut self, text: &str, hash: PasswordHash) -> Result<bool, ReasonCode> {
-        let is_right = self.hash(text, move |password| hash.verify(password)).await?;
+        let is_right = self.hash(text, hash.memory(), move |password| hash.verify(password)).await?;
         if is_right {
             self.guard.remembered.keep(self.who.user, text, self.password);
         }
@@ -131,17 +131,19 @@ impl LoginAttempt<'_> {
 
     /// Computes a decoy hash, so that an unknown user takes as long as a known one. The result is ignored even if the password matches.
     pub(super) async fn pretend(&mut self, hash: PasswordHash) -> Result<(), ReasonCode> {
+        let memory = hash.memory();
         let is_right = move |password: &[u8]| {
             std::hint::black_box(hash.verify(password));
             false
         };
-        self.hash("", is_right).await.map(drop)
+        self.hash("", memory, is_right).await.map(drop)
     }
 
     /// Runs the slow password check `is_right`. Returns `false` without running it if this password is already known to be wrong.
     async fn hash(
         &mut self,
         text: &str,
+        memory: u64,
         is_right: impl FnOnce(&[u8]) -> bool + Send + 'static,
     ) -> Result<bool, ReasonCode> {
         if self.guard.wrong.knows(self.who.user, text, self.password) {
@@ -149,7 +151,7 @@ impl LoginAttempt<'_> {
         }
         self.begin()?;
         let password = self.password.to_vec();
-        let is_right = self.guard.hashing.run(move || is_right(&password)).await?;
+        let is_right = self.guard.hashing.run(memory, move || is_right(&password)).await?;
         if !is_right {
             self.guard.wrong.keep(self.who.user, text, self.password);
         }

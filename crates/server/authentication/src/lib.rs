@@ -42,7 +42,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 pub use quartet_acl::OPERATOR_PREFIX;
 use quartet_admin::alarms::LoginFile;
-use quartet_broker::Principal;
+use quartet_broker::{Principal, SecretHash};
 use quartet_connection::{AuthenticationResult, ClientCredentials, ClientIdentity};
 use quartet_egress::proxy::Proxies;
 use quartet_host::thread::spawn_blocking;
@@ -53,6 +53,7 @@ use cluster_users::Lookup;
 pub use file_error::AuthFileError;
 use guard::Guard;
 pub use mechanism::Exchange;
+use password_hash::{PasswordHash, USUAL_MEMORY};
 use quartet_edge::file_watch::{FileWatch, RefusedFile};
 use quartet_edge::listener::ClientPeer;
 use quartet_metrics::authentication::{AuthenticationMetrics, DecidedBy, Outcome};
@@ -81,6 +82,10 @@ pub struct Config {
     pub wrong_passwords_per_address: u32,
     /// The proxies through which the key server and the login service are reached.
     pub proxies: Proxies,
+    /// `limits.memory_mark`, which bounds the hashing of passwords. `None` for its default.
+    pub memory_mark: Option<u64>,
+    /// Whether a listener admits anonymous clients only until there is a user.
+    pub closes_with_first_user: bool,
 }
 
 /// A way to check a user name and a password.
@@ -160,7 +165,7 @@ impl Authentication {
     /// # Errors
     /// Returns all errors found in the authentication files.
     pub fn load(config: &Config, counters: AuthenticationMetrics) -> Result<Self, Vec<AuthFileError>> {
-        let guard = Arc::new(Guard::new(counters.clone()));
+        let guard = Arc::new(Guard::new(config.memory_mark, counters.clone()));
         let rules = ArcSwap::from_pointee(AuthenticationRules::load(config)?);
         guard.limit_addresses(config.wrong_passwords_per_address);
         let (watch, gone, replica): (FileWatch, _, _) = Default::default();
@@ -211,6 +216,20 @@ impl Authentication {
         !rules.is_empty() || rules.scram.is_some()
     }
 
+    /// Whether the cluster has ever had a user, or this node knows users from elsewhere.
+    pub fn knows_users(&self) -> bool {
+        self.has_other_sources()
+            || self
+                .replica
+                .get()
+                .is_none_or(|replica| replica.read(|broker| broker.registry().head().has_had_users))
+    }
+
+    /// Whether a listener of this node admits anonymous clients only until there is a user.
+    pub fn closes_with_first_user(&self) -> bool {
+        self.rules.load().config.closes_with_first_user
+    }
+
     /// Describes why the last fetch from the JWT key server failed. `None` if it did not, or if there is no key server.
     pub fn key_server_failure(&self) -> Option<String> {
         self.rules.load().key_server()?.failure()
@@ -221,15 +240,27 @@ impl Authentication {
         &self.guard.remembered
     }
 
-    /// Runs `work`, which hashes a new password, under the same concurrency limit as the hashes of logins.
+    /// Runs `work`, which hashes a new password, under the same limits as the hashes of logins. It may also compare the password with the
+    /// `present` secrets of its user.
     ///
     /// # Errors
     /// Returns 0x89 (Server busy) if too many hashes are already queued.
     pub async fn hash<T: Send + 'static>(
         &self,
-        work: impl FnOnce() -> T + Send + 'static,
+        present: Vec<SecretHash>,
+        work: impl FnOnce(&[SecretHash]) -> T + Send + 'static,
     ) -> Result<T, ReasonCode> {
-        self.guard.hashing.run(work).await
+        let (hashing, mut memory, mut affordable) = (&self.guard.hashing, USUAL_MEMORY, Vec::new());
+        // A hash that is too large for this node is replaced without a comparison.
+        for secret in present {
+            let hash = secret::of_password(&secret).and_then(|text| PasswordHash::read(text).ok());
+            let needed = hash.map_or(0, |hash| hash.memory());
+            if needed <= hashing.largest {
+                memory = memory.max(needed);
+                affordable.push(secret);
+            }
+        }
+        hashing.run(memory, move || work(&affordable)).await
     }
 
     /// Periodically refreshes the keys from the JWT key server, until the future is dropped.

@@ -27,8 +27,11 @@ use base64::{Engine as _, alphabet};
 use super::scram_keys::{self, ScramKeys};
 pub use emqx::EmqxHash;
 
-/// Maximum memory cost of an Argon2 hash, in KiB. Up to half of the cores compute a hash at the same time, each with this much memory.
+/// Maximum memory cost of an Argon2 hash, in KiB. A node with little memory computes less (`hashing.rs`).
 const MOST_MEMORY: u32 = 256 << 10;
+
+/// The bytes that a hash from [`PasswordHash::make`] takes.
+pub(crate) const USUAL_MEMORY: u64 = Params::DEFAULT_M_COST as u64 * 1024;
 
 /// Maximum passes of Argon2, and maximum iterations of PBKDF2. At either limit a hash takes seconds of CPU time, longer than clients wait.
 const MOST_PASSES: u32 = 64;
@@ -138,6 +141,14 @@ impl PasswordHash {
                 ),
                 None => "it is no hash of a password; `quartet passwd FILE USER` writes one".to_owned(),
             }),
+        }
+    }
+
+    /// The bytes that [`verify`](Self::verify) takes, beyond some kilobytes.
+    pub(crate) fn memory(&self) -> u64 {
+        match self {
+            Self::Argon2 { hasher, .. } => u64::from(hasher.params().m_cost()) * 1024,
+            Self::Scram(_) | Self::Pbkdf2 { .. } | Self::Sha512 { .. } | Self::Bcrypt(_) | Self::Emqx(_) => 0,
         }
     }
 

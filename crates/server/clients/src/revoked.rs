@@ -1,7 +1,9 @@
 //! Closes connections whose credentials this node's files no longer accept: a revoked certificate, or a user removed from a password file.
+//! Also those of anonymous clients that were admitted only until the first user.
 
 use std::collections::HashMap;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -25,6 +27,8 @@ pub(super) struct Proofs {
     certificates: OnceLock<(Arc<TlsIdentity>, Box<[SerialId]>)>,
     /// The user name that one of this node's own sources, such as a password file, accepted, and when that check began.
     user: OnceLock<Box<(Utf8String, Instant)>>,
+    /// Whether the client was admitted only because there were no users.
+    lacked_users: AtomicBool,
 }
 
 impl Proofs {
@@ -34,6 +38,10 @@ impl Proofs {
 
     pub(super) fn note_user(&self, name: &Utf8String, checked_since: Instant) {
         self.user.get_or_init(|| Box::new((name.clone(), checked_since)));
+    }
+
+    pub(super) fn note_lack_of_users(&self) {
+        self.lacked_users.store(true, Ordering::Relaxed);
     }
 
     fn are_lost(&self, gone: &HashMap<Box<str>, Instant>) -> bool {
@@ -53,8 +61,18 @@ impl fmt::Debug for Proofs {
 /// Closes connections with revoked credentials whenever a password file or revocation list changes. Runs until the future is dropped.
 pub async fn watch(context: Arc<ClientContext>, certificates: Arc<Certificates>) {
     let (mut gone, mut lists, mut lists_changed) = (HashMap::new(), certificates.revocation_lists(), None);
+    let mut last_without_users = Instant::now();
     loop {
         tick(LOOK).await;
+        if context.authentication.closes_with_first_user() {
+            if !context.authentication.knows_users() {
+                last_without_users = Instant::now();
+            } else if last_without_users.elapsed() < AFTER_A_CHANGE {
+                context.mailboxes.stop_where(StopReason::Revoked, |mailbox| {
+                    mailbox.proofs.lacked_users.load(Ordering::Relaxed)
+                });
+            }
+        }
         gone.extend(context.authentication.take_gone());
         gone.retain(|_, at: &mut Instant| at.elapsed() < AFTER_A_CHANGE);
         let now = certificates.revocation_lists();

@@ -18,7 +18,7 @@ fn needs(source: IdentitySource) -> &'static str {
     match source {
         IdentitySource::Jwt => "key = \"FILE\" and algorithms = [\"…\"] under [authentication.jwt]",
         IdentitySource::PasswordFile => "path = \"passwords\" under [authentication.password_file]",
-        IdentitySource::Http => "url = \"http://…\" under [authentication.http]",
+        IdentitySource::Http => "url = \"https://…\" under [authentication.http]",
     }
 }
 
@@ -115,7 +115,7 @@ pub(super) fn read(reader: &mut ConfigReader) -> Config {
     let scram = reader.section("authentication.scram").key("path", NextConnection,
         "File of the users who can authenticate by SCRAM-SHA-256, as `quartet passwd --scram` writes it. It may be the password file.")
         .file();
-    let config = Config { order, jwt, password_file, http, scram, wrong_passwords_per_address, proxies: Default::default() };
+    let config = Config { order, jwt, password_file, http, scram, wrong_passwords_per_address, ..Config::default() };
     let all = IdentitySource::NAMES.iter().map(|(_, asked)| *asked);
     let configured: Vec<IdentitySource> = all.filter(|asked| is_configured(&config, *asked)).collect();
     if config.order.is_empty() {
@@ -218,7 +218,9 @@ const MAXIMUM_LEEWAY: u64 = 3600;
 fn read_http(reader: &mut ConfigReader) -> Option<http::Config> {
     let mut section = reader.section("authentication.http");
     let url: Option<Url> = section.key("url", NextConnection,
-        "URL of a server that authenticates clients. It receives passwords, so use https unless it is on this machine.").optional();
+        "URL of a server that authenticates clients. It receives passwords, so it needs https unless it is on this machine.").optional();
+    let plain_text = section.key("plain_text", NextConnection,
+        "Whether `url` may be another machine without TLS. The passwords of all clients can then be read on the network.").or(false);
     let authority = section.key("authority", NextConnection,
         "PEM file with the CA of the authentication server's certificate. By default, the system's CAs are trusted.")
         .only_if((url.as_ref().is_some_and(Url::is_https), "is for a server with TLS; write url = \"https://…\"")).file();
@@ -236,6 +238,10 @@ fn read_http(reader: &mut ConfigReader) -> Option<http::Config> {
         "The field of the server's answer that holds the name of the client's tenant. Use dots to select a nested field. If an answer \
          lacks this field, the client is refused.")
         .optional();
+    if url.as_ref().is_some_and(Url::is_exposed) && !plain_text {
+        reader.problem("authentication.http.url", "authentication.http.url sends the passwords of all clients to another machine without \
+            TLS; write https://, or allow it with plain_text = true under [authentication.http]");
+    }
     Some(http::Config { url: url?, authority, timeout, cache, when_down, tenant_key })
 }
 

@@ -54,8 +54,8 @@ use quartet_broker::Settings;
 use file_set::FileSet;
 use key::Key;
 use layers::{Layers, Origin};
-pub use problem::Error;
 use problem::Problem;
+pub use problem::{Error, without_long_middle};
 use quartet_text_file as text_file;
 use reader::ConfigReader;
 pub use syntax::likely_cause;
@@ -240,6 +240,9 @@ impl Config {
             cluster: cluster?,
             keys: Vec::new(),
         };
+        config.authentication.memory_mark = config.limits.memory_mark.map(|size| size.0);
+        config.authentication.closes_with_first_user =
+            config.listeners.iter().any(|listener| listener.anonymous == listener::Anonymous::UntilFirstUser);
         config.authentication.proxies = config.forward_proxy.proxies.clone();
         if let Some(oidc) = &mut config.http.oidc {
             oidc.proxies = config.forward_proxy.proxies.clone();

@@ -22,7 +22,7 @@ pub struct Config {
     pub address: SocketAddr,
     /// Settings of WebSockets; `None` for plain MQTT.
     pub websocket: Option<WebSocket>,
-    pub(crate) anonymous: Permission,
+    pub(crate) anonymous: Anonymous,
     pub(crate) sys: Permission,
     pub(crate) use_username_as_client_id: bool,
     pub(crate) tenant: Option<String>,
@@ -44,6 +44,20 @@ pub struct WebSocket {
 pub(crate) enum Permission {
     Allow,
     Deny,
+}
+
+/// Whether a listener admits clients without credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Anonymous {
+    Allow,
+    Deny,
+    UntilFirstUser,
+}
+
+impl Choice for Anonymous {
+    const EXPECTED: &'static str = "write \"allow\", \"deny\" or \"until-first-user\"";
+    const NAMES: &'static [(&'static str, Self)] =
+        &[("allow", Self::Allow), ("deny", Self::Deny), ("until-first-user", Self::UntilFirstUser)];
 }
 
 impl Choice for Permission {
@@ -122,7 +136,8 @@ impl Config {
         Listener {
             address: self.address,
             protocol,
-            anonymous: self.anonymous == Permission::Allow,
+            anonymous: self.anonymous != Anonymous::Deny,
+            closes_with_first_user: self.anonymous == Anonymous::UntilFirstUser,
             system_topics: self.sys == Permission::Allow,
             user_as_client_id: self.use_username_as_client_id,
             tenant: self.tenant.as_deref().map(Into::into),
@@ -185,7 +200,8 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     let origins = origins(&allowed_origins).unwrap_or(Origins::OwnHost);
     let websocket = framed.0.then_some(WebSocket { path: websocket_path, origins });
     let anonymous = section.key("anonymous", Restart,
-        "Whether clients may connect without user name and password. Wrong credentials are refused either way.").or(Permission::Deny);
+        "Whether clients may connect without user name and password. Wrong credentials are refused either way. With \
+         `until-first-user` they may until the cluster gets its first user, and not again when that user is removed.").or(Anonymous::Deny);
     let use_username_as_client_id = section.key("use_username_as_client_id", Restart,
         "Whether the user's name replaces the client id, so that no client can use another user's id. Each user then has one session, and \
          clients without a user name are refused.").or(false);
@@ -215,10 +231,10 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
             count => Err(format!("{count} networks are more than {MAXIMUM_PROXIES}; write larger ones")),
         });
     let proxies = proxied.0.then(|| proxies.unwrap_or_default());
-    if anonymous == Permission::Allow && tls.as_ref().is_some_and(|tls| tls.identity.is_none()) {
+    if anonymous != Anonymous::Deny && tls.as_ref().is_some_and(|tls| tls.identity.is_none()) {
         let text = format!(
-            "{path}.anonymous = \"allow\" accepts a certificate alone, and {path}.identity = \"credentials\" needs a user name and a \
-             password besides; remove one of them"
+            "{path}.anonymous = {:?} accepts a certificate alone, and {path}.identity = \"credentials\" needs a user name and a \
+             password besides; remove one of them", anonymous.name()
         );
         reader.problem(&format!("{path}.anonymous"), text);
     }

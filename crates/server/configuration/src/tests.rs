@@ -275,6 +275,23 @@ fn anonymous_listener_beyond_loopback_requires_the_insecure_setting() {
 }
 
 #[test]
+fn login_service_on_another_machine_needs_tls_or_a_key_of_its_own() {
+    let with = |lines: &str, flags| read_over(&format!("{GOOD}[authentication.http]\n{lines}\n"), &[], flags);
+    for flags in [&[][..], &["node.insecure=true"]] {
+        let said =
+            with("url = \"http://login.test/\"", flags).expect_err("passwords in clear text").to_string();
+        assert!(said.contains("write https://") && said.contains("plain_text = true"), "{said}");
+    }
+    for lines in [
+        "url = \"https://login.test/\"",
+        "url = \"http://[::1]:80/\"",
+        "url = \"http://login.test/\"\nplain_text = true",
+    ] {
+        with(lines, &[]).expect(lines);
+    }
+}
+
+#[test]
 fn a_cluster_address_beyond_loopback_needs_certificates() {
     let text = GOOD.replace("address = \"127.0.0.1:2884\"", "address = \"0.0.0.0:2884\"");
     let said = read(&text).expect_err("open to all machines");

@@ -23,6 +23,8 @@ pub struct Listener {
     pub protocol: Protocol,
     /// Whether anonymous clients are accepted.
     pub anonymous: bool,
+    /// Whether they are accepted only until there is a user.
+    pub closes_with_first_user: bool,
     /// Whether clients may subscribe to `$SYS`.
     pub system_topics: bool,
     /// Whether the user's name replaces the client id.

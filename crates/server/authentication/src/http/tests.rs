@@ -65,7 +65,7 @@ fn login(user: &str, password: &[u8]) -> LoginRequest {
 }
 
 async fn ask(http: &HttpCheck, login: &LoginRequest) -> Result<ClientIdentity, Option<u8>> {
-    let guard = Guard::new(AuthenticationMetrics::default());
+    let guard = Guard::new(None, AuthenticationMetrics::default());
     match http.ask(login, &mut guard.attempt(login)).await {
         CheckResult::Accepted(identity) => Ok(identity),
         CheckResult::Refused(reason) => Err(Some(reason.value())),

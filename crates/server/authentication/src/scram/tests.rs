@@ -23,7 +23,7 @@ fn scram() -> (Arc<ScramFile>, Arc<Guard>) {
     fs::write(&path, format!("user:{keys}\n")).expect("written");
     (
         Arc::new(ScramFile::load(&path).expect("a good file")),
-        Arc::new(Guard::new(AuthenticationMetrics::default())),
+        Arc::new(Guard::new(None, AuthenticationMetrics::default())),
     )
 }
 

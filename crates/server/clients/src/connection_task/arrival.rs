@@ -16,6 +16,8 @@ pub(super) struct Arrival {
     pub(super) protocol: ProtocolLabel,
     /// Whether the listener admits clients without credentials.
     pub(super) anonymous: bool,
+    /// Whether it does so only until there is a user.
+    pub(super) closes_with_first_user: bool,
     /// The tenant that the listener assigns to its clients, if any.
     pub(super) listener_tenant: Option<Arc<str>>,
     pub(super) requires_tenant: bool,
@@ -31,6 +33,7 @@ impl Arrival {
             peer: ClientPeer { address, certificate: None },
             protocol: listener.protocol.label(),
             anonymous: listener.anonymous,
+            closes_with_first_user: listener.closes_with_first_user,
             listener_tenant: listener.tenant.clone(),
             requires_tenant: listener.requires_tenant,
             operator: None,
@@ -43,6 +46,7 @@ impl Arrival {
             peer: ClientPeer { address, certificate: None },
             protocol: ProtocolLabel::WebSocket,
             anonymous: false,
+            closes_with_first_user: false,
             listener_tenant: None,
             requires_tenant: false,
             operator: Some(Box::new(login)),

@@ -63,9 +63,16 @@ impl Task {
         self.arrival.login_line =
             Some(self.context.connect_lines.join((client_id.as_str(), secrets), self.id.serial));
         let user = credentials.user_name.clone().filter(|_| self.arrival.peer.certificate.is_none());
-        let login =
+        let mut login =
             LoginRequest { peer: self.arrival.peer.clone(), credentials, anonymous: self.arrival.anonymous };
+        let on_trial = self.arrival.closes_with_first_user.then(|| Arc::clone(&self.mailbox));
         self.check(client_id, user, move |context| async move {
+            if let Some(mailbox) = on_trial {
+                login.anonymous = !context.authentication.knows_users();
+                if login.anonymous && login.peer.certificate.is_none() {
+                    mailbox.proofs.note_lack_of_users();
+                }
+            }
             (None, context.authentication.identify(login).await)
         })
     }

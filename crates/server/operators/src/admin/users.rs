@@ -20,6 +20,7 @@ use quartet_broker::{
     Broker, Changed, Expects, RegistryChange, RejectReason, SecretEdit, SecretHash, Timestamp, Unchanged,
     UserEdit,
 };
+use quartet_units::words;
 use tonic::Status;
 
 use super::clock::Clock;
@@ -31,7 +32,6 @@ use super::service::{Service, refused};
 use super::user_fields;
 use quartet_authentication::scram_keys::ScramKeys;
 use quartet_authentication::secret;
-use quartet_units::words;
 use secrets::{Secrets, stand_in, unchecked};
 
 pub use import::MAXIMUM_SLOW;
@@ -347,8 +347,8 @@ impl Service {
             .handle
             .context
             .authentication
-            .hash(move || {
-                user_fields::same_secret(&fields, &present).map_or_else(
+            .hash(present, move |present| {
+                user_fields::same_secret(&fields, present).map_or_else(
                     || user_fields::hash(&fields, beside.as_ref()),
                     |same| Ok(Some(same.clone())),
                 )
@@ -403,11 +403,36 @@ impl Service {
 
     /// Returns a warning if the cluster's first user is being added. Until then, listeners that allow anonymous clients ignore user names.
     fn first_user_warning(&self) -> Option<String> {
-        let is_first = !self.replica().read(|broker| broker.registry().head().has_had_users);
-        (is_first && !self.handle.context.authentication.has_other_sources())
-            .then(|| "this is the first user: from now on every user name is checked, also where anonymous clients are allowed".to_owned())
+        let authentication = &self.handle.context.authentication;
+        if authentication.knows_users() {
+            return None;
+        }
+        if !authentication.closes_with_first_user() {
+            return Some("this is the first user: from now on every user name is checked, also where anonymous clients are allowed".to_owned());
+        }
+        Some(format!(
+            "this is the first user: from now on a listener with anonymous = \"until-first-user\" refuses anonymous clients. {}. To admit them, \
+             write anonymous = \"allow\" there and restart the node",
+            self.replica().read(anonymous_clients)
+        ))
     }
 }
+
+/// Names the sessions of a cluster that has no users, and so only anonymous clients.
+fn anonymous_clients(broker: &Broker) -> String {
+    let (first, all) = broker.inspect().first_anonymous_clients(NAMED_CLIENTS);
+    let named =
+        Vec::from_iter(first.iter().map(|id| format!("{:?}", words::shortened(id, LONGEST_NAMED_ID))));
+    match all.saturating_sub(named.len()) {
+        _ if named.is_empty() => "None has a session now".to_owned(),
+        0 => format!("That locks out {}", named.join(", ")),
+        more => format!("That locks out {} and up to {more} more (quartet session list)", named.join(", ")),
+    }
+}
+
+/// How many of the clients that the first user locks out are named, and with how many characters.
+const NAMED_CLIENTS: usize = 20;
+const LONGEST_NAMED_ID: usize = 60;
 
 /// Says why the log refuses the edit of this user.
 fn rejection(name: &str, why: RejectReason) -> Status {
