@@ -16,6 +16,7 @@ use super::postgresql::{sql, start, url};
 use super::server::Server;
 use super::sparkplug::until_rows;
 use super::stage::{PASSWORD, Stage, on_stage};
+use super::tenants::let_own_clients_reach_tenants;
 
 pub(super) fn numbers(range: Range<u32>) -> Vec<String> {
     range.map(|number| number.to_string()).collect()
@@ -26,6 +27,7 @@ fn waits_aside(link: &Value, count: u64) -> bool {
 }
 
 async fn add_tenants(stage: &Stage) -> Result<()> {
+    let_own_clients_reach_tenants(stage).await?;
     stage.run("tenant add acme --stored-bytes 100KiB").await?;
     stage.run("tenant add bolt").await.map(drop)
 }
@@ -100,7 +102,13 @@ fn new_tenant_gets_no_message_of_the_removed_one_with_its_name() -> Result<()> {
         stage.run("stream add past --filter +/alarm --keep 7d").await?;
         stage.add("copies", "--filter +/alarm --to local:// --topic {tenant}/copy").await?;
         stage
-            .add("archive", &format!("--filter +/alarm --to http://{}/own --format single", stage.port(8443)))
+            .add(
+                "archive",
+                &format!(
+                    "--filter +/alarm --all-tenants --to http://{}/own --format single",
+                    stage.port(8443)
+                ),
+            )
             .await?;
         stage.run("link pause copies").await?;
         stage.run("link pause archive").await?;
@@ -282,7 +290,10 @@ fn tenant_that_cannot_take_in_what_another_broker_sends_holds_up_no_other() -> R
         stage
             .add(
                 "hub",
-                &format!("--remote-filter +/orders --filter +/orders --to mqtt://{}", stage.port(1883)),
+                &format!(
+                    "--remote-filter +/orders --filter +/orders --all-tenants --to mqtt://{}",
+                    stage.port(1883)
+                ),
             )
             .await?;
 

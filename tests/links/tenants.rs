@@ -8,6 +8,14 @@ use super::postgresql::{start, url};
 use super::sparkplug::{DATA, birth, until_rows};
 use super::stage::{Stage, on_stage};
 
+/// Gives the test's own clients, which have no tenant, the right to the topics of all tenants.
+pub(super) async fn let_own_clients_reach_tenants(stage: &Stage) -> Result<()> {
+    let rules =
+        ["#", "$x/#", "$sparkplug/#"].map(|filter| format!("allow no-tenant anonymous all {filter}\n"));
+    std::fs::write(stage.file("rules"), format!("default allow\n{}", rules.concat()))?;
+    stage.run(&format!("acl load {}", stage.file("rules").display())).await.map(drop)
+}
+
 /// Adds a tenant and a user in it, and returns a client connected as that user.
 async fn tenant(stage: &Stage, name: &str) -> Result<Client> {
     stage.run(&format!("tenant add {name}")).await?;
@@ -20,6 +28,7 @@ async fn tenant(stage: &Stage, name: &str) -> Result<Client> {
 fn tenant_column_is_filled_even_if_the_tenant_was_removed_after_publishing() -> Result<()> {
     on_stage(async |stage| {
         let _database = start(&stage).await?;
+        let_own_clients_reach_tenants(&stage).await?;
         let flags = format!(
             "--column tenant=tenant --column own=tenant_topic --password-secret right --to {}",
             url(&stage, 5432)
@@ -65,6 +74,7 @@ fn sparkplug_edge_nodes_with_the_same_name_in_two_tenants_are_kept_apart() -> Re
     on_stage(async |stage| {
         let _database = start(&stage).await?;
         stage.run("settings set sparkplug_aware=true").await?;
+        let_own_clients_reach_tenants(&stage).await?;
         let (mut acme, mut bolt) = (tenant(&stage, "acme").await?, tenant(&stage, "bolt").await?);
         for client in [&mut acme, &mut bolt] {
             client.subscribe(1, &[("$sparkplug/#", 0), ("spBv1.0/+/NCMD/+", 0)]).await?;
@@ -82,7 +92,7 @@ fn sparkplug_edge_nodes_with_the_same_name_in_two_tenants_are_kept_apart() -> Re
         let flags = format!("--decode sparkplug --password-secret right --to {}", url(&stage, 5432));
         let (key, column) = ("--upsert group_id,node_id,device_id,name", "--column tenant=tenant");
         stage.add("latest", &format!("{flags} --filter # {column} {key},tenant --rebirth")).await?;
-        stage.add("unaware", &format!("{flags} --filter # {key}")).await?;
+        stage.add("unaware", &format!("{flags} --filter # --all-tenants {key}")).await?;
         stage.add("narrow", &format!("{flags} --filter +/spBv1.0/g/DDATA/n/d {column}")).await?;
         let latest =
             "SELECT name, tenant, value_number, online FROM latest WHERE kind <> 'NCMD' ORDER BY name";

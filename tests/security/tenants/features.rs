@@ -1,8 +1,6 @@
 //! Tests that two tenants stay isolated when they use the same names in features beyond plain MQTT, such as streams, work queues and the
 //! ACL.
 
-use std::fs;
-
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Connect, LIMIT, Version, frame, story};
 use serde_json::{Value, json};
@@ -83,9 +81,8 @@ fn streams_queues_delayed_messages_and_idempotency_keys_are_isolated_per_tenant(
 fn acl_checks_a_tenants_topics_without_the_tenant_prefix() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
-        let (plant, rules) = (&hosting.plant, hosting.plant.cluster.directory().join("rules"));
-        fs::write(&rules, "allow user acme all own/%c\nallow anonymous all +/own/#\n")?;
-        plant.run(&format!("acl load {}", rules.display())).await?;
+        let plant = &hosting.plant;
+        hosting.load_acl("allow user acme all own/%c\nallow no-tenant anonymous all +/own/#\n").await?;
         let (mut device, mut service) =
             (hosting.connect(0, "plc").await?, plant.connect(0, &Connect::clean(Version::V5, "plc")).await?);
         ensure!(device.subscribe(1, &[("acme/own/plc", 1)]).await? == [0x87]);

@@ -3,6 +3,7 @@
 mod features;
 mod metrics;
 mod operators;
+mod outsiders;
 mod quotas;
 mod sources;
 
@@ -41,6 +42,12 @@ impl Hosting {
 
     async fn connect(&self, tenant: usize, client_id: &str) -> Result<Client> {
         self.plant.connect(0, &self.login(tenant, client_id)).await
+    }
+
+    async fn load_acl(&self, rules: &str) -> Result<()> {
+        let file = self.plant.cluster.directory().join("rules");
+        std::fs::write(&file, rules)?;
+        self.plant.run(&format!("acl load {} --force", file.display())).await.map(drop)
     }
 
     async fn fails(&self, words: &str, says: &str) -> Result<()> {

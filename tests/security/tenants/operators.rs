@@ -27,10 +27,10 @@ fn tenant_add_rejects_a_prefix_in_use_and_warns_of_wildcards_that_cover_it() -> 
         hosting.fails("tenant add acme", "there is a tenant").await?;
         plant.run("stream add all --filter +/heat --keep 7d").await?;
         let added = plant.ask(0, "POST tenants", json!({"name": "fil", "sessions": 5}), 201).await?;
-        ensure!(
-            ["no ACL", "the stream all"].iter().all(|text| added["warnings"].to_string().contains(text)),
-            "{added}"
-        );
+        ensure!(added["warnings"].to_string().contains("the stream all"), "{added}");
+        hosting.load_acl("allow everyone all #\nallow no-tenant user archive receive +/heat").await?;
+        let added = plant.ask(0, "POST tenants", json!({"name": "cog"}), 201).await?["warnings"].to_string();
+        ensure!(added.contains("line 2") && !added.contains("line 1"), "{added}");
         Ok(())
     })
 }

@@ -42,6 +42,7 @@ fn config(directory: &std::path::Path) -> NodeConfig {
             address: listener,
             protocol: Protocol::Mqtt,
             anonymous: true,
+            closes_with_first_user: false,
             system_topics: true,
             user_as_client_id: false,
             requires_tenant: false,

@@ -19,18 +19,20 @@ async function act(button, values = {}, verb = button, on = tab) {
 
 run({
   async "a tenant is added with its warnings, and found among many"() {
+    await quartet("stream add heat --filter +/heat --keep 1d");
     tab = await open();
     await tab.go("tenants");
     await tab.sees("has no tenants");
     await tab.press("Add a tenant");
     await tab.fill({ Name: "acme", Connections: "1", "Stored bytes": "10MiB", Note: "<b>Gold</b>" });
     await tab.button("Add", tab.page.getByRole("dialog")).click();
-    await tab.sees("each client without a tenant can read");
+    await tab.sees("the stream heat gets messages of all tenants");
     await tab.isUsable();
     assert.deepEqual((await get("tenants")).tenants, []);
     await tab.button("Accept and change").click();
     await tab.row("acme", "<b>Gold</b>", "enabled", "0 of 1", "0 B of 10 MiB");
     await tab.isUsable();
+    await quartet("stream remove heat");
     for (let nth = 10; nth < 60; nth++) assert((await api("tenants", { method: "POST", body: `{"name":"t${nth}"}` })).ok);
     await tab.press("Next page");
     await tab.row("t59");
@@ -96,6 +98,7 @@ run({
 
   async "Watch names each tenant's metrics by its own certificate"() {
     await quartet("settings set sparkplug_aware=true");
+    await quartet("settings set open_tenants=true --force");
     const service = await connect("service");
     const send = (first, kind, payload) => service.publishAsync(`${first}/spBv1.0/g/${kind}/n`, payload, { qos: 1 });
     const birth = (first) => send(first, "NBIRTH", `\x12\x09\x0a\x01${first[0]}\x10\x01\x20\x01\x50\x01`);
@@ -109,6 +112,7 @@ run({
       await tab.row(`${first}/spBv1.0`, `${first[0]} = 7`);
     }
     assert.doesNotMatch(await tab.text(), /x = 1|certificates/);
+    await quartet("settings set open_tenants=false");
   },
 
   async "a reader sees no button that changes something"() {
