@@ -33,7 +33,7 @@ pub(crate) async fn return_freed_memory() {
 pub(crate) const CAVEAT: Option<(&str, &str)> = match IS_LINUX {
     true => None,
     false => Some((
-        "this system is for development only: a loss of power can lose acknowledged messages",
+        "this system is for development only: a node cannot measure its memory, so limits.memory_mark does not protect it",
         "run servers on Linux",
     )),
 };
