@@ -83,10 +83,16 @@ cp deploy/docker/quartet.toml "$work/image/deploy/docker/"
 buildah bud -q --format docker --isolation chroot -f "$work/Dockerfile" -t "docker.io/library/quartet:$version" "$work/image" >/dev/null
 
 step "one container: read-only, without rights, as its own user; it keeps its sessions"
-podman run -d --name quartet-alone --read-only --cap-drop ALL --security-opt no-new-privileges "quartet:$version" >/dev/null
+alone() { podman run -d --name quartet-alone --read-only --cap-drop ALL --security-opt no-new-privileges "$@" "quartet:$version" >/dev/null; }
 address() { podman inspect "$1" --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}'; }
 check() { podman healthcheck run "$1"; }
+alone
 within 30 "the node is ready" check quartet-alone
+if "$quartet" pub -h "$(address quartet-alone)" -q 1 -t demo/t -m x 2>/dev/null; then echo "an anonymous client gets in unasked" >&2; exit 1; fi
+if (exec 3<>"/dev/tcp/$(address quartet-alone)/2883") 2>/dev/null; then echo "the cluster port is open" >&2; exit 1; fi
+podman rm -f -v quartet-alone >/dev/null
+alone -e QUARTET__LISTENER__0__ANONYMOUS=allow -e QUARTET__NODE__INSECURE=true
+within 30 "the node for a trial is ready" check quartet-alone
 [ "$(podman exec quartet-alone id -u)" = 10001 ]
 "$quartet" sub -h "$(address quartet-alone)" -i bob -c -q 2 -t 'demo/#' -C 1 >"$work/first" &
 within 30 "bob is there" podman exec quartet-alone quartet session show bob

@@ -20,7 +20,7 @@ mod package;
 mod service;
 mod tools;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use quartet_tests::{LIMIT, quartet, story};
 
 use tools::{content, deploy, here, python};
@@ -63,6 +63,28 @@ fn example_configurations_pass_config_check() -> Result<()> {
         let file = beside.path().join("quartet.toml");
         std::fs::copy(deploy("quartet.toml"), &file)?;
         quartet(["config", "check", "--config", &file.display().to_string()]).await?.expect_code(0)?;
+        Ok(())
+    })
+}
+
+#[test]
+fn image_keeps_its_cluster_port_to_itself_and_admits_anonymous_clients_only_for_a_trial() -> Result<()> {
+    story(LIMIT, async {
+        let file = deploy("docker/quartet.toml").display().to_string();
+        let printed = quartet(["config", "print", "--config", &file]).await?.expect_code(0)?.stdout;
+        let has = |text: &str, start: &str| text.lines().any(|line| line.starts_with(start));
+        ensure!(has(&printed, "address = \"127.0.0.1:2883\""), "{printed}");
+        ensure!(!has(&printed, "anonymous = \"allow\"") && !has(&printed, "insecure = true"), "{printed}");
+
+        let manual = std::fs::read_to_string(deploy("README.md"))?;
+        let trial =
+            manual.lines().find(|line| line.starts_with("docker run ")).context("no trial command")?;
+        ensure!(trial.contains(" -p 127.0.0.1:1883:1883 "), "{trial}");
+        let variables = trial.split(' ').filter_map(|word| word.split_once('='));
+        let mut print = tokio::process::Command::new(quartet_tests::quartet_binary()?);
+        let printed = print.args(["config", "print", "--config", &file]).envs(variables).output().await?;
+        ensure!(printed.status.success(), "{printed:?}");
+        ensure!(has(std::str::from_utf8(&printed.stdout)?, "anonymous = \"allow\""), "{printed:?}");
         Ok(())
     })
 }
