@@ -54,6 +54,10 @@ pub struct HelloResponse {
     /// The last boot whose NodeUp this process has applied; 0 if none. Missing before 0.8.0.
     #[prost(uint64, tag = "17")]
     pub registered_boot: u64,
+    /// Set if the caller has proved neither a certificate nor this node's shared key: the file in which this node expects that key. Missing
+    /// before 0.9.0.
+    #[prost(string, tag = "18")]
+    pub missing_key: ::prost::alloc::string::String,
 }
 /// Nested message and enum types in `HelloResponse`.
 pub mod hello_response {
@@ -167,6 +171,12 @@ pub struct FormatRequest {
     /// A seed of the new cluster names an access list: no client is served until a list is in force.
     #[prost(bool, tag = "4")]
     pub access_list: bool,
+    /// The cluster has no members that cannot prove themselves, whatever the beginning of its log says. Missing before 0.9.0.
+    #[prost(bool, tag = "5")]
+    pub is_port_closed: bool,
+    /// For a seed of a new cluster: what must be in force before it serves (replica/members/first_rules.rs). Missing before 0.9.0.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub first_rules: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FormatResponse {}

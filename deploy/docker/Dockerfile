@@ -22,7 +22,8 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --gid 10001 quartet \
  && useradd --uid 10001 --gid quartet --home-dir /var/lib/quartet --shell /usr/sbin/nologin quartet \
- && install -d -o quartet -g quartet /var/lib/quartet
+ && install -d -o quartet -g quartet /var/lib/quartet \
+ && install -d -m 0700 -o quartet -g quartet /var/lib/quartet-key
 COPY --from=build /usr/local/bin/quartet /usr/local/bin/quartet
 COPY --from=build /usr/local/share/doc/quartet /usr/local/share/doc/quartet
 COPY deploy/docker/quartet.toml /etc/quartet/config/quartet.toml
@@ -30,8 +31,8 @@ USER 10001:10001
 # Commands in the container find the node with this.
 ENV QUARTET_CONFIG=/etc/quartet/config/quartet.toml
 VOLUME /var/lib/quartet
-# MQTT, MQTT over WebSocket, peers and operators, probes and metrics.
-EXPOSE 1883 8083 2883 9884
+# MQTT, MQTT over WebSocket, probes and metrics.
+EXPOSE 1883 8083 9884
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s CMD ["quartet", "healthcheck", "--config", "/etc/quartet/config/quartet.toml"]
 ENTRYPOINT ["quartet"]

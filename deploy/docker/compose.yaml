@@ -1,6 +1,6 @@
 # Three nodes behind HAProxy, watched by Prometheus and Grafana: `docker compose -f deploy/docker/compose.yaml up --build --wait`.
 # MQTT at port 1883, WebSocket at 8083, Grafana at http://localhost:3000. For trying, on one machine: nothing is encrypted.
-# Whoever reaches this machine can connect, even through ufw. local.yaml has the same cluster for this machine alone.
+# Clients need no password, so only this machine can connect. local.yaml has the same cluster with the console, and without monitoring.
 name: quartet
 
 x-node: &node
@@ -24,25 +24,25 @@ services:
       dockerfile: deploy/docker/Dockerfile
     environment:
       QUARTET__NODE__NAME: node-1
-    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-1:/var/lib/quartet]
+    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-1:/var/lib/quartet, key:/var/lib/quartet-key]
 
   node-2:
     <<: *node
     environment:
       QUARTET__NODE__NAME: node-2
-    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-2:/var/lib/quartet]
+    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-2:/var/lib/quartet, key:/var/lib/quartet-key]
 
   node-3:
     <<: *node
     environment:
       QUARTET__NODE__NAME: node-3
-    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-3:/var/lib/quartet]
+    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-3:/var/lib/quartet, key:/var/lib/quartet-key]
 
   balancer:
     image: haproxy:3.2-alpine
     restart: unless-stopped
     depends_on: [node-1, node-2, node-3]
-    ports: ["1883:1883", "8083:8083"]
+    ports: ["127.0.0.1:1883:1883", "127.0.0.1:8083:8083"]
     volumes: [./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro]
 
   prometheus:
@@ -67,6 +67,7 @@ services:
       - grafana:/var/lib/grafana
 
 volumes:
+  key:
   node-1:
   node-2:
   node-3:

@@ -30,6 +30,7 @@ services:
     volumes: [./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro]
 
 volumes:
+  key:
   node-1:
   node-2:
   node-3:

@@ -89,7 +89,7 @@ fn package_upgrade_does_not_reset_group_and_mode_of_the_config_directory() -> Re
     story(LIMIT, async {
         let directory = tempfile::tempdir()?;
         let script = std::fs::read_to_string(deploy("debian/postinst"))?;
-        let echoes = ["systemd-sysusers", "systemctl", "install", "chgrp", "chmod"]
+        let echoes = ["systemd-sysusers", "systemctl", "install", "chgrp", "chmod", "od", "tr", "tee"]
             .map(|program| format!("{program}() {{ echo {program} \"$@\"; }}\n"))
             .concat();
         for (before, has_override, is_set) in [("", false, true), ("0.3.0", false, false), ("", true, false)]

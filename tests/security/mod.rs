@@ -7,6 +7,7 @@ mod certificates;
 pub(crate) mod credentials;
 mod proxy;
 mod revocation;
+mod shared_key;
 mod tenants;
 mod test_switches;
 mod tls;

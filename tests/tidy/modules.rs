@@ -31,8 +31,8 @@ const ORDERS: &[(&str, &str)] = &[
     ),
     (
         "crates/server/replica/src/",
-        "tick recent_drops long_work raft_rules role_watch error counters dial config sink status state view shutdown disk proposing \
-         peers applying formed members maintenance driving start service replica",
+        "tick recent_drops long_work raft_rules role_watch error counters dial shared_key config sink status state view shutdown disk \
+         proposing peers applying formed members maintenance driving start service replica",
     ),
 ];
 

@@ -18,6 +18,7 @@ mod keys;
 mod migration;
 mod packets;
 mod queues;
+mod shared_key;
 mod skipped_release;
 mod sparkplug;
 mod stored;

@@ -103,6 +103,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         plan.claim_all(&|| plan.other_ports(false))?;
     }
     directory.prepare(plan, arguments.strict)?;
+    directory.share_key(plan)?;
     let mut nodes = Vec::new();
     for number in 1..=plan.nodes {
         let file = directory.configuration(number);

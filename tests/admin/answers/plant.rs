@@ -45,8 +45,11 @@ impl Plant {
         let toml = "[http.api]\ntokens = \"tokens\"\n[sys]\ninterval = \"0s\"\n\
                     [settings]\nwhen_queue_full = \"drop-newest\"\n"
             .to_owned();
-        let mut cluster =
-            Cluster::prepare(&ClusterOptions { nodes: 2, joining: 1, toml, ..ClusterOptions::default() })?;
+        // The last release knows no shared key, so its commands reach new nodes only with a certificate.
+        let certificates = commands != quartet_tests::quartet_binary()?;
+        let options =
+            ClusterOptions { nodes: 2, joining: 1, toml, certificates, ..ClusterOptions::default() };
+        let mut cluster = Cluster::prepare(&options)?;
         fs::write(cluster.directory().join("acl"), "default allow\ndeny everyone all secret/#\n")?;
         for node in 0..3 {
             fs::write(cluster.node_directory(node).join("tokens"), TOKENS)?;
@@ -106,6 +109,8 @@ impl Plant {
     fn command(&self, words: &str) -> Result<Command> {
         let mut command = Command::new(&self.commands);
         command.args(words.split(' ')).args(["--address", &self.cluster.any_peer()?]);
+        command
+            .args(self.cluster.certificates().iter().flat_map(|certificates| certificates.flags("tester")));
         command.stdin(Stdio::null()).kill_on_drop(true);
         Ok(command)
     }

@@ -4,6 +4,7 @@ import json
 import pathlib
 import re
 import subprocess
+import tomllib
 
 import compose
 import jsonschema
@@ -22,7 +23,7 @@ def of_the_readme(services):
         inherited = services[service["extends"]["service"]].get("ports", []) if "extends" in service else []
         if not all(port.startswith("127.0.0.1:") for port in service["ports"] + inherited):
             yield f"{file}: {name} is open to other machines"
-    if {**local["balancer"], "ports": None} != {**services["balancer"], "ports": None}:
+    if local["balancer"] != services["balancer"]:
         yield f"{file}: its balancer is not that of compose.yaml"
 
 
@@ -38,6 +39,8 @@ def faults():
     for name, service in services.items():
         if not re.search(r":v?\d+\.\d+[^/]*$", service["image"]):
             yield f"compose.yaml: {name}: image {service['image']} has no version"
+        if not all(port.startswith("127.0.0.1:") for port in service.get("ports", [])):
+            yield f"compose.yaml: {name} is open to other machines"
         for mount in service.get("volumes", []):
             source = mount.split(":")[0]
             if not (source in volumes or source.startswith(".") and (DOCKER / source).is_file()):
@@ -47,6 +50,9 @@ def faults():
     nodes = {name for name in services if name.startswith("node-")}
     if len(builders := [name for name, service in services.items() if "build" in service]) != 1:
         yield f"compose.yaml: one service must build the image, and {builders} do"
+    key = pathlib.Path(tomllib.loads((DOCKER / "node.toml").read_text())["cluster"]["shared_key"])
+    if not all(f"key:{key.parent}" in services[name]["volumes"] for name in nodes):
+        yield f"compose.yaml: the nodes do not share the directory of {key}"
     for file, pattern in {
         "haproxy.cfg": r"^ *server \S+ ([\w-]+):",
         "prometheus.yml": r'"([\w-]+):9884"',

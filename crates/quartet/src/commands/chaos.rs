@@ -16,10 +16,17 @@ use quartet_broker::Capability;
 use quartet_chaos::{
     Arguments, COLLECTED, COLLECTOR, Passage, QuartetBinary, SessionInspector, SessionRemains,
 };
+use quartet_edge::grpc::key_connector::{file_of_account, make_key_of_account};
 use quartet_edge::limits::open_files;
+use quartet_operators::admin::address::with_shared_key;
 
 /// How long a node may take to answer. It may still be catching up after a fault.
 const ANSWER: Duration = Duration::from_secs(5);
+
+/// The nodes run under this account, and so have its shared key.
+fn address(node: SocketAddr) -> Address {
+    with_shared_key(node.to_string(), Vec::from_iter(file_of_account()))
+}
 
 struct AdminService;
 
@@ -31,7 +38,7 @@ impl SessionInspector for AdminService {
     ) -> BoxFuture<'a, Result<Option<SessionRemains>, String>> {
         Box::pin(async move {
             let request = FindSession { client_id: client_id.to_owned() };
-            let reply = Address::plain(node.to_string()).ask_within(request, ANSWER).await;
+            let reply = address(node).ask_within(request, ANSWER).await;
             let session = reply.map_err(|error| error.to_string())?.state;
             Ok(session.map(|session| SessionRemains {
                 queued: session.queue.messages,
@@ -42,7 +49,7 @@ impl SessionInspector for AdminService {
 
     fn add_tenant(&self, node: SocketAddr, name: String) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
-            let node = Address::plain(node.to_string());
+            let node = address(node);
             // The tenant may exist already, if the answer to an earlier try was lost.
             if node.ask(GetTenant { name: name.clone() }).await.is_ok() {
                 return Ok(());
@@ -63,7 +70,7 @@ impl SessionInspector for AdminService {
             None => (COLLECTOR.to_owned(), COLLECTED.to_owned()),
         };
         Box::pin(async move {
-            let node = Address::plain(node.to_string());
+            let node = address(node);
             match passage {
                 Passage::Stream => node
                     .ask(AddStream {
@@ -98,7 +105,7 @@ impl SessionInspector for AdminService {
 
     fn metrics(&self, node: SocketAddr) -> BoxFuture<'_, Result<String, String>> {
         Box::pin(async move {
-            let reply = Address::plain(node.to_string()).ask_within(GetMetrics {}, ANSWER).await;
+            let reply = address(node).ask_within(GetMetrics {}, ANSWER).await;
             reply.map(|metrics| metrics.text).map_err(|error| error.to_string())
         })
     }
@@ -106,6 +113,11 @@ impl SessionInspector for AdminService {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     open_files::raise_limit();
+    if arguments.targets.is_empty() && make_key_of_account().is_none() {
+        // A usage error, because exit code 1 says that messages were lost.
+        let text = "the nodes need a shared key in ~/.quartet.key; set HOME to a directory of your own\n";
+        return Err(clap::Error::raw(clap::error::ErrorKind::Io, text).into());
+    }
     let program = std::env::current_exe().context("the path of this program")?;
     Ok(quartet_chaos::run(arguments, QuartetBinary { program, inspector: Box::new(AdminService) }).await)
 }

@@ -7,13 +7,15 @@ use clap::Args;
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Address, Error, Operation};
 use quartet_configuration::{Config, Overrides};
+use quartet_edge::grpc::key_connector::file_of_account;
 use quartet_edge::tls;
 use quartet_operators::admin::address;
+use quartet_replica::shared_key::SharedKey;
 
 use super::config_file::{self, INSTALLED};
 use crate::dev::directory::{self, ClusterDirectory};
 
-/// The cluster that a command is for, and the certificate to log in with.
+/// The cluster that a command is for, and the certificate or key to log in with.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Target {
     #[command(flatten)]
@@ -30,6 +32,10 @@ pub(crate) struct Target {
     /// Certificate (PEM) of the CA that signed the certificates of the nodes
     #[arg(long, value_name = "FILE", env = "QUARTET_AUTHORITY", hide_env_values = true)]
     authority: Option<PathBuf>,
+
+    /// File with the shared key of nodes that use no TLS [default: that of the node's configuration, or ~/.quartet.key]
+    #[arg(long, value_name = "FILE", env = "QUARTET_SHARED_KEY", hide_env_values = true)]
+    shared_key: Option<PathBuf>,
 }
 
 #[derive(Args, Clone, Debug, Default)]
@@ -123,7 +129,7 @@ impl Target {
             (Some(address), ..) => {
                 let address = match self.tls()? {
                     Some(files) => address::certified(address, &files)?,
-                    None => Address::plain(address),
+                    None => address::with_shared_key(address, self.named_key()?.unwrap_or_else(usual_keys)),
                 };
                 return Ok(vec![(None, address)]);
             }
@@ -193,6 +199,13 @@ impl Target {
         Some(format!("notice: your certificate {} is {validity}; see quartet cert renew", path.display()))
     }
 
+    /// The file of `--shared-key`, checked. `None` without that flag.
+    fn named_key(&self) -> anyhow::Result<Option<Vec<PathBuf>>> {
+        let Some(file) = &self.shared_key else { return Ok(None) };
+        SharedKey::read(file)?;
+        Ok(Some(vec![file.clone()]))
+    }
+
     /// Builds the TLS configuration from `--certificate`, `--key` and `--authority`. `None` if none of them is given.
     fn tls(&self) -> anyhow::Result<Option<tls::Config>> {
         let file = |flag: &str, path: &Path| tls::PemFile { setting: flag.to_owned(), path: path.to_owned() };
@@ -219,6 +232,14 @@ impl Target {
     /// the node's own certificate. `over` holds the environment's overrides of the configuration, and is empty for nodes of `quartet dev`.
     fn configured(&self, file: &Path, over: Overrides) -> anyhow::Result<(Option<String>, Address)> {
         let config = Config::load(file, over)?;
+        if config.cluster.certificates.is_none()
+            && let Some(files) = self.named_key()?
+        {
+            return Ok((
+                Some(config.node.name),
+                address::with_shared_key(config.cluster.address.to_string(), files),
+            ));
+        }
         let address = match (&config.cluster.certificates, self.tls()?) {
             (Some(_), Some(files)) => address::certified(config.cluster.address.to_string(), &files)?,
             (Some(_), None) | (None, _) => address::of(&config).map_err(|error| match error.forbidden_file() {
@@ -233,6 +254,18 @@ impl Target {
         };
         Ok((Some(config.node.name), address))
     }
+}
+
+/// The files that may have the shared key of a node of which only the address is known: that of this account, and those of this machine's
+/// node.
+fn usual_keys() -> Vec<PathBuf> {
+    let mut files = Vec::from_iter(file_of_account());
+    if let Ok(Some(file)) = config_file::find(None)
+        && let Ok(config) = Config::load(&file, Overrides::of_process(&[]))
+    {
+        files.extend(config.key_places().files());
+    }
+    files
 }
 
 /// Sends `request` to the first of `members`. During an upgrade only some nodes know the requests of this release, so a node that does not is

@@ -13,6 +13,8 @@
 use clap::ValueEnum;
 use quartet_chaos::cluster::SiteLayout;
 use quartet_configuration::settings::STRICT_SECTION;
+use quartet_edge::grpc::key_connector::make_key_of_account;
+use quartet_replica::shared_key::{BESIDE_CONFIGURATION, SharedKey};
 
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -146,6 +148,20 @@ impl ClusterDirectory {
             let text = configuration(plan, number)? + if is_strict { STRICT_SECTION } else { "" };
             write_if_missing(&self.configuration(number), &text, SHARED)?;
             rename_long_log(&self.log(number))?;
+        }
+        Ok(())
+    }
+
+    /// Gives all nodes one shared key. That is the account's, which commands with `--address` find too. An account without a home directory
+    /// gets one beside each configuration.
+    pub(crate) fn share_key(&self, plan: ClusterPlan) -> anyhow::Result<()> {
+        let file = |number| self.node(number).join(BESIDE_CONFIGURATION);
+        if !file(1).exists() && make_key_of_account().is_some() {
+            return Ok(());
+        }
+        let mut key = SharedKey::random();
+        for number in 1..=plan.nodes {
+            key = key.store_unless_present(&file(number))?;
         }
         Ok(())
     }

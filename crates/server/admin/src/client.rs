@@ -10,8 +10,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use nix::unistd::{Uid, User};
-use quartet_host::net::{TcpStream, wait_for_any_name, wait_for_name};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use quartet_host::net::{wait_for_any_name, wait_for_name};
 use tonic::client::Grpc;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{self, Channel, Endpoint};
@@ -61,6 +60,9 @@ pub enum Error {
         "refuses our certificate on {0}: {1}; quartet cert show FILE tells who signed it and until when it holds"
     )]
     CertificateRefused(String, String),
+    /// The node has no TLS, and the caller lacks its shared key. The text says what to do.
+    #[error("asks for its shared key on {0}: {1}")]
+    SharedKey(String, String),
     /// The node answers, but is not the leader.
     #[error("does not lead")]
     NotLeader,
@@ -87,40 +89,40 @@ pub enum Error {
     Address(String),
 }
 
-/// Connects to nodes that speak TLS, with a certificate.
+/// Connects to nodes, and proves a certificate or a shared key there.
 pub trait Dial: Send + Sync {
     /// Opens a connection.
     fn connect(&self, endpoint: Endpoint) -> BoxFuture<'static, Result<Channel, transport::Error>>;
 
-    /// Converts a failed TLS handshake with `address`, or a failed check of the node's certificate, into an `Error`.
+    /// Converts a failed handshake with `address`, or a failed check of the node's proof, into an `Error`.
     fn explain(&self, address: &str, cause: &(dyn Cause + 'static)) -> Error;
 }
 
-/// A node's `host:port`, and the certificate to show there if it speaks TLS.
+/// A node's `host:port`, and what to prove there.
 #[derive(Clone)]
 pub struct Address {
     at: String,
-    tls: Option<Arc<dyn Dial>>,
+    dial: Option<Arc<dyn Dial>>,
     cluster_id: String,
     is_for_node: bool,
     least_timeout: Duration,
 }
 
 impl Address {
-    /// Creates the address of a node that is reached without TLS.
+    /// Creates the address of a node without anything to prove there. Only a cluster below version 9 answers that.
     pub fn plain(at: impl Into<String>) -> Self {
         Self {
             at: at.into(),
-            tls: None,
+            dial: None,
             cluster_id: String::new(),
             is_for_node: false,
             least_timeout: Duration::ZERO,
         }
     }
 
-    /// Returns this address, to be dialled with TLS.
-    pub fn with_tls(self, dial: impl Dial + 'static) -> Self {
-        Self { tls: Some(Arc::new(dial)), ..self }
+    /// Returns this address, to be dialled with a certificate or a shared key.
+    pub fn with_dial(self, dial: impl Dial + 'static) -> Self {
+        Self { dial: Some(Arc::new(dial)), ..self }
     }
 
     /// Marks requests to this address as sent by another node. Such forwarded requests are already in the audit trail.
@@ -135,7 +137,7 @@ impl Address {
         Self { least_timeout, ..self }
     }
 
-    /// Returns the address of another node of the same cluster, at `at`, reusing this client certificate.
+    /// Returns the address of another node of the same cluster, at `at`, reusing this certificate or key.
     pub fn beside(&self, at: String) -> Self {
         Self { at, ..self.clone() }
     }
@@ -215,12 +217,6 @@ impl Address {
             answer.await.map_err(|status| self.refusal(&status, wire.is_json || is_dry_run, within))
         };
         match tokio::time::timeout(within, answer).await {
-            // A plain request to a TLS port fails with an unspecific HTTP/2 error, so probe whether the node requires TLS.
-            Ok(Err(Error::Refused(_) | Error::Foreign(..)))
-                if self.tls.is_none() && speaks_tls(&self.at, within).await =>
-            {
-                Err(Error::Tls(self.at.clone()))
-            }
             Ok(answer) => answer,
             Err(_) => Err(Error::Silent(self.at.clone(), within)),
         }
@@ -239,9 +235,9 @@ impl Address {
     async fn connect(&self, within: Duration) -> Result<Channel, Error> {
         let endpoint =
             Endpoint::from_shared(format!("http://{self}")).map_err(|_| Error::Address(self.at.clone()))?;
-        let channel = match &self.tls {
+        let channel = match &self.dial {
             None => quartet_host::grpc::connect(endpoint.connect_timeout(within)).await,
-            Some(tls) => tls.connect(endpoint.connect_timeout(within)).await,
+            Some(dial) => dial.connect(endpoint.connect_timeout(within)).await,
         };
         channel.map_err(|error| self.unreachable(within, &error))
     }
@@ -251,12 +247,12 @@ impl Address {
         let (at, io) = (self.at.clone(), error.downcast_ref::<io::Error>());
         match (
             io.map(io::Error::kind),
-            io.and_then(io::Error::get_ref).zip(self.tls.as_ref()),
+            io.and_then(io::Error::get_ref).zip(self.dial.as_ref()),
             error.source(),
         ) {
             (Some(io::ErrorKind::ConnectionRefused), ..) => Error::Refused(at),
             (Some(io::ErrorKind::TimedOut), ..) => Error::Silent(at, within),
-            (_, Some((cause, tls)), _) => tls.explain(&at, cause),
+            (_, Some((cause, dial)), _) => dial.explain(&at, cause),
             (_, None, Some(cause)) => self.unreachable(within, cause),
             (_, None, None) => Error::Foreign(at, error.to_string()),
         }
@@ -295,22 +291,6 @@ impl fmt::Display for Address {
 
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.at, if self.tls.is_some() { " (TLS)" } else { "" })
+        f.write_str(&self.at)
     }
-}
-
-/// The first bytes of an HTTP/2 connection (RFC 9113, 3.4).
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-
-/// The first byte of a TLS alert record, which a TLS server sends in response to other protocols (RFC 8446, 5.1).
-const ALERT: u8 = 0x15;
-
-/// Whether the server at `address` uses TLS, detected by its alert in response to plain HTTP/2.
-async fn speaks_tls(address: &str, within: Duration) -> bool {
-    let ask = async {
-        let mut socket = TcpStream::connect_to_node(address).await?;
-        socket.write_all(PREFACE).await?;
-        socket.read_u8().await
-    };
-    matches!(tokio::time::timeout(within, ask).await, Ok(Ok(ALERT)))
 }

@@ -29,6 +29,9 @@ pub struct Seed {
 pub struct Config {
     pub address: SocketAddr,
     pub certificates: Option<ClusterFiles>,
+    pub(crate) shared_key: Option<PathBuf>,
+    /// The directory of the configuration file, where the shared key may stand.
+    pub(crate) configuration_dir: PathBuf,
     pub(crate) advertised_address: Option<String>,
     pub(crate) join: bool,
     pub seeds: Vec<Seed>,
@@ -48,6 +51,7 @@ impl Config {
     /// Reads the `[cluster]` section. Returns `None` if the required `address` is missing.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Option<Self> {
+        let configuration_dir = reader.base.clone();
         let mut section = reader.section("cluster");
         let address = section.key("address", Restart,
             "Where this node listens for its peers, and for commands such as `quartet cluster` and `quartet session` (gRPC).")
@@ -61,6 +65,11 @@ impl Config {
         let authority = section.key("authority", Restart,
             "CAs (PEM) that sign the certificates of nodes and operators. It is best to use these CAs for this cluster only. A renewed \
              file is read without a restart.").file();
+        let shared_key = section.key("shared_key", Restart,
+            "Without `certificate`: the file with the key that nodes and commands prove to each other. It is the same on all nodes, and \
+             only its owner and its group may read it. The node makes it if it is missing, and reads a changed file without a restart. If \
+             this key is not set, the node takes `cluster-port.key` beside this file, else `.quartet.key` in its data directory or in its \
+             user's home directory.").file();
         let advertised_address = section.key("advertised_address", Restart,
             "Where peers reach this node, if not at the address that `seeds` has for it. The node tells them when the address has changed \
              since its last start.")
@@ -82,6 +91,8 @@ impl Config {
         let config = Self {
             address: address.unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0))),
             certificates: None,
+            shared_key,
+            configuration_dir,
             advertised_address,
             join,
             seeds,

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use quartet_connection::{AdmissionPolicy, PublishRate, ResponseInformation};
 use quartet_replica::Placement;
+use quartet_replica::shared_key::{KeyPlaces, NodeKey};
 use quartet_units::Span;
 
 use super::Config;
 use super::node::NodeRole;
 use crate::node::usual_peer_threads;
 use quartet_authentication as authentication;
+use quartet_edge::grpc::key_connector::{KeyConnector, own_home};
 use quartet_edge::limits::{Limits, connects, memory};
 use quartet_edge::listener::Listener;
 use quartet_edge::system::usable_cores;
@@ -37,7 +39,7 @@ pub struct NodeConfig {
     pub http: Option<HttpConfig>,
     /// How long a stopping node keeps serving clients, so that load balancers can notice the stop.
     pub drain_wait: Duration,
-    /// The certificates of the cluster's port. Without them every machine that reaches the port may do everything.
+    /// The certificates of the cluster's port. Without them callers prove the shared key of `replica`.
     pub cluster_certificates: Option<tls::Config>,
     /// Limits of each client connection.
     pub connection: Arc<quartet_connection::Config>,
@@ -168,6 +170,16 @@ impl Config {
         }
     }
 
+    /// Where the node has the shared key of a cluster port without TLS.
+    pub fn key_places(&self) -> KeyPlaces {
+        KeyPlaces {
+            named: self.cluster.shared_key.clone(),
+            configuration_dir: self.cluster.configuration_dir.clone(),
+            data_dir: self.node.data_dir.clone(),
+            home: own_home(),
+        }
+    }
+
     fn replica(&self) -> quartet_replica::Config {
         let cluster = &self.cluster;
         // Prefer a listener without WebSocket: other nodes pass this address on to clients, most of which use plain MQTT.
@@ -187,6 +199,11 @@ impl Config {
             })
             .collect();
         let mut replica = quartet_replica::Config::new(&self.node.name, &self.node.data_dir, seeds);
+        if cluster.certificates.is_none() {
+            let key = Arc::new(NodeKey::new(self.key_places()));
+            replica.dial = Arc::new(KeyConnector::of_node(Arc::clone(&key)));
+            replica.shared_key = Some(key);
+        }
         let own_seed = cluster.seeds.iter().find(|seed| seed.name == self.node.name);
         let own_address = cluster.advertised_address.as_ref().or(own_seed.map(|seed| &seed.address));
         replica.peer_address = own_address.cloned().unwrap_or_default();

@@ -10,7 +10,9 @@ mod acceptor;
 pub mod caller;
 pub mod connector;
 mod frames;
+pub mod key_connector;
 pub(crate) mod operator_dial;
+mod proof;
 mod refusal;
 mod socket;
 #[cfg(test)]
@@ -77,7 +79,7 @@ impl GrpcPort {
     }
 
     /// Starts serving the peer service and `services`. Callers need a certificate from the CA of `identity`. If `identity` is `None`,
-    /// anybody may call.
+    /// they need the replica's shared key.
     ///
     /// # Errors
     /// [`ListenError`] if the socket cannot be registered with the runtime.
@@ -99,7 +101,7 @@ impl GrpcPort {
         let routes =
             services.add_service(InterceptedService::new(replica.peer_service(), caller::nodes_only));
         let (accepted, mut inside) = mpsc::channel(INSIDE);
-        runtime.spawn(Acceptor::new(identity, metrics).accept(listener, accepted));
+        runtime.spawn(Acceptor::new(identity, replica.shared_key(), metrics).accept(listener, accepted));
         let task = runtime.spawn(async move {
             let incoming = poll_fn(move |cx| inside.poll_recv(cx));
             let until = async {

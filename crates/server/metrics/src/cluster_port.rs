@@ -19,6 +19,8 @@ pub enum ClusterRefusal {
     Tls,
     /// The caller presents no valid certificate that the CA has signed.
     Certificate,
+    /// The caller does not prove the shared key of a port without TLS.
+    Key,
     /// The caller does not trust this node's certificate.
     Unbelieved,
     /// The caller did not authenticate in time.

@@ -26,6 +26,7 @@ use quartet_configuration::next_start::NextStart;
 use quartet_configuration::reference::Applies;
 use quartet_configuration::{Config, Error, Overrides};
 use quartet_edge::grpc::connector::{ClientTls, Connector};
+use quartet_edge::grpc::key_connector::KeyConnector;
 use quartet_edge::tls::{self, Renewal};
 
 /// The interval at which the configuration files are checked for changes. It equals the interval for certificates, so that an idle node
@@ -83,15 +84,18 @@ impl Reload {
         }
     }
 
-    /// The address of this node for operators, with its certificate.
+    /// The address of this node for operators, with its certificate or its shared key.
     ///
     /// # Errors
     /// The first problem found in the node's certificate files.
     pub fn address(&self) -> Result<Address, tls::TlsFileError> {
-        // Prefer the certificate that is already loaded: it works even while the files on disk are invalid.
-        match self.node.get().and_then(|node| node.certificates.of_cluster()) {
-            Some(identity) => Ok(Address::plain(self.started.cluster.address.to_string())
-                .with_tls(Connector::to_any(ClientTls::Followed(identity)))),
+        // Prefer what is already loaded: it works even while the files on disk are invalid.
+        let own = Address::plain(self.started.cluster.address.to_string());
+        if let Some(identity) = self.node.get().and_then(|node| node.certificates.of_cluster()) {
+            return Ok(own.with_dial(Connector::to_any(ClientTls::Followed(identity))));
+        }
+        match self.node.get().and_then(|node| node.replica.shared_key()) {
+            Some(key) => Ok(own.with_dial(KeyConnector::of_node(key))),
             None => address::of(&self.started),
         }
     }

@@ -23,6 +23,7 @@ use crate::database::Database;
 use crate::error::Error;
 use crate::identity::Identity;
 use crate::keys::{FORMAT, FORMAT_WITH_PAYLOADS, Key};
+use crate::log::check_slot;
 use crate::mark::DurableMark;
 use crate::payloads::{PAYLOADS, PayloadFiles};
 
@@ -40,6 +41,17 @@ const LOST_AND_FOUND: &str = "lost+found";
 /// [`Error::AlreadyFormatted`] if the directory was formatted before; [`Error::Foreign`] if it contains other files; [`Error::Locked`],
 /// [`Error::DiskFull`], [`Error::Io`].
 pub fn format(dir: &Path, identity: &Identity) -> Result<(), Error> {
+    format_with_slots(dir, identity, &[])
+}
+
+/// The same, with the first values of some slots. A crash leaves either all of it, or an unformatted directory.
+///
+/// # Errors
+/// Those of [`format()`], and [`Error::Slot`].
+pub fn format_with_slots(dir: &Path, identity: &Identity, slots: &[(u8, Vec<u8>)]) -> Result<(), Error> {
+    for (slot, value) in slots {
+        check_slot(*slot, value.len())?;
+    }
     let io = |e: io::Error| explain(dir, "formatting it", &e);
     fs::create_dir_all(dir).map_err(io)?;
     if dir.join(DATABASE).try_exists().map_err(io)? {
@@ -64,6 +76,9 @@ pub fn format(dir: &Path, identity: &Identity) -> Result<(), Error> {
     put(Key::Format, encode_number(u64::from(FORMAT)));
     put(Key::Boot, encode_number(0));
     put(Key::Write, encode_number(0));
+    for (slot, value) in slots {
+        put(Key::Slot(*slot), value.clone());
+    }
     database.write(batch)?;
     drop(database);
 

@@ -61,7 +61,7 @@ pub use batch::Batch;
 pub use config::Config;
 pub use consistent_open::open_consistently;
 pub use database::bounded_tables;
-pub use directory::format;
+pub use directory::{format, format_with_slots};
 pub use durations::{DURATION_BOUNDS, DurationCounts, DurationHistogram};
 pub use error::Error;
 pub use identity::Identity;

@@ -316,7 +316,7 @@ impl RaftLog {
     }
 }
 
-fn check_slot(slot: u8, bytes: usize) -> Result<(), Error> {
+pub(crate) fn check_slot(slot: u8, bytes: usize) -> Result<(), Error> {
     if slot < SLOTS && bytes <= SLOT_BYTES {
         return Ok(());
     }

@@ -13,6 +13,7 @@ use quartet_raft_log::{Placement, TestSwitch};
 
 use crate::Error;
 use crate::dial::{Dial, PlainDial};
+use crate::shared_key::NodeKey;
 pub(crate) use memory::MemoryShares;
 
 /// One of the nodes that form the cluster. Its Raft id is its position in the list, from 1.
@@ -39,6 +40,8 @@ pub struct Config {
     pub peer_address: String,
     /// How connections to peers are opened. The default is plain TCP.
     pub dial: Arc<dyn Dial>,
+    /// The key that callers prove on a cluster port without TLS. The replica loads it, and follows its file.
+    pub shared_key: Option<Arc<NodeKey>>,
     /// This node's address for MQTT clients, `host:port`; may be empty.
     pub client_address: String,
     /// The node's site and role. The standby flag applies only when the node joins a site that has no member yet.
@@ -141,6 +144,7 @@ impl Config {
             seeds,
             peer_address: String::new(),
             dial: Arc::new(PlainDial),
+            shared_key: None,
             client_address: String::new(),
             placement: Placement::default(),
             settings: Settings::of_new_clusters(),

@@ -18,7 +18,7 @@ pub trait Dial: fmt::Debug + Send + Sync {
     fn channel(&self, endpoint: &Endpoint, name: &str) -> Channel;
 }
 
-/// Plain TCP without verification of the peer.
+/// Plain TCP without any proof, for replicas that are served without a cluster port, as in tests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PlainDial;
 
@@ -61,6 +61,10 @@ impl ReceivedBytes {
         *self.0.lock()
     }
 }
+
+/// In the extensions of a request: the caller has proved neither a certificate nor the shared key.
+#[derive(Clone, Copy, Debug)]
+pub struct Unproved;
 
 /// The names of nodes in the certificate of a caller.
 #[derive(Clone, Debug, PartialEq, Eq)]

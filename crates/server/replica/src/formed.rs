@@ -68,6 +68,8 @@ pub(crate) struct Formed {
     pub(crate) recent_drops: Mutex<RecentDrops>,
     /// Why the leader's last attempt to raise the cluster version has failed, so that the log says it once.
     pub(crate) upgrade_warning: Mutex<String>,
+    /// On the leader: which members lack its shared key (`members/same_key.rs`).
+    pub(crate) missing_keys: Mutex<Option<String>>,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
 }

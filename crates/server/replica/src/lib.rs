@@ -35,6 +35,7 @@ mod recent_drops;
 mod replica;
 mod role_watch;
 mod service;
+pub mod shared_key;
 mod shutdown;
 mod sink;
 mod start;
@@ -45,7 +46,7 @@ mod view;
 
 pub use config::{ANY_ENTRY_SIZE, Config, Limits, Seed, Timing};
 pub use counters::CounterValues;
-pub use dial::{CertifiedNodes, Dial, ReceivedBytes};
+pub use dial::{CertifiedNodes, Dial, ReceivedBytes, Unproved};
 pub use disk::backup::{
     BackupContents, BackupExaminer, LeftOutMember, RestoredCluster, restore, write_first_state,
 };

@@ -18,6 +18,7 @@
 
 pub(crate) mod announce;
 pub(crate) mod change;
+pub(crate) mod closed_port;
 pub(crate) mod committed;
 pub(crate) mod complete_changes;
 mod empty_disks;
@@ -32,6 +33,7 @@ pub(crate) mod membership_view;
 pub(crate) mod others_led;
 pub(crate) mod reach;
 pub(crate) mod restored;
+pub(crate) mod same_key;
 pub(crate) mod seeds;
 pub(crate) mod switch_over;
 pub(crate) mod twin;

@@ -33,11 +33,13 @@ use crate::config::Config;
 use crate::disk::blocking;
 use crate::disk::{copy_mark, data_directory, fenced, stale};
 use crate::formed::Formed;
+use crate::members::closed_port::stage_of;
 use crate::members::formation::Formation;
 use crate::members::upgrade::{self, UpgradeOutcome};
 use crate::members::{MajorityRule, MembershipChange, change, membership_view::furthest_voter};
 use crate::proposing::permit::ProposalPermit;
 use crate::service::{PeerService, PeerServiceServer};
+use crate::shared_key::{NodeKey, Stage};
 use crate::sink::Sink;
 use crate::start::{self, Parts};
 use crate::status::{BacklogFiles, Status};
@@ -74,6 +76,14 @@ impl Replica {
         let Parts { config, shutdown, gates, disk_judge, .. } = parts.clone();
         let disk = data_directory::open(&config, &parts.counters)?;
         let lifetime = Arc::new(Lifetime::begin(config.peer_threads, shutdown.stopping.clone(), held)?);
+        if let Some(key) = &config.shared_key {
+            let stage = disk.as_ref().map_or(Ok(Stage::Empty), stage_of)?;
+            key.load(stage)?;
+            key.enter(stage);
+            lifetime
+                .runtime()
+                .spawn(shutdown.stopping.clone().run_until_cancelled_owned(Arc::clone(key).follow()));
+        }
         let formation = Arc::new(Formation::new(config, shutdown, gates, disk_judge, disk.as_ref()));
         let peer_runtime = lifetime.peer_runtime().clone();
         lifetime.runtime().spawn(start::run(parts.clone(), sink, Arc::clone(&formation), disk, peer_runtime));
@@ -84,6 +94,12 @@ impl Replica {
     #[must_use]
     pub fn is_formatted(&self) -> bool {
         self.formation.is_formatted()
+    }
+
+    /// The key that callers prove if the cluster port has no TLS.
+    #[must_use]
+    pub fn shared_key(&self) -> Option<Arc<NodeKey>> {
+        self.parts.config.shared_key.clone()
     }
 
     /// The gRPC service for peers. Serve it with TCP_NODELAY and keep its message limits.

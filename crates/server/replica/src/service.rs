@@ -22,14 +22,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::Config;
-use crate::dial::CertifiedNodes;
+use crate::dial::{CertifiedNodes, Unproved};
 use crate::disk::checkpoint::{self, CheckpointData, Meta, OfferAnswer, SnapshotOffer};
 use crate::disk::judge::entry_id;
 use crate::error::Fence;
 use crate::formed::{Formed, LIVENESS};
 use crate::maintenance::repair;
 use crate::members::change::MemberAddresses;
-use crate::members::formation::Formation;
+use crate::members::formation::{Formation, Terms};
 use crate::members::{announce, committed, fence, leader_check, leader_gone, others_led};
 use crate::peers::joined_appends::joined;
 use crate::peers::peer_identity::{PeerIdentity, check_callee, original};
@@ -97,20 +97,27 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::HelloRequest>,
     ) -> Result<Response<proto::HelloResponse>, Status> {
+        let is_unproved = request.extensions().get::<Unproved>().is_some();
         let name = request.into_inner().name;
         tracing::debug!("hello from {name}");
-        Ok(Response::new(self.formation.hello(&name)))
+        let mut answer = self.formation.hello(&name);
+        if is_unproved && let Some(key) = &self.formation.config.shared_key {
+            answer.missing_key = key.place_for_a_copy().display().to_string();
+        }
+        Ok(Response::new(answer))
     }
 
     async fn format(
         &self,
         request: Request<proto::FormatRequest>,
     ) -> Result<Response<proto::FormatResponse>, Status> {
-        let proto::FormatRequest { cluster_id, node_id, name, access_list } = request.into_inner();
+        let proto::FormatRequest { cluster_id, node_id, name, access_list, is_port_closed, first_rules } =
+            request.into_inner();
         let cluster_id = <[u8; 16]>::try_from(&cluster_id[..])
             .map_err(|_| wire::malformed("a cluster id of other than 16 bytes"))?;
         let identity = Identity { cluster_id: u128::from_be_bytes(cluster_id), node_id, name };
-        self.formation.format(identity, access_list).await.map_err(Status::failed_precondition)?;
+        let terms = Terms { access_list, is_port_closed, first_rules };
+        self.formation.format(identity, terms).await.map_err(Status::failed_precondition)?;
         Ok(Response::new(proto::FormatResponse {}))
     }
 

@@ -28,9 +28,11 @@ use crate::disk::judge::DiskJudge;
 use crate::disk::{blocking, copy_mark, fenced, stale};
 use crate::driving::Driver;
 use crate::formed::{Formed, Raft};
+use crate::members::first_rules::Pending;
 use crate::members::formation::{Formation, InitialCluster};
 use crate::members::{
-    announce, complete_changes, fence, first_rules, leader_gone, others_led, reach, seeds, twin,
+    announce, closed_port, complete_changes, fence, first_rules, leader_gone, others_led, reach, same_key,
+    seeds, twin,
 };
 use crate::peers::channels::Peers;
 use crate::peers::client::PeerNetworkFactory;
@@ -113,6 +115,9 @@ pub(crate) async fn run(
                 opened.ok_or_else(|| Error::Raft { why: "the formatted disk is empty again".to_owned() })?
             }
         };
+        if let Some(key) = &parts.config.shared_key {
+            key.enter(closed_port::stage_of(&disk)?);
+        }
         let (pristine, noted) = (disk.log.is_pristine(), first_rules::noted(&disk.log)?);
         gates.first_rules.store(noted.is_some(), Ordering::Release);
         gates.keep(&disk.log).await?;
@@ -142,12 +147,12 @@ pub(crate) async fn run(
             let members = quartet_raft_log::Membership::new(vec![voters], members)
                 .map_err(|error| Error::Raft { why: error.to_string() })?;
             formed.raft.initialize(members).await.map_err(|error| Error::Raft { why: error.to_string() })?;
-            first_rules::put_in_force(&formed, gates, cluster_version).await?;
-        } else if let Some(cluster_version) = noted {
+            first_rules::put_in_force(&formed, gates, Pending::Own(cluster_version)).await?;
+        } else if let Some(pending) = noted {
             // Wait until this node's NodeUp is applied, so that any settings already in the log are applied too. The wait cannot fail,
             // because the view holds the sender.
             formed.view.origin.subscribe().wait_for(Option::is_some).await.ok();
-            first_rules::put_in_force(&formed, gates, cluster_version).await?;
+            first_rules::put_in_force(&formed, gates, pending).await?;
         }
         Ok(())
     };
@@ -284,10 +289,19 @@ async fn start(
         has_met_successor,
         recent_drops: Default::default(),
         upgrade_warning: Default::default(),
+        missing_keys: Default::default(),
         changes,
     });
+    spawn_tasks(Driver { formed: formed.clone(), gates, sink, undelivered });
+    Ok(formed)
+}
+
+/// Starts the loop, and the tasks beside it.
+fn spawn_tasks(driver: Driver) {
+    let formed = Arc::clone(&driver.formed);
+    let gates = Arc::clone(&driver.gates);
     tokio::spawn(fence::watch_for_rival_clusters(formed.clone(), gates.clone()));
-    tokio::spawn(Driver { formed: formed.clone(), gates: gates.clone(), sink, undelivered }.run());
+    tokio::spawn(driver.run());
     tokio::spawn(maintenance::run(formed.clone()));
     tokio::spawn(maintenance::purged_log::run(formed.clone()));
     tokio::spawn(maintenance::repair::run(formed.clone()));
@@ -299,8 +313,9 @@ async fn start(
     let sync = RouteSync { node: formed.node(), peers: formed.peers.clone(), view: formed.view.clone() };
     tokio::spawn(route_sync::sync_routes_until_stopped(sync, formed.shutdown.stopping.clone()));
     tokio::spawn(announce::run(formed.clone()));
-    tokio::spawn(complete_changes::run(formed.clone(), gates));
-    Ok(formed)
+    tokio::spawn(closed_port::close_when_due(formed.clone()));
+    tokio::spawn(same_key::watch(formed.clone()));
+    tokio::spawn(complete_changes::run(formed, gates));
 }
 
 fn peers(parts: &Parts, peer_check: PeerCheck, runtime: Handle) -> Arc<Peers> {

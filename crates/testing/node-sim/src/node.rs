@@ -1,7 +1,7 @@
 //! A node's process, started as `quartet server` starts it: from a configuration file.
 
 pub mod addresses;
-mod configuration;
+pub(crate) mod configuration;
 mod preparation;
 
 use std::fs;

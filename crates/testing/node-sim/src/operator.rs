@@ -15,11 +15,13 @@ use quartet_admin::membership::{NewMember, RemoveMember, ReplaceMember, Transfer
 use quartet_admin::nodes::Backup;
 use quartet_admin::sites::PromoteSite;
 use quartet_admin::{Address, Error, Operation};
+use quartet_operators::admin::address::with_shared_key;
 use quartet_replica::BackupExaminer;
 use tokio::task::JoinHandle;
 
 use crate::cluster::Cluster;
 use crate::node::addresses::{cluster_port, peer_address};
+use crate::node::configuration::SHARED_KEY;
 use crate::process::fail;
 use crate::world::machine::Machine;
 
@@ -41,7 +43,7 @@ pub enum Change {
 
 /// Where a node takes operators' requests. They carry no login name, so that a seed runs the same for every user.
 pub fn address(node: Machine) -> Address {
-    Address::plain(node.address(cluster_port(node)).to_string()).for_node()
+    with_shared_key(node.address(cluster_port(node)).to_string(), vec![SHARED_KEY.into()]).for_node()
 }
 
 /// What `quartet status` finds at these nodes.

@@ -56,6 +56,7 @@ fn remedy(error: &Error) -> &'static str {
         Error::Tls(_) | Error::NoTls(_) | Error::Untrusted(..) | Error::CertificateRefused(..) => {
             "give all nodes certificates of one CA, or none"
         }
+        Error::SharedKey(..) => "give all nodes the same shared key",
         _ => "check whether a quartet node of this release listens there",
     }
 }

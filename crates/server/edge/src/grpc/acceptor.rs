@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   accepted ─► unidentified ── TLS handshake, certificate verified ─► GrpcSocket ─► HTTP/2
-//!   (bounded)     │  │           (plain port: the first byte is not TLS)
+//!   (bounded)     │  │           (plain port: the shared key proved)
 //!                 │  └ in time, or closed
 //!                 └ one too many: the oldest of the address with the most is closed
 //! ```
@@ -16,11 +16,13 @@ use std::time::Duration;
 
 use quartet_host::net::{TcpListener, TcpStream};
 use quartet_replica::ReceivedBytes;
+use quartet_replica::shared_key::NodeKey;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_rustls::TlsAcceptor;
 
 use super::caller::{Caller, Connection};
+use super::proof;
 use super::refusal::{LogThrottle, RefusedConnection};
 use super::socket::{GrpcSocket, GrpcStream};
 use crate::limits::half_open::HalfOpenSockets;
@@ -52,16 +54,22 @@ const NO_TLS: &[u8] = b"no TLS is spoken here\n";
 pub(super) struct Acceptor {
     /// The node's TLS identity; without it the port is plain.
     identity: Option<Arc<TlsIdentity>>,
+    /// What callers prove on a plain port. With neither, nobody gets in.
+    shared_key: Option<Arc<NodeKey>>,
     metrics: Arc<Metrics>,
     unidentified: Arc<HalfOpenSockets>,
     log: LogThrottle,
 }
 
 impl Acceptor {
-    pub(super) fn new(identity: Option<Arc<TlsIdentity>>, metrics: Arc<Metrics>) -> Self {
+    pub(super) fn new(
+        identity: Option<Arc<TlsIdentity>>,
+        shared_key: Option<Arc<NodeKey>>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
         let unidentified =
             Arc::new(HalfOpenSockets::new(UNIDENTIFIED, metrics.cluster_port.unidentified.clone()));
-        Self { identity, metrics, unidentified, log: LogThrottle::default() }
+        Self { identity, shared_key, metrics, unidentified, log: LogThrottle::default() }
     }
 
     /// Accepts connections, and sends the authenticated ones to `inside`. Closes the port when the channel's receiver is dropped.
@@ -114,8 +122,9 @@ impl Acceptor {
         };
         match shown {
             Ok((stream, caller)) => {
+                let admitted_by = self.shared_key.clone().filter(|_| caller == Caller::Unauthenticated);
                 let connection = Connection { caller, from, received: ReceivedBytes::default() };
-                Some(GrpcSocket { stream, connection, _place: place })
+                Some(GrpcSocket { stream, connection, admitted_by, _place: place })
             }
             Err(refusal) => {
                 if let Some(refusal) = refusal {
@@ -145,7 +154,10 @@ impl Acceptor {
                     socket.write_all(NO_TLS).await.ok();
                     Err(Some(RefusedConnection::of(ClusterRefusal::Tls)))
                 }
-                Ok(_) => Ok((GrpcStream::Plain(socket), Caller::Unauthenticated)),
+                Ok(_) => {
+                    let caller = self.ask_for_key(&mut socket, first[0]).await?;
+                    Ok((GrpcStream::Plain(socket), caller))
+                }
             };
         };
         let stream = TlsAcceptor::from(identity.server()).accept(socket).await;
@@ -155,5 +167,25 @@ impl Acceptor {
         let caller =
             Caller::certified(shown.ok_or_else(|| RefusedConnection::of(ClusterRefusal::Certificate))?);
         Ok((GrpcStream::Tls(Box::new(stream)), caller))
+    }
+
+    /// Identifies a caller on a plain port, whose first byte is `first`.
+    async fn ask_for_key(
+        &self,
+        socket: &mut TcpStream,
+        first: u8,
+    ) -> Result<Caller, Option<RefusedConnection>> {
+        let refusal = || RefusedConnection::of(ClusterRefusal::Key);
+        let key = self.shared_key.as_ref().ok_or_else(refusal)?;
+        let admits_unproved = key.admits_unproved();
+        if first != proof::MARK[0] {
+            return if admits_unproved { Ok(Caller::Unauthenticated) } else { Err(Some(refusal())) };
+        }
+        match proof::answer(socket, &key.key(), admits_unproved).await {
+            Ok(true) => Ok(Caller::KeyHolder),
+            // A caller with another key hangs up, and calls again without proof.
+            Err(_) if admits_unproved => Err(None),
+            Ok(false) | Err(_) => Err(Some(refusal())),
+        }
     }
 }

@@ -1,8 +1,9 @@
-//! Decides which services a caller may use, by its certificate.
+//! Decides which services a caller may use, by what it has proved.
 //!
 //! ```text
 //!                                        peers    operators
-//!   plain TCP (loopback, or insecure)     yes        yes
+//!   the shared key (without TLS)          yes        yes
+//!   nothing (without TLS)                 yes        yes      admitted only below cluster version 9
 //!   a node's certificate                  yes        yes      as a peer only under that node's name (`replica`)
 //!   an operator's certificate             no         yes
 //!   any other of the same CA       no         no
@@ -11,7 +12,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use quartet_replica::{CertifiedNodes, ReceivedBytes};
+use quartet_replica::{CertifiedNodes, ReceivedBytes, Unproved};
 use tonic::{Request, Status};
 
 use crate::tls::holder::HolderNames;
@@ -33,8 +34,10 @@ fn caller(request: &Request<()>) -> Option<&Caller> {
 /// The authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// Unauthenticated: the port speaks plain TCP.
+    /// It has proved nothing: the port speaks plain TCP, and the cluster may still have nodes of a release without shared keys.
     Unauthenticated,
+    /// It has proved the shared key.
+    KeyHolder,
     /// The holder of a verified certificate.
     Certified {
         /// The names of nodes in the certificate.
@@ -53,7 +56,7 @@ impl Caller {
 }
 
 /// A gRPC interceptor that admits only nodes, and adds the node names from their certificate and the count of received bytes to the
-/// request. Without TLS it admits every caller.
+/// request. Without TLS it admits every caller that the acceptor has admitted.
 ///
 /// # Errors
 /// PERMISSION_DENIED if the caller's certificate names no node.
@@ -63,7 +66,11 @@ pub(super) fn nodes_only(mut request: Request<()>) -> Result<Request<()>, Status
         request.extensions_mut().insert(received);
     }
     match caller(&request) {
-        Some(Caller::Unauthenticated) => Ok(request),
+        Some(Caller::KeyHolder) => Ok(request),
+        Some(Caller::Unauthenticated) => {
+            request.extensions_mut().insert(Unproved);
+            Ok(request)
+        }
         Some(Caller::Certified { nodes, .. }) if !nodes.is_empty() => {
             let nodes = CertifiedNodes(Arc::clone(nodes));
             request.extensions_mut().insert(nodes);
@@ -76,13 +83,13 @@ pub(super) fn nodes_only(mut request: Request<()>) -> Result<Request<()>, Status
     }
 }
 
-/// A gRPC interceptor that admits operators and nodes. Without TLS it admits every caller.
+/// A gRPC interceptor that admits operators and nodes. Without TLS it admits every caller that the acceptor has admitted.
 ///
 /// # Errors
 /// PERMISSION_DENIED if the caller's certificate names neither an operator nor a node.
 pub fn operators(request: Request<()>) -> Result<Request<()>, Status> {
     match caller(&request) {
-        Some(Caller::Unauthenticated) => Ok(request),
+        Some(Caller::Unauthenticated | Caller::KeyHolder) => Ok(request),
         Some(Caller::Certified { nodes, operator }) if operator.is_some() || !nodes.is_empty() => Ok(request),
         Some(Caller::Certified { .. }) | None => Err(Status::permission_denied(
             "this certificate names no operator; `quartet cert operator NAME` makes one, which has quartet:operator:NAME \

@@ -53,6 +53,10 @@ impl fmt::Display for RefusedConnection {
             ClusterRefusal::Tls => {
                 "it speaks TLS, and this port does not; give this node certificate, key and authority under [cluster]"
             }
+            ClusterRefusal::Key => {
+                "it does not prove the shared key; nodes need the same file (cluster.shared_key), commands --shared-key, and both \
+                 release 0.9.0 or newer"
+            }
             ClusterRefusal::Certificate => "it has no valid certificate of cluster.authority",
             ClusterRefusal::Unbelieved => "it does not trust this node's certificate (cluster.certificate)",
             ClusterRefusal::Silent => "it did not authenticate in time",

@@ -1,10 +1,12 @@
 //! An authenticated connection to the cluster port, in the form that tonic serves.
 
-use std::io::{IoSlice, Result};
+use std::io::{ErrorKind, IoSlice, Result};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use quartet_host::net::TcpStream;
+use quartet_replica::shared_key::NodeKey;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_rustls::server::TlsStream;
@@ -16,6 +18,8 @@ use super::caller::Connection;
 pub(super) struct GrpcSocket {
     pub(super) stream: GrpcStream,
     pub(super) connection: Connection,
+    /// For a caller that has proved nothing: the key whose node admits that for now.
+    pub(super) admitted_by: Option<Arc<NodeKey>>,
     pub(super) _place: OwnedSemaphorePermit,
 }
 
@@ -57,7 +61,13 @@ impl AsyncRead for GrpcSocket {
     ) -> Poll<Result<()>> {
         let before = buffer.filled().len();
         let polled = either!(self.as_mut(), stream => stream.poll_read(cx, buffer));
-        self.connection.received.add(buffer.filled().len() - before);
+        let read = buffer.filled().len() - before;
+        // An open connection must not outlast the upgrade that ends its right. An answer to the command for that upgrade still goes out.
+        if read > 0 && self.admitted_by.as_ref().is_some_and(|key| !key.admits_unproved()) {
+            buffer.set_filled(before);
+            return Poll::Ready(Err(ErrorKind::PermissionDenied.into()));
+        }
+        self.connection.received.add(read);
         polled
     }
 }

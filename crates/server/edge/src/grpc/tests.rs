@@ -40,7 +40,7 @@ impl Port {
         let address = listener.local_addr().expect("bound");
         let (accepted, inside) = mpsc::channel(4);
         tokio::spawn(
-            Acceptor::new(identity, Arc::clone(&metrics))
+            Acceptor::new(identity, None, Arc::clone(&metrics))
                 .accept(quartet_host::net::TcpListener::Real(listener), accepted),
         );
         Self { authority, address, inside, metrics }
@@ -134,8 +134,7 @@ async fn tls_or_plaintext_mismatch_with_the_port_gives_the_client_an_error() {
     assert_eq!(port.metrics.cluster_port.times_refused(ClusterRefusal::Tls), 1);
     let mut plain = TcpStream::connect(port.address).await.expect("open");
     plain.write_all(b"P").await.expect("sent");
-    let socket = port.inside.recv().await.expect("open").expect("a socket");
-    assert_eq!(socket.connection.caller, Caller::Unauthenticated);
+    assert!(plain.read_u8().await.is_err(), "a port without certificate and key admits nobody");
 }
 
 #[tokio::test]

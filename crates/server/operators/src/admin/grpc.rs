@@ -107,7 +107,8 @@ fn actor(connection: Option<&Connection>, metadata: &MetadataMap) -> Option<Acto
         Caller::Certified { nodes, .. } => {
             Actor::new(&format!("{login}@{}", nodes.first()?), "node-certificate", *from, None)
         }
-        Caller::Unauthenticated => Actor::new(login, "none", *from, None),
+        // The shared key proves the right, but not the name.
+        Caller::Unauthenticated | Caller::KeyHolder => Actor::new(login, "none", *from, None),
     })
 }
 
@@ -117,6 +118,8 @@ fn who<'a>(connection: Option<&'a Connection>, actor: Option<&'a Actor>) -> &'a 
         Some(Caller::Certified { nodes, operator }) => {
             operator.as_deref().or(nodes.first().map(String::as_str)).unwrap_or_default()
         }
-        Some(Caller::Unauthenticated) | None => actor.map_or("another node", |actor| &actor.who),
+        Some(Caller::Unauthenticated | Caller::KeyHolder) | None => {
+            actor.map_or("another node", |actor| &actor.who)
+        }
     }
 }

@@ -29,6 +29,7 @@ use crate::config::{Config, MemoryShares};
 use crate::counters::Counters;
 use crate::disk::checkpoint::Checkpoints;
 use crate::disk::divergence::DivergenceMark;
+use crate::shared_key::HIDDEN;
 use crate::state::{Applier, TestHooks};
 
 /// A formatted data directory.
@@ -77,6 +78,9 @@ pub(crate) const COMMITTED_ELSEWHERE_SLOT: u8 = 8;
 /// The log slots of a restored node (`backup/notes.rs`): that it has never served, and which members the restore has left out.
 pub(crate) const UNUSED_RESTORE_SLOT: u8 = 9;
 pub(crate) const LEFT_OUT_SLOT: u8 = 10;
+
+/// The log slot that is set once this disk's cluster admits nobody without proof (`shared_key/node.rs`).
+pub(crate) const PORT_CLOSED_SLOT: u8 = 11;
 
 /// The file that marks a recovery as complete. If it is not empty, it contains the name of the directory to move the old data to.
 pub(crate) const COMPLETE: &str = "complete";
@@ -211,7 +215,9 @@ fn refuse_foreign(dir: &Path) -> Result<(), Error> {
     let ours = [LOG, CHECKPOINTS, RECOVERING, BEFORE_RECOVERY, COPY_MARK, LOST_AND_FOUND];
     let own = |name: &OsString| {
         ours.iter().any(|our| name == our)
-            || name.to_str().is_some_and(|name| name.starts_with(DIVERGED) || name.starts_with(RETIRED))
+            || name
+                .to_str()
+                .is_some_and(|name| [DIVERGED, RETIRED, HIDDEN].iter().any(|our| name.starts_with(our)))
     };
     let foreign = names.filter(|name| !own(name)).min();
     match foreign {

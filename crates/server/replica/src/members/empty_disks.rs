@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
-use quartet_broker::NodeId;
+use quartet_broker::{Capability, NodeId};
 use quartet_raft_log::{Identity, MemberRecord};
 
 use super::change::give_new_id;
-use super::formation::send_format;
+use super::formation::{Terms, send_format};
 use super::membership_view::MembershipView;
 use crate::formed::Formed;
 use crate::peers::hello::ask_at_once;
@@ -83,5 +83,8 @@ async fn welcome_one(
 pub(super) async fn format(formed: &Formed, node: NodeId, member: &MemberRecord) -> Result<(), String> {
     let identity =
         Identity { cluster_id: formed.identity.cluster_id, node_id: node.0, name: member.name.clone() };
-    send_format(&formed.config, &member.peer_address, &identity, false).await
+    let is_port_closed = Capability::SafeDefaults.is_in(formed.view.roster.read().cluster_version())
+        || formed.config.shared_key.as_ref().is_some_and(|key| !key.calls_unproved());
+    let terms = Terms { is_port_closed, ..Terms::default() };
+    send_format(&formed.config, &member.peer_address, &identity, terms).await
 }

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use quartet_broker::Capability;
 use quartet_host::thread::spawn_blocking;
@@ -31,7 +32,7 @@ use quartet_replica_core::sites::{Lineage, layout};
 use tokio::sync::watch;
 use tonic::Request;
 
-use super::fence;
+use super::{fence, first_rules};
 use crate::config::{Config, Seed};
 use crate::disk::data_directory::{self, Disk};
 use crate::disk::judge::DiskJudge;
@@ -43,6 +44,7 @@ use crate::peers::release::Release;
 use crate::peers::strangers::RETURNS_KEY;
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
+use crate::shared_key::CLOSED_NOTE;
 use crate::shutdown::Shutdown;
 use crate::state::roster::Roster;
 
@@ -56,7 +58,7 @@ const SAY: Duration = Duration::from_secs(5);
 
 /// This node's part in forming a cluster.
 pub(crate) struct Formation {
-    config: Arc<Config>,
+    pub(crate) config: Arc<Config>,
     pub(crate) shutdown: Shutdown,
     gates: Arc<Gates>,
     /// The running parts, from the start of Raft until the stop.
@@ -80,6 +82,31 @@ pub(crate) struct InitialCluster {
     pub(crate) members: BTreeMap<u64, MemberRecord>,
     /// The newest cluster version that all members know.
     pub(crate) cluster_version: u16,
+}
+
+/// What a node learns with its identity, because the beginning of the log does not say it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Terms {
+    /// A seed names an ACL, and no client is served until that is in force.
+    pub(crate) access_list: bool,
+    /// The cluster admits nobody without proof.
+    pub(crate) is_port_closed: bool,
+    /// The note of `first_rules.rs`; empty if the node has none to keep.
+    pub(crate) first_rules: Bytes,
+}
+
+impl Terms {
+    /// They are written together with the identity, so that no crash leaves a member without them.
+    fn slots(&self) -> Vec<(u8, Vec<u8>)> {
+        let mut slots = Vec::new();
+        if self.is_port_closed {
+            slots.push((data_directory::PORT_CLOSED_SLOT, CLOSED_NOTE.to_vec()));
+        }
+        if !self.first_rules.is_empty() {
+            slots.push((data_directory::FIRST_RULES_SLOT, self.first_rules.to_vec()));
+        }
+        slots
+    }
 }
 
 /// The combined state of the seeds.
@@ -196,26 +223,22 @@ impl Formation {
                 },
             ),
             is_called: self.disk_judge.permission_to_found() == Permission::No,
+            missing_key: String::new(),
         }
     }
 
     /// Formats this node's disk with `identity`, or succeeds if it already has that identity. Durable when this returns. It completes even
-    /// if the caller gives up: otherwise the disk could have an identity that this process does not know. If `access_list` is true, a seed
-    /// names an ACL, and no client is served until that is in force.
-    pub(crate) async fn format(
-        self: &Arc<Self>,
-        identity: Identity,
-        access_list: bool,
-    ) -> Result<(), String> {
-        if access_list {
+    /// if the caller gives up: otherwise the disk could have an identity that this process does not know.
+    pub(crate) async fn format(self: &Arc<Self>, identity: Identity, terms: Terms) -> Result<(), String> {
+        if terms.access_list {
             self.gates.await_first();
         }
         let formation = Arc::clone(self);
-        let formatted = tokio::spawn(async move { formation.write_identity(identity).await });
+        let formatted = tokio::spawn(async move { formation.write_identity(identity, &terms).await });
         formatted.await.map_err(|error| error.to_string())?
     }
 
-    async fn write_identity(&self, identity: Identity) -> Result<(), String> {
+    async fn write_identity(&self, identity: Identity, terms: &Terms) -> Result<(), String> {
         let _alone = self.formatting.lock().await;
         if identity.name != self.config.name {
             return Err(format!(
@@ -230,7 +253,9 @@ impl Formation {
         }
         let dir = data_directory::log_dir(&self.config);
         let written = identity.clone();
-        let formatted = spawn_blocking(move || quartet_raft_log::format(&dir, &written)).await;
+        let slots = terms.slots();
+        let formatted =
+            spawn_blocking(move || quartet_raft_log::format_with_slots(&dir, &written, &slots)).await;
         formatted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         tracing::info!(
             "the empty data directory now belongs to {} of cluster {:032x}",
@@ -278,10 +303,7 @@ impl Formation {
             return None;
         }
         let mut answers = self.make_ready().await?;
-        let cluster_version = answers
-            .iter()
-            .map(|answer| answer.release().cluster_version)
-            .fold(self.config.first_cluster_version, u16::min);
+        let cluster_version = self.first_cluster_version(&answers);
         answers.insert(0, self.hello(&self.config.name));
         let mut members = BTreeMap::new();
         for ((seed, answer), node) in self.config.seeds.iter().zip(answers).zip(1_u64..) {
@@ -299,6 +321,14 @@ impl Formation {
             members.insert(node, member);
         }
         Some(InitialCluster { members, cluster_version })
+    }
+
+    /// The newest cluster version that all seeds know.
+    fn first_cluster_version(&self, others: &[proto::HelloResponse]) -> u16 {
+        others
+            .iter()
+            .map(|answer| answer.release().cluster_version)
+            .fold(self.config.first_cluster_version, u16::min)
     }
 
     /// Tries until all seeds have an identity of this cluster. Returns the answers of the others, in their order; `None` if the cluster
@@ -409,10 +439,14 @@ impl Formation {
         let access_list = self.config.access_list || answers.iter().any(|answer| answer.access_list);
         let cluster_id = cluster_id.unwrap_or_else(rand::random);
         let own = Identity { cluster_id, node_id: FIRST, name: self.config.name.clone() };
-        self.format(own, access_list).await?;
+        let cluster_version = self.first_cluster_version(answers);
+        let is_port_closed = Capability::SafeDefaults.is_in(cluster_version);
+        self.format(own, Terms { access_list, is_port_closed, first_rules: Bytes::new() }).await?;
+        let first_rules = first_rules::note_for_others(&self.config, cluster_version);
+        let terms = Terms { access_list, is_port_closed, first_rules };
         for (node_id, seed) in self.others() {
             let identity = Identity { cluster_id, node_id, name: seed.name.clone() };
-            send_format(&self.config, &seed.peer_address, &identity, access_list).await?;
+            send_format(&self.config, &seed.peer_address, &identity, terms.clone()).await?;
         }
         Ok(())
     }
@@ -461,20 +495,21 @@ impl Formation {
 }
 
 /// Gives the node at an address its identity, which is durable when this returns.
-///
-/// If `access_list` is true, the node serves no clients until an ACL is in force; see [`Formation::format`].
 pub(crate) async fn send_format(
     config: &Config,
     address: &str,
     identity: &Identity,
-    access_list: bool,
+    terms: Terms,
 ) -> Result<(), String> {
+    let Terms { access_list, is_port_closed, first_rules } = terms;
     let Identity { cluster_id, node_id, name } = identity;
     let request = proto::FormatRequest {
         cluster_id: cluster_bytes(*cluster_id),
         node_id: *node_id,
         name: name.clone(),
         access_list,
+        is_port_closed,
+        first_rules,
     };
     let format = async {
         let mut client = client(config, name, address)?;
@@ -491,8 +526,8 @@ fn is_first(config: &Config) -> bool {
     config.seeds.first().is_some_and(|seed| seed.name == config.name)
 }
 
-fn cluster_bytes(cluster_id: u128) -> bytes::Bytes {
-    bytes::Bytes::copy_from_slice(&cluster_id.to_be_bytes())
+fn cluster_bytes(cluster_id: u128) -> Bytes {
+    Bytes::copy_from_slice(&cluster_id.to_be_bytes())
 }
 
 /// Combines the answers of the other seeds with this node's cluster id. The result `Ready` is valid only if all seeds have answered.

@@ -10,9 +10,10 @@ use quartet_replica_core::next_cluster_version;
 
 use crate::Error;
 use crate::formed::Formed;
-use crate::members::held_upgrade;
 use crate::members::membership_view::MembershipView;
+use crate::members::{held_upgrade, same_key};
 use crate::peers::hello::ask;
+use crate::peers::proto::HelloResponse;
 use crate::peers::release::Release;
 
 /// After this time an operator gets an error that the upgrade is not committed.
@@ -68,24 +69,24 @@ pub(crate) async fn at_once(formed: &Formed, is_forced: bool) -> Result<UpgradeO
     let _alone = formed.changes.lock().await;
     let view = MembershipView::settled(formed).await?;
     let asked = view.members.iter().map(|(node, member)| async {
-        let release = if *node == view.own {
-            Some(Release::own())
-        } else {
-            let answer = ask(&formed.config, &member.name, &member.peer_address).await;
-            answer
-                .ok()
-                .filter(|answer| answer.is_from(formed.identity.cluster_id, NodeId(*node)))
-                .map(|answer| answer.release())
-        };
-        (member.name.clone(), release)
+        if *node == view.own {
+            return ((member.name.clone(), Some(Release::own())), None);
+        }
+        let answer = ask(&formed.config, &member.name, &member.peer_address).await;
+        let answer = answer.ok().filter(|answer| answer.is_from(formed.identity.cluster_id, NodeId(*node)));
+        ((member.name.clone(), answer.as_ref().map(HelloResponse::release)), answer)
     });
-    let members: Vec<MemberRelease> = join_all(asked).await;
+    let (members, answers): (Vec<MemberRelease>, Vec<_>) = join_all(asked).await.into_iter().unzip();
     let in_force = formed.view.roster.read().cluster_version();
     let Some((cluster_version, hindering)) = next(in_force, &members) else {
         return Ok(UpgradeOutcome { cluster_version: in_force, changed: false, migrated: Vec::new() });
     };
     if !hindering.is_empty() {
         return Err(hindered(cluster_version, &hindering));
+    }
+    if let Some(why) = same_key::look(formed, answers.iter().flatten()) {
+        let what = format!("behaviour {cluster_version} waits, because {why}");
+        return Err(Error::Members { what, remedy: same_key::REMEDY });
     }
     if !is_forced && let Some(why) = held_upgrade::look(formed, cluster_version) {
         let what = format!("behaviour {cluster_version} waits, because {why}");

@@ -10,7 +10,7 @@ use quartet_replica_core::Member;
 
 use crate::formed::Formed;
 use crate::members::leader_gone::last_log_id;
-use crate::members::{held_upgrade, others_led, restored, seeds};
+use crate::members::{held_upgrade, others_led, restored, same_key, seeds};
 use crate::start::Parts;
 use crate::status::{MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 use crate::tick;
@@ -72,7 +72,9 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         statistics,
         cluster_version: (cluster_version, NEWEST_CLUSTER_VERSION),
         upgrade_in: upgrade_due.map(|due| due - tick::now()),
-        upgrade_held: upgrade_due.and(formed).and_then(held_upgrade::advice),
+        upgrade_held: upgrade_due
+            .and(formed)
+            .and_then(|formed| same_key::advice(formed).or_else(|| held_upgrade::advice(formed))),
         short_of_disk,
         access_rules: {
             let list = &parts.view.access.borrow().list;

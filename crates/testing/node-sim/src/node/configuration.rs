@@ -4,6 +4,9 @@ use super::addresses::{cluster_port, has_moved, peer_address};
 use super::{MQTT_PORT, PROXIED_PORT, WEBSOCKET_PORT};
 use crate::world::machine::Machine;
 
+/// The file of the key that all nodes and the operator share. The first node that starts makes it.
+pub(crate) const SHARED_KEY: &str = "shared.key";
+
 /// What the operator writes into the file. The addresses are those of the moment when it is written.
 #[derive(Clone, Debug)]
 pub struct Configuration {
@@ -40,6 +43,7 @@ impl Configuration {
             cluster.address = "{cluster}"
             cluster.seeds = {seeds:?}
             cluster.join = true
+            cluster.shared_key = "../{SHARED_KEY}"
             {keys}"#
         );
         if advertises != name || (has_moved(*name) && !self.seeds.contains(name)) {

@@ -8,6 +8,7 @@ mod copies;
 mod disconnects;
 mod disks;
 mod entries;
+mod formation;
 mod holds;
 mod lagging_nodes;
 mod leaders;

@@ -29,6 +29,7 @@ use crate::Error;
 use crate::config::{Config, MemoryShares, Seed};
 use crate::disk::checkpoint::{CheckpointSource, Checkpoints, meta};
 use crate::disk::{blocking, data_directory, new_cluster};
+use crate::shared_key::CLOSED_NOTE;
 use crate::state::Applier;
 use crate::state::lock::StateLock;
 use crate::tick::wall_clock;
@@ -70,7 +71,9 @@ pub async fn restore(config: &Config, backup: impl Read + Send + 'static) -> Res
     });
     let restored = restored.await??;
     let left_out = LeftOut { restored: wall_clock(), members: restored.left_out.clone() };
-    let slots = notes::slots(restored.contents.made, &left_out);
+    let mut slots = notes::slots(restored.contents.made, &left_out);
+    // However old the backup is, this cluster is new, and has no peers of an earlier release to admit.
+    slots.push((data_directory::PORT_CLOSED_SLOT, CLOSED_NOTE.to_vec()));
     new_cluster::complete(config, &restored.identity, restored.contents.last.0, &slots).await?;
     Ok(restored)
 }
