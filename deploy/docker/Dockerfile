@@ -22,7 +22,7 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --gid 10001 quartet \
  && useradd --uid 10001 --gid quartet --home-dir /var/lib/quartet --shell /usr/sbin/nologin quartet \
- && install -d -o quartet -g quartet /var/lib/quartet \
+ && install -d -o quartet -g quartet /var/lib/quartet /var/lib/quartet-metrics \
  && install -d -m 0700 -o quartet -g quartet /var/lib/quartet-key
 COPY --from=build /usr/local/bin/quartet /usr/local/bin/quartet
 COPY --from=build /usr/local/share/doc/quartet /usr/local/share/doc/quartet

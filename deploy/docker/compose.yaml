@@ -7,6 +7,7 @@ x-node: &node
   image: quartet:0.9.0
   # node-1 builds the image for all three. No registry has it.
   pull_policy: never
+  entrypoint: [sh, /etc/quartet/start-node.sh]
   restart: unless-stopped
   # More than node.drain_wait and limits.shutdown_timeout together.
   stop_grace_period: 30s
@@ -24,19 +25,34 @@ services:
       dockerfile: deploy/docker/Dockerfile
     environment:
       QUARTET__NODE__NAME: node-1
-    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-1:/var/lib/quartet, key:/var/lib/quartet-key]
+    volumes:
+      - ./node.toml:/etc/quartet/config/quartet.toml:ro
+      - node-1:/var/lib/quartet
+      - key:/var/lib/quartet-key
+      - ./start-node.sh:/etc/quartet/start-node.sh:ro
+      - metrics-token:/var/lib/quartet-metrics
 
   node-2:
     <<: *node
     environment:
       QUARTET__NODE__NAME: node-2
-    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-2:/var/lib/quartet, key:/var/lib/quartet-key]
+    volumes:
+      - ./node.toml:/etc/quartet/config/quartet.toml:ro
+      - node-2:/var/lib/quartet
+      - key:/var/lib/quartet-key
+      - ./start-node.sh:/etc/quartet/start-node.sh:ro
+      - metrics-token:/var/lib/quartet-metrics
 
   node-3:
     <<: *node
     environment:
       QUARTET__NODE__NAME: node-3
-    volumes: [./node.toml:/etc/quartet/config/quartet.toml:ro, node-3:/var/lib/quartet, key:/var/lib/quartet-key]
+    volumes:
+      - ./node.toml:/etc/quartet/config/quartet.toml:ro
+      - node-3:/var/lib/quartet
+      - key:/var/lib/quartet-key
+      - ./start-node.sh:/etc/quartet/start-node.sh:ro
+      - metrics-token:/var/lib/quartet-metrics
 
   balancer:
     image: haproxy:3.2-alpine
@@ -48,7 +64,9 @@ services:
   prometheus:
     image: prom/prometheus:v3.5.0
     restart: unless-stopped
+    depends_on: [node-1, node-2, node-3]
     volumes:
+      - metrics-token:/etc/prometheus/metrics:ro
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../prometheus/quartet.rules.yml:/etc/prometheus/quartet.rules.yml:ro
       - prometheus:/prometheus
@@ -68,6 +86,7 @@ services:
 
 volumes:
   key:
+  metrics-token:
   node-1:
   node-2:
   node-3:

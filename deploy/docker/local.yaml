@@ -31,6 +31,7 @@ services:
 
 volumes:
   key:
+  metrics-token:
   node-1:
   node-2:
   node-3:

@@ -41,7 +41,8 @@ impl Prometheus {
             ensure!(config.contains(&host), "{host} is not watched");
             config = config.replace(&host, &cluster.http_address(node).to_string());
         }
-        fs::create_dir_all(at)?;
+        fs::create_dir_all(at.join("metrics"))?;
+        fs::write(at.join("metrics/token"), "0123456789abcdefghij")?;
         fs::write(at.join("prometheus.yml"), config)?;
         fs::write(at.join("quartet.rules.yml"), rules()?)?;
         let own = Loopback::take()?;

@@ -134,6 +134,10 @@ echo "500 messages through the balancer while a node was killed: none lost, none
 prometheus=$(address "$(name prometheus)")
 scraped() { curl -fs "http://$prometheus:9090/api/v1/query?query=quartet_serving" | grep -q '"node-3:9884"'; }
 within 60 "Prometheus has the nodes' metrics" scraped
+podman exec "$(name node-1)" quartet tenant add acme >/dev/null
+named() { curl -fs "http://$prometheus:9090/api/v1/query?query=quartet_tenant_sessions" | grep -q '"acme"'; }
+within 60 "Prometheus has the token, and sees a tenant's name" named
+if curl -fs "http://$(address "$(name node-1)"):9884/metrics" | grep acme; then echo "a stranger sees a tenant's name" >&2; exit 1; fi
 compose down -v >/dev/null 2>&1
 
 step "the Compose project of quartet init: TLS through the balancer, a user and the access list"

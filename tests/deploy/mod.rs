@@ -97,6 +97,8 @@ fn prometheus_alert_rules_pass_their_promtool_tests() -> Result<()> {
         std::fs::copy(deploy("prometheus/quartet.rules.yml"), together.path().join("quartet.rules.yml"))?;
         std::fs::copy(here().join("alerts.yml"), together.path().join("alerts.yml"))?;
         std::fs::copy(deploy("docker/prometheus.yml"), together.path().join("prometheus.yml"))?;
+        std::fs::create_dir(together.path().join("metrics"))?;
+        std::fs::write(together.path().join("metrics/token"), "0123456789abcdefghij")?;
         content("promtool", &["test", "rules", "alerts.yml"], together.path()).await?;
         content("promtool", &["check", "config", "prometheus.yml"], together.path()).await?;
         Ok(())
