@@ -117,7 +117,8 @@ async fn filled() -> Result<(Plant, Client)> {
             .await?;
     }
     client.send(&retained("kept", "0")).await?;
-    client.publish("acme/t", "0", 1, 11).await?;
+    client.publish("after/kept", "0", 1, 11).await?;
+    plant.ask(0, "POST publish", json!({ "topic": "acme/t", "payload": "0", "qos": 1 }), 200).await?;
     Ok((plant, client))
 }
 
@@ -646,9 +647,10 @@ fn messages_from_before_a_new_tenant_become_dead_letters_and_its_plan_knows_thei
     story(LIMIT, async {
         let plant = one_node().await?;
         let file = r#"
+            acl = "default allow\nallow no-tenant anonymous publish acme/t"
             settings = { maximum_queued_messages = 4 }
             tenants.acme = {}
-            links.l = { to = "local://", topic = "{topic}/copy", filters = ["+/t"], paused = true }
+            links.l = { to = "local://", topic = "{topic}/copy", filters = ["+/t"], all_tenants = true, paused = true }
         "#;
         apply(&plant, file, "", 0).await?;
         let mut client = plant.connect(0, &Connect::clean(Version::V5, "")).await?;

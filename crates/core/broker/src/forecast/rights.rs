@@ -43,7 +43,8 @@ impl<'a> NewRights<'a> {
         let new = intent
             .acl
             .as_ref()
-            .map(|list| list.with(substitution_in(cluster_version)).unwrap_or_else(|| list.clone()));
+            .map(|list| list.with(substitution_in(cluster_version)).unwrap_or_else(|| list.clone()))
+            .map(|list| list.with_tenants_of(&old));
         let narrowing = new.as_ref().map(|new| Narrowing::between(&old, new)).unwrap_or_default();
         let withdrawals = new.as_ref().map(|new| Narrowing::by_withdrawal(&old, new)).unwrap_or_default();
         Self { intent, lists: [old.clone(), new.unwrap_or(old)], narrowing, withdrawals, cluster_version }

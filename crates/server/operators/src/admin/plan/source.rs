@@ -83,6 +83,9 @@ impl NodeSource {
     /// Whether the change opens the cluster to every client.
     pub(super) fn opens_cluster(&self, intent: &Intent) -> bool {
         let (settings, access) = self.read(|broker| (broker.settings().clone(), broker.access().clone()));
+        if !settings.open_tenants && intent.settings.as_ref().is_some_and(|new| new.open_tenants) {
+            return true;
+        }
         let awaits_acl = settings.wait_for_first_acl && access.loaded_at.0 == 0 && !access.list.is_loaded();
         match &intent.acl {
             Some(new) => access.list.is_opened_by(new) || (awaits_acl && !new.is_loaded()),
