@@ -1,6 +1,3 @@
-// As publisher this library needs the cluster's setting `offer_topic_aliases=false`. Otherwise it repeats open messages with the topic
-// aliases of the old connection, and the broker must refuse some of them. The library has no option against this.
-//
 // As subscriber it may repeat messages: it hands over a PUBLISH that is sent again because PUBREC was lost. It may also lose messages: it
 // sends PUBREC while a message still waits for `messageArrived`, and empties that queue at a reconnect. A quick callback makes this rare.
 import org.eclipse.paho.mqttv5.client.*;

@@ -199,15 +199,12 @@ async fn flow(all: &[Running], most: u64, awaited: u64) -> Result<()> {
 
 /// Runs the programs concurrently against nodes with the environment `variables`. Kills nodes until each program has lost its node the
 /// required number of times.
-fn across_deaths(libraries: &[Library], variables: &[(&str, &str)]) -> Result<()> {
+fn across_deaths(libraries: &[Library]) -> Result<()> {
     let deaths =
         std::env::var(MORE_DEATHS).map_or(Ok(DEATHS), |deaths| deaths.parse()).context(MORE_DEATHS)?;
     story(LIMIT * deaths.div_ceil(DEATHS), async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &["--respawn-after", "1"])?;
-        for (name, value) in variables {
-            dev.set(name, value);
-        }
         dev.start().await?;
         let mut all = Vec::new();
         for &library in libraries {
@@ -246,14 +243,14 @@ fn go_java_and_c_clients_keep_their_documented_guarantees_across_node_kills() ->
         Library { name: "Paho for Java, mqttv3", sort: "java", program: "Paho3", client_id: "java3" },
         Library { name: "Paho for C", sort: "c", program: "lines", client_id: "c" },
     ];
-    across_deaths(&libraries, &[])
+    across_deaths(&libraries)
 }
 
-/// After a reconnect, Paho for Java (mqttv5) resends messages with the previous connection's topic aliases. So the broker must offer no
+/// After a reconnect, Paho for Java (mqttv5) resends messages with the previous connection's topic aliases. So the broker must offer it no
 /// aliases.
 #[test]
-fn paho_java_v5_keeps_its_documented_guarantee_across_kills_if_aliases_are_off() -> Result<()> {
+fn paho_java_v5_keeps_its_documented_guarantee_across_kills() -> Result<()> {
     let library =
         Library { name: "Paho for Java, mqttv5", sort: "java", program: "Paho5", client_id: "java5" };
-    across_deaths(&[library], &[("QUARTET__LIMITS__TOPIC_ALIAS_MAXIMUM", "0")])
+    across_deaths(&[library])
 }

@@ -156,14 +156,14 @@ async def shared(middle):
 @across_deaths("topic alias to the broker")
 async def alias(middle):
     topic = unique("alias")
-    async with Client(**KEPT) as subscriber, Client(**KEPT) as publisher:
+    async with Client(**KEPT) as subscriber, Client() as publisher:  # only a clean session is offered aliases
         await subscriber.subscribe(f"{topic}/#")
         await publisher.publish(f"{topic}/1", "1", topic_alias=1)
         await publisher.publish("", "2", topic_alias=1)
         await subscriber.payloads(2)
         await middle()
         await subscriber.back()
-        await publisher.back()
+        await until(lambda: len(publisher.connacks) > 1, "the publisher is back")
         # Aliases end with their connection [MQTT-3.3.2-7].
         await publisher.publish(f"{topic}/2", "3", topic_alias=1)
         await publisher.publish("", "4", topic_alias=1)

@@ -176,12 +176,13 @@ def shared(middle):
 @across_deaths("topic alias to the broker")
 def alias(middle):
     topic = unique("alias")
-    with Client(**RETURNS) as subscriber, Client(**RETURNS) as publisher:
+    with Client(**RETURNS) as subscriber, Client(returns=True) as publisher:  # only a clean session is offered aliases
         subscriber.subscribe(f"{topic}/#")
         publisher.publish(f"{topic}/1", "1", TopicAlias=1)
         publisher.publish("", "2", TopicAlias=1)
         middle()
-        back(subscriber, publisher)
+        back(subscriber)
+        publisher.wait(lambda: len(publisher.connacks) > 1, "the publisher is back")
         # Aliases end with their connection [MQTT-3.3.2-7].
         publisher.publish(f"{topic}/2", "3", TopicAlias=1)
         publisher.publish("", "4", TopicAlias=1)

@@ -239,7 +239,8 @@ async fn shared(port: u16, middle: Middle) -> Result<()> {
 
 async fn alias(port: u16, middle: Middle) -> Result<()> {
     let topic = unique("alias");
-    let (subscriber, publisher) = (returning(port).await?, returning(port).await?);
+    // Only a clean session is offered aliases.
+    let (subscriber, publisher) = (returning(port).await?, Client::connect(options(port)).await?);
     subscriber.subscribe_at_least_once(&format!("{topic}/#")).await?;
     let aliased = || PublishProperties { topic_alias: Some(1), ..PublishProperties::default() };
     publisher.publish_with((&format!("{topic}/1"), "1"), ONCE, aliased()).await?;
@@ -247,7 +248,7 @@ async fn alias(port: u16, middle: Middle) -> Result<()> {
     subscriber.payloads(2).await?;
     middle.reached().await?;
     subscriber.back().await?;
-    publisher.back().await?;
+    publisher.until("it is back", |heard| heard.connacks.len() > 1).await?;
     // Aliases end with their connection [MQTT-3.3.2-7].
     publisher.publish_with((&format!("{topic}/2"), "3"), ONCE, aliased()).await?;
     publisher.publish_with(("", "4"), ONCE, aliased()).await?;

@@ -347,19 +347,21 @@ async fn an_alias_ends_with_its_connection(stage: Stage) -> Result<()> {
         let with = |topic: &str, dup| {
             frame::publish_with(stage.version(), topic, "once", 2, Some(1), dup, false, &alias)
         };
-        handshake.publisher.send(&with(&handshake.topic, false)).await?;
+        // Quartet offers a persistent session no alias, but a client may have stored messages with one from another broker.
+        handshake.publisher.send(&with(&handshake.topic, stage.is_ours())).await?;
         handshake.pubrec(1).await?;
         let mut handshake = handshake.cut(&stage, *cut).await?;
         if stage.is_ours() {
             handshake.publisher.send(&with("", true)).await?;
             handshake.pubrec(1).await?;
-            // The same with an alias that this connection has given another topic.
+            // The same with an alias that another resend has carried with another topic.
             let (other, taken) = (unique("other"), [0x23, 0, 2]);
             let version = stage.version();
             handshake
                 .publisher
-                .send(&frame::publish_with(version, &other, "", 0, None, false, false, &taken))
+                .send(&frame::publish_with(version, &other, "", 1, Some(3), true, false, &taken))
                 .await?;
+            handshake.publisher.receive_ack(AckKind::PubAck, 3).await?;
             let mut reader = stage.connect(&Connect::clean(version, unique("reader"))).await?;
             handshake.publisher.silence().await?;
             reader.subscribe(1, &[(&other, 2)]).await?;
@@ -368,10 +370,10 @@ async fn an_alias_ends_with_its_connection(stage: Stage) -> Result<()> {
                 .send(&frame::publish_with(version, "", "once", 2, Some(1), true, false, &taken))
                 .await?;
             handshake.pubrec(1).await?;
-            reader.silence().await?;
-            let unknown = frame::publish_with(stage.version(), "", "other", 2, Some(2), true, false, &alias);
+            let unknown = frame::publish_with(stage.version(), "", "other", 2, Some(2), true, false, &taken);
             handshake.publisher.send(&unknown).await?;
             ensure!(handshake.publisher.receive_ack(AckKind::PubRec, 2).await? == 0x80);
+            reader.silence().await?;
         }
         handshake.publisher.send(&with("", !stage.is_ours())).await?;
         stage.closes(&mut handshake.publisher, &[0x82, 0x94]).await?;

@@ -43,14 +43,14 @@ async fn publish(client: &mut Client, topic: &str, number: u16, payload: &str, q
     Ok(())
 }
 
-/// Returns a publisher that has set no aliases yet, and a subscriber to `root/#`. Already calls `Stage::step`, where the publisher's node
-/// may be killed.
+/// Returns a publisher that has set no aliases yet, and a subscriber to `root/#`. Already calls `Stage::step`, where a node may be
+/// killed.
 async fn pair(stage: &Stage, root: &str) -> Result<(Client, Client)> {
     let mut watcher = stage.connect_safely(&stage.kept("watcher")).await?;
     watcher.subscribe(1, &[(&format!("{root}/#"), 2)]).await?;
-    let mut client = stage.connect(&stage.kept("p")).await?;
-    stage.step([&mut client]).await?;
-    Ok((client, watcher))
+    stage.step([]).await?;
+    // Quartet offers aliases only to a clean session.
+    Ok((stage.connect(&stage.clean("p")).await?, watcher))
 }
 
 /// Every alias from 1 to the maximum works, at every QoS `[MQTT-3.3.2-12]`.
@@ -129,19 +129,18 @@ async fn an_alias_that_was_never_set(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Aliases are not valid on the session's next connection `[MQTT-3.3.2-7]`.
+/// Aliases are not valid on the client's next connection `[MQTT-3.3.2-7]`.
 async fn aliases_end_with_the_connection(stage: Stage) -> Result<()> {
     let root = unique("ends");
-    let connect = stage.kept("p");
+    let connect = stage.clean("p");
     let mut client = stage.connect(&connect).await?;
     if maximum(&client) == 0 {
         return Ok(());
     }
     publish(&mut client, &format!("{root}/x"), 1, "set", 1).await?;
-    stage.step([&mut client]).await?;
     client.reset()?;
+    stage.step([]).await?;
     let mut client = stage.connect(&connect).await?;
-    ensure!(client.session_present(), "the session is gone");
     client.send(&frame::publish_with(Version::V5, "", "x", 1, Some(1), false, false, &alias(1))).await?;
     let told = client.closed().await?;
     ensure!(matches!(told, Some(0x82 | 0x94)) || !stage.is_ours(), "{told:02x?}");

@@ -31,6 +31,8 @@ pub(crate) struct Client {
     pub(crate) maximum_packet_size: usize,
     /// Requested Session Expiry Interval in seconds.
     pub(crate) session_expiry: u32,
+    /// Whether it has asked for a Clean Start.
+    clean_start: bool,
     /// The client's Receive Maximum: the limit on QoS 1 and 2 messages in flight to it.
     pub(crate) receive_maximum: u16,
     /// Keep alive in seconds; 0 turns it off.
@@ -59,6 +61,12 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// How many topic aliases the client may set. A client whose session outlasts its connection resends messages, and libraries resend
+    /// them with the aliases of the old connection, which no longer tell the topic.
+    pub(crate) fn offered_aliases(&self, config: &Config) -> u16 {
+        if self.clean_start && self.session_expiry == 0 { config.topic_alias_maximum } else { 0 }
+    }
+
     /// Takes the client's settings from its CONNECT. Also called for a client that is rejected, because its CONNACK depends on them.
     pub(crate) fn new(config: &Config, connect: &Connect, assigned: &Utf8String) -> Self {
         let is_v5 = connect.version.is_v5();
@@ -90,6 +98,7 @@ impl Client {
             keep_alive: if server_keep_alive { maximum } else { given },
             server_keep_alive,
             topic_alias_maximum: connect.topic_alias_maximum,
+            clean_start: connect.clean_start,
             problem_information: connect.request_problem_information,
             principal: Principal(Utf8String::default()),
             claimed_tenant: None,
@@ -148,7 +157,7 @@ impl Client {
         connack.maximum_packet_size = core::num::NonZeroU32::new(config.maximum_packet_size);
         connack.assigned_client_identifier = self.assigned.then(|| self.client_id.clone());
         // A 0 is written too: without the property, Paho for Java keeps the maximum of its previous connection.
-        connack.topic_alias_maximum = Some(config.topic_alias_maximum);
+        connack.topic_alias_maximum = Some(self.offered_aliases(config));
         connack.server_keep_alive = self.server_keep_alive.then_some(self.keep_alive);
         connack.authentication_data = self.authentication_data.clone();
         if self.response_information {
@@ -216,7 +225,9 @@ impl Connection {
         self.client.as_ref().map_or(Version::V5, |client| client.version)
     }
 
-    pub(crate) fn is_v5(&self) -> bool {
+    /// Whether the client speaks MQTT 5.0.
+    #[must_use]
+    pub fn is_v5(&self) -> bool {
         self.version().is_v5()
     }
 

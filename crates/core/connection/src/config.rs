@@ -30,7 +30,8 @@ pub struct Config {
     /// Whether a client that exceeds the Receive Maximum is slowed down, as before MQTT 5.0, instead of being closed. Common libraries
     /// ignore that limit, so a burst or a resent backlog would close them, and a clean session would then publish its messages twice.
     pub throttles_bursts: bool,
-    /// The maximum number of topic aliases that a client may set; 0 disables them. Each alias stores a topic name of up to 64 KiB.
+    /// The maximum number of topic aliases that a client may set, if its session begins and ends with its connection; 0 disables them. Each
+    /// alias stores a topic name of up to 64 KiB.
     pub topic_alias_maximum: u16,
     /// The maximum number of topic aliases that the server sets, further capped by the client's limit and by [`MAX_OUTBOUND_ALIASES`]. 0
     /// disables them. Each alias stores a topic name of up to [1 KiB](crate::LONGEST_ALIASED).
@@ -46,8 +47,6 @@ pub struct Config {
     pub admission: AdmissionPolicy,
     /// Whether the user name replaces the client identifier. Clients without a user name are then rejected.
     pub user_as_client_id: bool,
-    /// Whether CONNACK offers the client `topic_alias_maximum` aliases. They are accepted either way.
-    pub offers_topic_aliases: bool,
     /// Whether a will to a reserved topic is dropped. Otherwise its client is refused.
     pub drops_reserved_wills: bool,
     /// How fast the client may publish.
@@ -90,7 +89,6 @@ impl Default for Config {
             authentication_methods: Vec::new(),
             admission: AdmissionPolicy::Everyone,
             user_as_client_id: false,
-            offers_topic_aliases: true,
             drops_reserved_wills: false,
             publish_rate: PublishRate::default(),
             maximum_properties_size: 256 << 10,

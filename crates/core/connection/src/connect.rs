@@ -15,6 +15,7 @@ use quartet_packet::{Connect, Packet, Version};
 
 use crate::client::Client;
 use crate::identity::{Admitted, ClientCredentials};
+use crate::inbound_alias::InboundAliases;
 use crate::keep_alive::KeepAlive;
 use crate::outbound_alias::OutboundAliases;
 use crate::phase::Phase;
@@ -97,14 +98,11 @@ impl Connection {
             return self.end(DisconnectReason::Broken(fault), outputs);
         };
         self.keep_alive = KeepAlive::new(client.keep_alive, now);
+        self.inbound_aliases = InboundAliases::new(client.offered_aliases(&self.config));
         self.outbound_aliases =
             OutboundAliases::new(client.topic_alias_maximum, self.config.outbound_alias_maximum);
         self.decoder.set_maximum_packet_size(self.config.largest_packet());
         let mut connack = client.connack(&self.config, session_present, session_expiry, self.facts.uses_keys);
-        // Aliases are still accepted, since the client may have stored messages with them.
-        if !self.config.offers_topic_aliases || self.habits.is_some_and(|habits| habits.resends_aliases) {
-            connack.topic_alias_maximum = Some(0);
-        }
         connack.authentication_method =
             self.exchange.as_ref().and_then(|exchange| exchange.method().cloned());
         if let Err(error) = self.write(&Packet::ConnAck(connack.into())) {

@@ -152,7 +152,7 @@ impl Connection {
             connack_deadline: None,
             new_expiry: None,
             keep_alive: KeepAlive::new(0, now),
-            inbound_aliases: InboundAliases::new(config.topic_alias_maximum),
+            inbound_aliases: InboundAliases::new(0),
             outbound_aliases: None,
             handshakes: Handshakes::default(),
             in_flight: InFlight::new(config.receive_maximum.get()),

@@ -72,8 +72,7 @@ impl Objection {
             Self::TopicCharacter => Some("the topic has a control character or non-character"),
             Self::PropertiesTooLarge => Some("the properties are larger than limits.maximum_properties_size"),
             Self::StaleAlias => Some(
-                "it was resent with a topic alias of an earlier connection, so its topic is unknown; publish it again. Paho for Java and \
-                 Spring need the setting offer_topic_aliases=false",
+                "it was resent with a topic alias of an earlier connection, so its topic is unknown; publish it again",
             ),
             Self::PropertyCharacter | Self::PayloadFormat | Self::NotAuthorized => None,
         }
@@ -161,13 +160,12 @@ impl Connection {
         // The broker reports habits from cluster version 7 on, which also knows the marks.
         let has_marks = self.habits.is_some();
         let is_resend = dup && qos > QoS::AtMostOnce && has_marks;
-        let is_resent_by_alias = is_resend && topic.is_none();
         let mut topic = match topic_alias {
             // Paho for Java resends a packet as it was, with the alias of the old connection. If that closed the connection, it would
-            // never publish again.
-            Some(alias) if is_resend => match (self.inbound_aliases.resolve(topic.clone(), alias), topic) {
-                (Ok(topic), _) | (Err(_), Some(topic)) => topic,
-                (Err(_), None) => return self.placeholder_for_stale_alias(alias, qos),
+            // never publish again. The same number may name another topic by now, so it is not resolved.
+            Some(alias) if is_resend => match topic {
+                Some(topic) => self.inbound_aliases.resolve(Some(topic.clone()), alias).unwrap_or(topic),
+                None => return self.placeholder_for_stale_alias(alias, qos),
             },
             Some(alias) => self.inbound_aliases.resolve(topic, alias)?,
             // The decoder refuses a PUBLISH with neither a topic nor an alias.
@@ -217,7 +215,7 @@ impl Connection {
                 id: None,
             },
             key: key.ok().flatten(),
-            marks: PublishMarks { is_resent_by_alias, has_key_in_properties, ..PublishMarks::default() },
+            marks: PublishMarks { has_key_in_properties, ..PublishMarks::default() },
             objection,
             fatal,
         })

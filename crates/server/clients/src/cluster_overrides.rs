@@ -5,8 +5,7 @@
 //! its own configuration allows: a larger one would stop its log. Until all nodes are upgraded, clients may send only what 0.2.0 accepts
 //! with this configuration. CONNACK announces that limit.
 //!
-//! **Control characters in properties**, **events**, **denied wills** and **topic aliases** are handled as the cluster's replicated
-//! settings specify.
+//! **Control characters in properties**, **events** and **denied wills** are handled as the cluster's replicated settings specify.
 
 use std::sync::Arc;
 
@@ -36,10 +35,8 @@ impl ClusterOverrides {
         let control_characters_in_properties = replica.routes().read().control_characters_in_properties();
         let events = replica.has_events();
         let drops_reserved_wills = replica.drops_denied_wills();
-        let offers_topic_aliases = replica.offers_topic_aliases();
         if config.maximum_packet_size == maximum_packet_size
             && config.events == events
-            && config.offers_topic_aliases == offers_topic_aliases
             && config.drops_reserved_wills == drops_reserved_wills
             && config.control_characters_in_properties == control_characters_in_properties
         {
@@ -50,7 +47,6 @@ impl ClusterOverrides {
             control_characters_in_properties,
             events,
             drops_reserved_wills,
-            offers_topic_aliases,
             ..(**config).clone()
         })
     }

@@ -136,7 +136,6 @@ impl Config {
                 },
                 maximum_properties_size: u32::try_from(limits.maximum_properties_size.0).unwrap_or(u32::MAX),
                 // The next three fields are placeholders, which `ClusterOverrides` sets from the cluster's settings.
-                offers_topic_aliases: true,
                 drops_reserved_wills: false,
                 control_characters_in_properties: false,
                 events: false,

@@ -96,8 +96,8 @@ impl Config {
                     _ => Ok(()),
                 }),
             topic_alias_maximum: section.key("topic_alias_maximum", NextConnection,
-                "Maximum number of topic aliases that one client may set. Each keeps a topic name in memory while the connection lasts. 0: \
-                 none.")
+                "Maximum number of topic aliases that one client may set. They are offered only to a client with Clean Start and a Session Expiry \
+                 Interval of 0. Each keeps a topic name in memory while the connection lasts. 0: none.")
                 .or(16),
             outbound_alias_maximum: section.key("outbound_alias_maximum", NextConnection,
                 "Maximum number of topic aliases that the node sets for one client, if the client accepts them. 0: none.")

@@ -172,12 +172,6 @@ impl Replica {
         self.parts.view.numbers.events.load(Ordering::Relaxed)
     }
 
-    /// Whether [`offer_topic_aliases`](quartet_broker::Settings::offer_topic_aliases) is on. It does not wait for `apply`.
-    #[must_use]
-    pub fn offers_topic_aliases(&self) -> bool {
-        self.parts.view.numbers.offers_topic_aliases.load(Ordering::Relaxed)
-    }
-
     /// Whether [`when_will_denied`](quartet_broker::Settings::when_will_denied) is `drop`. It does not wait for `apply`.
     #[must_use]
     pub fn drops_denied_wills(&self) -> bool {

@@ -59,7 +59,6 @@ pub(crate) struct StateNumbers {
     pub(crate) maximum_inflight: AtomicU16,
     pub(crate) drops_denied_wills: AtomicBool,
     pub(crate) events: AtomicBool,
-    pub(crate) offers_topic_aliases: AtomicBool,
     pub(crate) uses_keys: AtomicBool,
     /// The current era (the first part of every message id); 0 if there is none.
     pub(crate) era: AtomicU64,
@@ -118,7 +117,6 @@ impl View {
         let has_keys = Capability::KeyTable.is_in(broker.cluster_version());
         numbers.uses_keys.store(has_keys && broker.settings().idempotency_keys, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
-        numbers.offers_topic_aliases.store(broker.settings().offer_topic_aliases, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
         numbers.has_open_deliveries.store(broker.has_open_deliveries(), Ordering::Relaxed);
         let has_links = broker.receivers().link_count() > 0;

@@ -11,7 +11,7 @@ use quartet_packet::{
     SubscriptionOptions, SubscriptionRequest, TopicFilter, UserProperties, Utf8String, Version, encode,
 };
 
-use crate::pair::{Pair, client, connack, delivery, id, message, publish, text, topic};
+use crate::pair::{Pair, clean_client, client, connack, delivery, id, message, publish, text, topic};
 
 /// Everything that a connection output for a client's bytes. Acknowledgements are flattened into one list, because their batching depends
 /// on how the input was split.
@@ -47,7 +47,7 @@ fn script(version: Version) -> BytesMut {
         user_properties: UserProperties::default(),
     };
     let packets = [
-        Packet::Connect(client(version).into()),
+        Packet::Connect(clean_client(version).into()),
         Packet::Subscribe(subscribe),
         Packet::Publish(aliased),
         publish(2, 2, "a/b"),
@@ -87,7 +87,9 @@ fn play(version: Version, pieces: &[&[u8]], late: usize) -> Outcome {
     if !pair.connection.is_connected() {
         pair.deliver(connack(300));
     }
-    let acks = pair.acks();
+    let mut acks = pair.acks();
+    // Whether the client is behind depends on when its bytes arrive.
+    acks.retain(|ack| ack.kind != quartet_broker::AckKind::Behind);
     let commands = pair
         .proposed
         .into_iter()

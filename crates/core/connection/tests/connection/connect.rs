@@ -78,7 +78,7 @@ fn connack_announces_the_servers_limits() {
     assert_eq!(connack.session_expiry, Some(200), "it was lowered");
     assert_eq!(connack.receive_maximum, Some(config.receive_maximum));
     assert_eq!(connack.maximum_packet_size, NonZeroU32::new(config.maximum_packet_size));
-    assert_eq!(connack.topic_alias_maximum, Some(config.topic_alias_maximum));
+    assert_eq!(connack.topic_alias_maximum, Some(0), "its session outlasts the connection");
     assert_eq!(connack.maximum_qos, QoS::ExactlyOnce);
     assert_eq!(connack.server_keep_alive, Some(60));
     assert_eq!(connack.assigned_client_identifier, None, "[MQTT-3.2.2-16]");

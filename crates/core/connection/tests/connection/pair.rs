@@ -111,6 +111,11 @@ impl Pair {
         Self::connected(version, Config::default(), client(version))
     }
 
+    /// Creates a connected pair whose client may set topic aliases.
+    pub(crate) fn with_aliases() -> Self {
+        Self::connected(Version::V5, Config::default(), clean_client(Version::V5))
+    }
+
     pub(crate) fn send(&mut self, packet: Packet) {
         let mut bytes = BytesMut::new();
         encode(&packet, self.version, &mut bytes).expect("the test's packet can be encoded");
@@ -322,6 +327,11 @@ pub(crate) fn client(version: Version) -> Connect {
     connect.clean_start = false;
     connect.session_expiry = version.is_v5().then_some(300);
     connect
+}
+
+/// A client whose session ends with its connection. No other may set topic aliases.
+pub(crate) fn clean_client(version: Version) -> Connect {
+    Connect { clean_start: true, session_expiry: None, ..client(version) }
 }
 
 pub(crate) fn connack(session_expiry: u32) -> ServerPacket {

@@ -10,7 +10,7 @@ use quartet_packet::{
     Version,
 };
 
-use crate::pair::{ID, Pair, SESSION, client, connack, id, publish, text, topic};
+use crate::pair::{ID, Pair, SESSION, clean_client, client, connack, id, publish, text, topic};
 
 const BOTH: [Version; 2] = [Version::V3_1_1, Version::V5];
 
@@ -411,7 +411,7 @@ fn aliased(name: Option<&str>, alias: u16, qos: u8, packet_id: u16) -> Packet {
 /// [MQTT-3.3.2-12]: every alias up to the maximum can be set, used and changed, at every QoS.
 #[test]
 fn topic_alias() {
-    let mut pair = Pair::usual(Version::V5);
+    let mut pair = Pair::with_aliases();
     let maximum = Config::default().topic_alias_maximum;
     for alias in 1..=maximum {
         pair.send(aliased(Some(&format!("t/{alias}")), alias, 0, 0));
@@ -436,7 +436,7 @@ fn zero_too_high_or_unknown_topic_alias_ends_the_connection() {
         (none, aliased(Some("t"), 1, 0, 0), 0x94),
         (Config::default(), aliased(None, 2, 1, 1), 0x82),
     ] {
-        let mut pair = Pair::connected(Version::V5, config, client(Version::V5));
+        let mut pair = Pair::connected(Version::V5, config, clean_client(Version::V5));
         pair.send(packet);
         assert_eq!(pair.disconnect_code(), Some(code));
         assert_eq!(pair.disconnects(), [(None, true)]);
@@ -449,7 +449,7 @@ fn zero_too_high_or_unknown_topic_alias_ends_the_connection() {
 /// A refused message sets its alias all the same.
 #[test]
 fn rejected_publish_still_defines_its_topic_alias() {
-    let mut pair = Pair::usual(Version::V5);
+    let mut pair = Pair::with_aliases();
     pair.send(aliased(Some("$SYS/x"), 1, 1, 1));
     pair.send(aliased(None, 1, 1, 2));
     let refused = pair.proposed.iter().all(|command| {
@@ -464,7 +464,7 @@ fn rejected_publish_still_defines_its_topic_alias() {
 #[test]
 fn aliases_of_long_topics_do_not_exceed_the_proposal_budget_of_a_read() {
     let config = small_window(1000);
-    let mut pair = Pair::connected(Version::V5, config, client(Version::V5));
+    let mut pair = Pair::connected(Version::V5, config, clean_client(Version::V5));
     pair.send(aliased(Some(&"x".repeat(60_000)), 1, 0, 0));
     let mut bytes = bytes::BytesMut::new();
     for packet_id in 1..=500 {
@@ -546,13 +546,10 @@ fn backlog_beyond_the_receive_maximum_is_slowed_down_whatever_the_session() {
     }
 }
 
-/// The last alias is above the maximum, as after an operator has turned aliases off.
+/// The same number may have named another topic on the old connection, so even an alias that a resend has just carried is not resolved.
 #[test]
 fn resend_with_an_alias_of_the_old_connection_is_left_to_the_broker() {
-    let (mut pair, mut answer) = (Pair::new(Version::V5, Config::default()), connack(300));
-    if let ServerPacket::ConnAck { habits: Some(habits), .. } = &mut answer {
-        habits.resends_aliases = true;
-    }
+    let (mut pair, answer) = (Pair::new(Version::V5, Config::default()), connack(300));
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.deliver(answer);
     assert!(
@@ -560,7 +557,7 @@ fn resend_with_an_alias_of_the_old_connection_is_left_to_the_broker() {
     );
     let (stale, admit) = (PublishVerdict::StaleAlias, PublishVerdict::Admit);
     let resends =
-        [(false, 1, stale), (true, 1, admit), (false, 1, admit), (true, 17, admit), (false, 17, stale)];
+        [(false, 1, stale), (true, 1, admit), (false, 1, stale), (true, 17, admit), (false, 17, stale)];
     for (packet_id, (has_topic, alias, verdict)) in (1..).zip(resends) {
         let Packet::Publish(mut resend) = publish(2, packet_id, "t") else { unreachable!() };
         (resend.dup, resend.topic_alias, resend.topic) =
@@ -568,18 +565,28 @@ fn resend_with_an_alias_of_the_old_connection_is_left_to_the_broker() {
         pair.send(Packet::Publish(resend));
         let Some(ConnectionCommand::Publish(proposed)) = pair.proposed.pop() else { panic!("{packet_id}") };
         assert_eq!((proposed.verdict, proposed.message.topic.as_str() == "t"), (verdict, verdict == admit));
-        assert_eq!(proposed.marks.is_resent_by_alias, !has_topic && verdict == admit);
     }
     pair.deliver(ServerPacket::PubRec(id(1), PublishVerdict::STALE_ALIAS_CODE));
-    assert!(format!("{:?}", pair.received.last()).contains("offer_topic_aliases=false"));
+    assert!(format!("{:?}", pair.received.last()).contains("publish it again"));
 }
 
 #[test]
-fn cluster_may_offer_no_topic_aliases() {
-    let mut pair = Pair::new(Version::V5, Config { offers_topic_aliases: false, ..Config::default() });
-    pair.send(Packet::Connect(client(Version::V5).into()));
-    pair.deliver(connack(300));
-    assert!(
-        matches!(&pair.received[..], [Packet::ConnAck(connack)] if connack.topic_alias_maximum == Some(0))
-    );
+fn aliases_are_offered_and_resolved_only_if_the_session_is_that_of_one_connection() {
+    for (clean_start, session_expiry, offered) in
+        [(true, 0, 16), (true, 300, 0), (false, 0, 0), (false, 300, 0)]
+    {
+        let mut pair = Pair::new(Version::V5, Config::default());
+        let mut connect = client(Version::V5);
+        (connect.clean_start, connect.session_expiry) = (clean_start, Some(session_expiry));
+        pair.send(Packet::Connect(connect.into()));
+        pair.deliver(connack(session_expiry));
+        assert!(
+            matches!(&pair.received[..], [Packet::ConnAck(connack)] if connack.topic_alias_maximum == Some(offered))
+        );
+        let Packet::Publish(mut first) = publish(1, 1, "t") else { unreachable!() };
+        first.topic_alias = NonZeroU16::new(1);
+        pair.send(Packet::Publish(first));
+        let too_high = DisconnectReason::Broken(Error::TopicAliasTooHigh { alias: 1, maximum: 0 });
+        assert_eq!(pair.disconnect_reason, (offered == 0).then_some(too_high));
+    }
 }

@@ -11,7 +11,9 @@ use quartet_broker::{
 use quartet_connection::{Config, DropReason, ResponseInformation, Tenancy};
 use quartet_packet::{Connect, Packet, Publish, ReasonCode, UserProperties, Version, Will};
 
-use crate::pair::{Pair, client, connack, delivery, message_to, publish, subscribe, text, topic};
+use crate::pair::{
+    Pair, clean_client, client, connack, delivery, message_to, publish, subscribe, text, topic,
+};
 
 /// The longest client id or topic, in bytes, that still fits an MQTT string after the prefix `acme/`.
 const LONGEST: usize = 65_530;
@@ -73,7 +75,7 @@ fn connack_shows_the_assigned_client_id_without_the_tenant_prefix() {
 
 #[test]
 fn topic_aliases_stand_for_the_topic_without_tenant_prefix_in_both_directions() {
-    let mut pair = of_acme(Connect { topic_alias_maximum: 1, ..client(Version::V5) });
+    let mut pair = of_acme(Connect { topic_alias_maximum: 1, ..clean_client(Version::V5) });
     for named in [Some(topic("hall/1/heat")), None] {
         let seen = delivered(&mut pair, "acme/hall/1/heat", 1).expect("delivered");
         assert_eq!((&seen.topic, seen.topic_alias.is_some()), (&named, true));

@@ -107,7 +107,13 @@ fn client_is_sent_to_the_other_server_even_if_the_majority_is_gone() {
 
 #[test]
 fn skipped_message_sets_its_alias_and_keeps_the_will() {
-    let mut pair = skipping();
+    let mut pair = Pair::with_aliases();
+    pair.input(Input::WindDown { timeout: 2 * SECOND, server_reference: None });
+    pair.send(publish(2, 100, "open"));
+    pair.deliver(ServerPacket::PubRec(id(100), ReasonCode::Success));
+    pair.deliver(ServerPacket::WindowEmpty);
+    pair.pass(SECOND * 19 / 10);
+    pair.forget();
     for (qos, packet_id) in [(1, 1), (0, 0)] {
         let Packet::Publish(mut aliased) = publish(qos, packet_id, "state") else { unreachable!() };
         aliased.topic_alias = std::num::NonZeroU16::new(1);
