@@ -4,16 +4,16 @@
 use quartet_broker::{LinkNote, LinkTenants, Partition};
 
 use crate::reader::{Malformed, Reader};
-use crate::registry::{put_texts, texts};
 use crate::writer::Writer;
 
 pub(crate) fn put_link_tenants(out: &mut Writer<'_>, LinkTenants { all, named }: &LinkTenants) {
     out.bool(*all);
-    put_texts(out, named);
+    out.length(named.len());
+    named.iter().for_each(|name| out.bytes(name.as_bytes()));
 }
 
 pub(crate) fn link_tenants(reader: &mut Reader) -> Result<LinkTenants, Malformed> {
-    Ok(LinkTenants { all: reader.bool()?, named: texts(reader)? })
+    Ok(LinkTenants { all: reader.bool()?, named: reader.list(1, Reader::text)? })
 }
 
 pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &Partition) {
