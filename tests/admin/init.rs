@@ -32,7 +32,7 @@ fn init_writes_nothing_for_invalid_arguments_and_never_overwrites_files() -> Res
         let flags = format!("{NODES} --host mqtt.example");
         let said = init(&flags).await?.expect_code(0)?.stdout;
         ensure!(said.contains("my cluster/b' [fd00::2]:") && said.contains("2883"), "{said}");
-        ensure!(said.contains("Without --strict") && said.contains("quartet-backup.timer"), "{said}");
+        ensure!(said.contains("quartet-backup.timer"), "{said}");
         for secret in ["", "a", "a/a.key", "certs/authority.key"] {
             ensure!(
                 fs::metadata(into.join(secret))?.permissions().mode() & 0o077 == 0,

@@ -5,6 +5,7 @@ mod apply;
 mod apply_owners;
 mod apply_traffic;
 mod builds;
+mod dead_letters;
 mod dev;
 mod disconnects;
 mod doctor;

@@ -43,7 +43,7 @@ keep = "7d"
 type Case = (&'static str, &'static str, &'static str, Option<(&'static str, u64, bool)>);
 
 #[rustfmt::skip]
-const CASES: [Case; 45] = [
+const CASES: [Case; 46] = [
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny user shop receive t/odd"}"#, Some(("denied", 5, false))),
     ("loadAccessList", "PUT access?", r#"{"text": "allow anonymous all #\nallow user shop publish #\nallow user shop receive t/even"}"#, Some(("denied", 5, true))),
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny client member all #"}"#, Some(("withheld", 10, false))),
@@ -88,6 +88,7 @@ const CASES: [Case; 45] = [
     ("enableTenant", "POST tenants/acme/enable?", "null", None),
     ("retryRefused", "POST links/l/retry?", "null", None),
     ("clearRefused", "DELETE links/l/refused?", "null", None),
+    ("clearDeadLetters", "POST dead-letters/clear?", "{}", None),
     ("pauseLink", "POST links/l/pause?", "null", None),
     ("renameLink", "POST links/l/rename?to=renamed", "null", None),
 ];

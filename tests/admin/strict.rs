@@ -1,4 +1,4 @@
-//! Under `strict`, no mistake of an operator and no lack of room costs an acknowledged message.
+//! With the default settings, no mistake of an operator and no lack of room costs an acknowledged message. `strict` is a name for settings.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{ClusterOptions, Connect, LIMIT, Version, frame, quartet, story, until};
@@ -10,10 +10,9 @@ use crate::storage::backlog_operator::{leave, publish_many};
 
 const ACL: &str = "allow everyone publish devices/#\\nallow everyone receive devices/erp/#\\nallow client erp receive devices/#";
 
-async fn strict_cluster() -> Result<Plant> {
+async fn cluster_with_acl() -> Result<Plant> {
     let plant = one_node().await?;
     apply(&plant, &format!("acl = \"{ACL}\""), "", 0).await?;
-    plant.run("settings set strict=true").await?;
     Ok(plant)
 }
 
@@ -33,12 +32,12 @@ fn switch_has_a_plan_and_a_file_may_make_an_exception() -> Result<()> {
         plant
             .tries("settings set strict=true --dry-run")
             .await?
-            .says(&["when_publish_denied", "offer_topic_aliases"])?;
+            .says(&["when_publish_denied", "recognise_repetitions"])?;
         ensure!(!is_strict().await?);
         apply(&plant, "settings.strict = true", "", 0).await?;
         ensure!(is_strict().await?);
         let file = "[settings]\nstrict = true\nrecognise_repetitions = true";
-        ensure!(apply(&plant, file, "", 0).await?.contains("no longer strict"));
+        apply(&plant, file, "", 0).await?;
         apply(&plant, file, "--dry-run", 0).await?;
         ensure!(!is_strict().await?);
         Ok(())
@@ -48,7 +47,7 @@ fn switch_has_a_plan_and_a_file_may_make_an_exception() -> Result<()> {
 #[test]
 fn mistyped_or_cleared_acl_needs_force_but_a_lock_out_does_not() -> Result<()> {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         plant.run("user add shop --group staff").await?;
         let mut erp = plant.connect(0, &Connect::kept(Version::V5, "erp")).await?;
         erp.subscribe(1, &[("devices/#", 1)]).await?;
@@ -73,7 +72,7 @@ fn mistyped_or_cleared_acl_needs_force_but_a_lock_out_does_not() -> Result<()> {
 #[test]
 fn no_view_shows_a_payload_that_the_acl_does_not_allow() -> Result<()> {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         let mut client = plant.connect(0, &Connect::clean(Version::V5, "")).await?;
         client.send(&frame::publish_with(Version::V5, "devices/7", "0", 0, None, false, true, &[])).await?;
         let list = async || {
@@ -91,7 +90,7 @@ fn no_view_shows_a_payload_that_the_acl_does_not_allow() -> Result<()> {
 #[test]
 fn abandoned_session_is_named_before_it_stops_its_publishers() -> Result<()> {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         plant.run("settings set maximum_queued_messages=4").await?;
         leave(&plant.cluster, &Connect::kept(Version::V5, "erp"), "devices/#").await?;
         let mut client = plant.connect(0, &publisher_that_does_not_wait()).await?;
@@ -115,7 +114,7 @@ fn abandoned_session_is_named_before_it_stops_its_publishers() -> Result<()> {
 #[test]
 fn abandoned_session_is_named_at_its_users_limit_and_as_the_last_consumer() -> Result<()> {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         let password = plant.run("user add shop").await?;
         plant.run("backlog limit --user shop --messages 4").await?;
         leave(&plant.cluster, &Connect::kept(Version::V5, "erp").with_login("shop", password), "devices/7")
@@ -146,7 +145,7 @@ fn abandoned_session_is_named_at_its_users_limit_and_as_the_last_consumer() -> R
 fn user_keeps_the_group_of_its_subscription_while_it_is_disabled_or_until_it_is_removed_by_force()
 -> Result<()> {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         let password = plant.run("user add shop --group staff").await?;
         apply(&plant, &format!("acl = \"{ACL}\\nallow group staff receive orders/#\""), "", 0).await?;
         leave(&plant.cluster, &Connect::kept(Version::V5, "till").with_login("shop", password), "orders/#")
@@ -167,7 +166,7 @@ fn user_keeps_the_group_of_its_subscription_while_it_is_disabled_or_until_it_is_
 fn error_of_a_link_is_hidden_if_its_topics_begin_with_a_dollar_that_the_viewer_may_not_receive() -> Result<()>
 {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         let rules = format!("{ACL}\\nallow everyone publish $aws/#\\nallow user console:ops receive #");
         apply(&plant, &format!("acl = \"{rules}\""), "", 0).await?;
         plant.run("link add bad --filter $aws/# --to local:// --topic out --body .v|tonumber").await?;
@@ -206,7 +205,7 @@ fn plan_of_a_lower_budget_names_a_stream_that_will_stop_its_publishers() -> Resu
 #[test]
 fn rollback_without_an_entry_undoes_the_last_load() -> Result<()> {
     story(LIMIT, async {
-        let plant = strict_cluster().await?;
+        let plant = cluster_with_acl().await?;
         plant.tries("acl rollback").await?.expect_code(1)?.says(&["no earlier ACL"])?;
         let before = plant.run("acl show").await?;
         apply(&plant, "acl = \"default deny\"", "", 0).await?;
@@ -227,15 +226,15 @@ fn doctor_and_status_name_what_is_off_and_keep_their_exit_codes() -> Result<()> 
                 findings.as_array().into_iter().flatten().filter(|finding| finding["verdict"] == "note");
             anyhow::Ok(Vec::from_iter(notes.filter_map(|note| Some(note["what"].as_str()?.to_owned()))))
         };
-        let mendable =
-            ["when_publish_denied", "offer_topic_aliases", "strict", "ACL", "backups"].map(String::from);
+        let mendable = ["when_queue_full", "ACL", "backups"].map(String::from);
+        plant.run("settings set when_queue_full=drop-newest").await?;
         let before = notes().await?;
         ensure!(mendable.iter().all(|what| before.contains(what)), "{before:?}");
         ensure!(!plant.run("status").await?.contains("users but no ACL"));
         plant.run("user add shop").await?;
         ensure!(plant.run("status").await?.contains("users but no ACL"));
 
-        apply(&plant, &format!("acl = \"{ACL}\"\nsettings.strict = true"), "", 0).await?;
+        apply(&plant, &format!("acl = \"{ACL}\"\nsettings.when_queue_full = \"keep\""), "", 0).await?;
         plant.run(&format!("backup create {}", plant.cluster.directory().join("backup").display())).await?;
         ensure!(!plant.run("status").await?.contains("users but no ACL"));
         let after = notes().await?;

@@ -17,7 +17,7 @@ const ORDERS: &[(&str, &str)] = &[
     ),
     (
         "crates/core/broker/src/stores/",
-        "cluster flapping at_quotas counts user_usage references retained publish_keys delayed budget samples store registry acl system",
+        "cluster flapping at_quotas counts user_usage references retained publish_keys delayed dead_letters budget samples store registry acl system",
     ),
     (
         "crates/core/broker/src/receivers/",

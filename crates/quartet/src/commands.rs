@@ -21,6 +21,7 @@ mod completions;
 mod config;
 mod config_file;
 mod connect_flags;
+mod dead_letters;
 mod delayed;
 pub(crate) mod dialect;
 mod doctor;
@@ -133,6 +134,8 @@ enum Command {
     #[command(subcommand)]
     Delayed(delayed::Command),
     #[command(subcommand)]
+    DeadLetters(dead_letters::Command),
+    #[command(subcommand)]
     Backlog(backlog::Command),
     Settings(settings::Arguments),
     Apply(apply::Arguments),
@@ -201,6 +204,7 @@ impl Arguments {
             Command::Stream(command) => block_on(stream::run(command)),
             Command::Queue(command) => block_on(queue::run(command)),
             Command::Delayed(command) => block_on(delayed::run(command)),
+            Command::DeadLetters(command) => block_on(dead_letters::run(command)),
             Command::Backlog(command) => block_on(backlog::run(command)),
             Command::Settings(arguments) => block_on(settings::run(arguments)),
             Command::Apply(arguments) => block_on(apply::run(arguments)),

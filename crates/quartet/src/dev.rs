@@ -53,7 +53,6 @@ use supervisor::{DevNode, Supervisor};
 ///
 /// Examples:
 ///   quartet dev
-///   quartet dev --strict
 ///   quartet dev --nodes 5 --port 2883 --dir /tmp/five --respawn-after 5
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
@@ -81,7 +80,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE")]
     apply: Option<PathBuf>,
 
-    /// Make the cluster strict: an acknowledged message is then lost only if somebody explicitly chooses that. The cluster stays strict at
+    /// Make the cluster strict: it makes no guess about duplicates, and closes a denied MQTT 3.x client. The cluster stays strict at
     /// later starts
     #[arg(long)]
     strict: bool,

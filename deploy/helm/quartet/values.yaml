@@ -10,7 +10,7 @@ replicas: 3
 image: null
 imagePullSecrets: []
 
-# Whether an acknowledged message is lost only if somebody explicitly chooses that: docs/strict.md. It counts when the cluster forms.
+# Whether the cluster closes a denied MQTT 3.x client, and makes no guess about duplicates: docs/strict.md. It counts when the cluster forms.
 # For one that runs already, also run: kubectl exec quartet-0 -- quartet settings set strict=true
 strict: false
 

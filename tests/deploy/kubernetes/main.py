@@ -73,7 +73,6 @@ class Story:
     def clients(self, authority):
         """Clients that know the service by its name, as their resolver does."""
         self.name_the_service()
-        expect_strict()
         # After a failed reconnect paho publishes released messages again, without DUP. These payloads never repeat.
         run("kubectl", "exec", "quartet-0", "--", "quartet", "settings", "set", *PAHOS_EXCEPTIONS)
         self.traffic = Traffic(Service(HOST, 8883, str(authority), USER, PASSWORD))

@@ -35,13 +35,10 @@ if "both true" not in rendered.refused("certManager=true", "ownAuthority=true"):
 for value, said in ("certManager=false", True), ("ownAuthority=true", False):
     if ("quartet-clients hold tls.crt" in rendered.noted(value)) != said:
         faults.append(f"the chart with {value} does not say who makes the certificates")
-if any(word not in rendered.noted() for word in ("strict=true", "acl (", "backup.enabled")):
+if any(word not in rendered.noted() for word in ("acl (", "backup.enabled")):
     faults.append("the chart's notes do not say what is missing for production")
-if "missing" in rendered.noted("strict=true,acl=default deny,backup.enabled=true"):
+if "missing" in rendered.noted("acl=default deny,backup.enabled=true"):
     faults.append("the chart's notes miss something in a complete release")
-for file, is_missing in ("strict = false # restricted", True), ("strict = true", False):
-    if ("strict=true (" in rendered.noted(f"apply.file={file}")) != is_missing:
-        faults.append(f"the chart's notes misread `{file}`")
 twice = rendered.helmed("strict=true,extraEnv[0].name=QUARTET__SETTINGS__STRICT,extraEnv[0].value=no").container()["env"]
 if [variable["value"] for variable in twice if variable["name"] == "QUARTET__SETTINGS__STRICT"] != ["no"]:
     faults.append("extraEnv does not replace a variable of the chart")

@@ -74,7 +74,7 @@ impl Plant {
         Ok(serde_json::from_str::<Value>(&told.body)?["plan"].take())
     }
 
-    pub(super) async fn ask_as(
+    pub(crate) async fn ask_as(
         &self,
         header: &str,
         node: usize,

@@ -31,6 +31,7 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::cluster::command_stream::ProposalCursors;
 use crate::stores::cluster::votes::{DigestVerdict, Votes};
 use crate::stores::counts::{Counts, EventCounters};
+use crate::stores::dead_letters::DeadLetters;
 use crate::stores::delayed::DelayedMessages;
 use crate::stores::flapping::FlappingClients;
 use crate::stores::publish_keys::PublishKeys;
@@ -126,6 +127,7 @@ impl Broker {
                 messages: Messages::new(MessageHandle(1)),
                 retained: RetainedMessages::default(),
                 delayed: DelayedMessages::default(),
+                dead_letters: DeadLetters::default(),
                 budget: BudgetState::default(),
                 samples: Samples::default(),
                 publish_keys: PublishKeys::default(),
@@ -405,7 +407,16 @@ impl PartialEq for Broker {
             notes,
             subscriptions,
         } = receivers;
-        let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
+        let Store {
+            messages,
+            retained,
+            delayed,
+            dead_letters,
+            budget,
+            samples: _,
+            publish_keys,
+            tenant_quotas: _,
+        } = store;
         let Acl { access, text_hash: _, access_changed: _, recheck_from } = acl;
         let Counts {
             counters,
@@ -437,6 +448,7 @@ impl PartialEq for Broker {
             && collectors.iter().eq(other.receivers.collectors.iter())
             && collectors.used_positions == other.receivers.collectors.used_positions
             && delayed.iter().eq(other.store.delayed.iter())
+            && *dead_letters == other.store.dead_letters
             && groups.next() == other.receivers.groups.next()
             && groups.iter().eq(other.receivers.groups.iter())
             && sessions.iter().eq(other.receivers.sessions.iter())

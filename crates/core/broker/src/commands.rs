@@ -14,6 +14,7 @@
 //! | `refill`, `history`, `publish_due` | messages that the leader has read from disk, because `apply` cannot |
 //! | `link`, `relay` | links (bridges to other systems), and the definitions of streams and work queues |
 //! | `workers`, `dead_letters` | the dispatch of a work queue's jobs, and its failed jobs |
+//! | `retry_letters` | the cluster's dead letters |
 //! | `registry` | users, bans, tokens, tenants and the audit trail |
 //! | `budget`, `delayed` | the disk budget, the limits of single queues, and the cancellation of delayed messages |
 //! | `cluster`, `node_removal`, `system` | nodes, settings, the ACL, removals by operators, and `$SYS` |
@@ -45,6 +46,7 @@ pub(crate) mod refill;
 pub(crate) mod registry;
 pub(crate) mod relay;
 mod retained_first;
+pub(crate) mod retry_letters;
 pub(crate) mod set_grants;
 pub(crate) mod sites;
 pub(crate) mod subscribe;
@@ -78,6 +80,7 @@ use crate::commands::publish_superseded::PublishSuperseded;
 use crate::commands::refill::Refill;
 use crate::commands::registry::ChangeRegistry;
 use crate::commands::relay::Relay;
+use crate::commands::retry_letters::{ClearLetters, RetryLetters};
 use crate::commands::set_grants::SetGrants;
 use crate::commands::sites::NoteSite;
 use crate::commands::subscribe::Subscribe;
@@ -184,6 +187,10 @@ pub enum ClusterCommand {
     PublishSaved(PublishSaved),
     /// Publishes the messages of one HTTP request.
     PublishBatch(PublishBatch),
+    /// An operator retries dead letters of the cluster.
+    RetryLetters(RetryLetters),
+    /// An operator deletes dead letters of the cluster.
+    ClearLetters(ClearLetters),
 }
 
 impl ConnectionCommand {

@@ -20,12 +20,14 @@
 //! | `delayed` | stores a delayed message, and publishes it when it is due |
 //! | `events` | publishes what happens to clients under `$events` |
 //! | `certificate` | publishes the retained copy of a Sparkplug birth message |
+//! | `dead_letters` | keeps what was acknowledged and cannot be delivered |
 //!
 //! Several functions return their cost in *work units*. One unit is about one copy of a message. `Settings::work_per_entry` limits the
 //! units of background work in one log entry.
 
 mod access;
 pub(crate) mod certificate;
+mod dead_letters;
 mod delayed;
 pub(crate) mod events;
 pub(crate) mod fan_out;

@@ -93,6 +93,7 @@ pub use commands::registry::switch::Switch;
 pub use commands::registry::tenants::TenantEdit;
 pub use commands::registry::{ChangeRegistry, MAX_EDITS, RegistryChange};
 pub use commands::relay::{Relay, RelaySink, RelaySource, RelayStep};
+pub use commands::retry_letters::{ClearLetters, RetryLetters};
 pub use commands::set_grants::SetGrants;
 pub use commands::sites::NoteSite;
 pub use commands::subscribe::{FilterRequest, Subscribe};
@@ -188,6 +189,8 @@ pub use stores::cluster::sites::{ForkDecision, SiteState, StandbyGap, Standing};
 pub use stores::cluster::value_dates::ValueDates;
 pub use stores::cluster::votes::DigestVerdict;
 pub use stores::counts::{Accounts, EventCounters, NewerCounters};
+pub use stores::dead_letters::letter::{DeadLetter, DeadReason, LetterClient};
+pub use stores::dead_letters::{DeadLetterCounts, DeadLetters, LetterSummary};
 pub use stores::delayed::{DelayedBy, DelayedMessage};
 pub use stores::flapping::{FlappingClients, RecentWills};
 pub use stores::publish_keys::batch::{KeyBatch, KeyBatchId};
@@ -234,7 +237,7 @@ pub use values::message::{Message, MessageHandle, PublishedBy};
 pub use values::mutants::{Mutant, Mutants};
 pub use values::principal::{Principal, Revocation};
 pub use values::publish::{
-    KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, SavedOutcome,
+    KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, RetryOutcome, SavedOutcome,
 };
 pub use values::receiver::{
     GroupId, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,

@@ -5,6 +5,7 @@ pub(crate) mod at_quotas;
 pub(crate) mod budget;
 pub(crate) mod cluster;
 pub(crate) mod counts;
+pub(crate) mod dead_letters;
 pub(crate) mod delayed;
 pub(crate) mod flapping;
 pub(crate) mod publish_keys;

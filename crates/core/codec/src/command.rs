@@ -11,6 +11,7 @@
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
 //!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry   37 History   38 PublishDue   39 CancelDelayed
 //!        40 RaiseBudget  41 SetDate   42 PublishOnce behind the scope of its key   43 NoteSite   44 PublishSaved   45 PublishBatch
+//!        46 RetryLetters   47 ClearLetters
 //!            of the cluster
 //! ```
 //!
@@ -29,6 +30,7 @@ mod collector;
 mod connection;
 #[cfg(test)]
 mod golden;
+mod letters;
 mod link;
 mod origin;
 mod registry;
@@ -88,6 +90,8 @@ mod kind {
     pub(super) const NOTE_SITE: u8 = 43;
     pub(super) const PUBLISH_SAVED: u8 = 44;
     pub(super) const PUBLISH_BATCH: u8 = 45;
+    pub(super) const RETRY_LETTERS: u8 = 46;
+    pub(super) const CLEAR_LETTERS: u8 = 47;
 }
 
 /// Whether an encoded command publishes or relays messages, and so may fan out to thousands of clients.
@@ -102,7 +106,8 @@ pub fn is_publish(command: &[u8]) -> bool {
                 | kind::PUBLISH_ONCE
                 | kind::PUBLISH_IN_SCOPE
                 | kind::PUBLISH_SAVED
-                | kind::PUBLISH_BATCH)
+                | kind::PUBLISH_BATCH
+                | kind::RETRY_LETTERS)
         )
     )
 }
@@ -127,7 +132,8 @@ pub fn is_bulky(command: &[u8]) -> bool {
                 | kind::HISTORY
                 | kind::PUBLISH_DUE
                 | kind::PUBLISH_SAVED
-                | kind::PUBLISH_BATCH)
+                | kind::PUBLISH_BATCH
+                | kind::RETRY_LETTERS)
         )
     )
 }
@@ -195,6 +201,8 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
             crate::sites::put_note(out, *c);
         }
         ClusterCommand::PublishBatch(c) => link::put_publish_batch(out, c),
+        ClusterCommand::RetryLetters(c) => letters::put_retry(out, c),
+        ClusterCommand::ClearLetters(c) => letters::put_clear(out, c),
         ClusterCommand::PublishSaved(c) => {
             out.u8(kind::PUBLISH_SAVED);
             saved::put_saved(out, c);

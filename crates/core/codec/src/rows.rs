@@ -12,12 +12,14 @@
 //!   33 slot(4) place(8)          an item of its queue
 //!   48 client-id                 the index of the last CONNECT of a client whose session has ended
 //!   64 topic                     a retained message without its payload
+//!   72 number(8)                 a dead letter of the cluster without its payload
 //!   80 key(16)                   an idempotency key from before cluster version 6: content(8) time [user]
 //!   81 … 87                      users, bans, tokens and the audit trail: see `rows/registry.rs`
 //!   88 slot(4)                   a stream or a work queue
 //!   89 number(8)                 a delayed message without its payload
 //!   90 slot(4) key               a note of a link: key value
 //!   91 time(8) holder(8)         idempotency keys: user count (key(16) content(8))*
+//!   92 … 95                      more of the registry
 //!   96 backlog(8) place(8)       items on disk, which are no part of the state: see [`backlog`](crate::backlog)
 //!
 //!   handle(8)                    a message, in a family of its own
@@ -31,6 +33,7 @@
 mod access;
 mod backlog;
 mod collector;
+mod dead_letter;
 mod delivery;
 mod full_queue;
 mod group;
@@ -121,6 +124,7 @@ const SESSION: u8 = 32;
 const QUEUED: u8 = 33;
 const ENDED: u8 = 48;
 const RETAINED: u8 = 64;
+const DEAD_LETTER: u8 = 72;
 const USED_KEY: u8 = 80;
 const COLLECTOR: u8 = 88;
 const DELAYED: u8 = 89;
@@ -184,6 +188,10 @@ pub fn put_key(key: &RowKey, out: &mut Vec<u8>) {
             out.extend_from_slice(&id.at.0.to_be_bytes());
             out.extend_from_slice(&id.holder.get().to_be_bytes());
         }
+        RowKey::DeadLetter(number) => {
+            out.push(DEAD_LETTER);
+            out.extend_from_slice(&number.to_be_bytes());
+        }
         RowKey::UsedKey(key) => {
             out.push(USED_KEY);
             out.extend_from_slice(&key.0);
@@ -208,6 +216,7 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
         Row::LinkNote(_, note) => put_note(&mut Writer::new(out), note),
         Row::UsedKey(_, used) => keys::put_earlier(used, out),
         Row::KeyBatch(batch) => keys::put_batch(batch, out),
+        Row::DeadLetter(letter) => dead_letter::put_dead_letter(letter, out),
     }
 }
 
@@ -289,6 +298,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
         }
         COLLECTOR => Row::Collector(slot(rest)?, collector::collector(value)?.into()),
         DELAYED => Row::Delayed(collector::delayed(number(rest, 0)?, value)?),
+        DEAD_LETTER => Row::DeadLetter(dead_letter::dead_letter(number(rest, 0)?, value)?),
         kind if registry::KINDS.contains(&kind) => Row::Registry(registry::row(kind, value)?),
         _ => return Err(malformed("unknown kind of row; run a newer release")),
     })
@@ -314,6 +324,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         full_queues,
         waiter_sweep: _,
         flapping: _,
+        dead_letter_counts,
         budget,
         calendar,
         broadcasts,
@@ -410,7 +421,8 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         for (filter, [at_qos0, above]) in missed_by_crowds {
             [filter, at_qos0, above].into_iter().for_each(|number| out.u64(*number));
         }
-        let has_waiting_part = waiting::has_header_part(header);
+        let has_dead_letters = dead_letter_counts.made > 0;
+        let has_waiting_part = waiting::has_header_part(header) || has_dead_letters;
         let has_tenant_part = tenants::is_needed(header) || has_waiting_part;
         if **sites != quartet_broker::SiteState::default() || has_tenant_part {
             crate::sites::put_state(out, sites);
@@ -420,6 +432,9 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         }
         if has_waiting_part {
             waiting::put_header_part(out, header);
+        }
+        if has_dead_letters {
+            dead_letter::put_counts(out, *dead_letter_counts);
         }
     }
 }
@@ -457,6 +472,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         full_queues: Vec::new(),
         waiter_sweep: quartet_broker::WaiterSweep::default(),
         flapping: quartet_broker::FlappingClients::default(),
+        dead_letter_counts: quartet_broker::DeadLetterCounts::default(),
         budget: BudgetState::default(),
         calendar: Calendar::default(),
         broadcasts: Broadcasts::default(),
@@ -505,6 +521,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         *header.sites = reader.trailing(crate::sites::state)?.unwrap_or_default();
         reader.trailing(|reader| tenants::read_part(reader, &mut header))?;
         reader.trailing(|reader| waiting::read_header_part(reader, &mut header))?;
+        header.dead_letter_counts = reader.trailing(dead_letter::counts)?.unwrap_or_default();
     }
     reader.end()?;
     Ok(header)

@@ -140,7 +140,7 @@ fn limit(reader: &mut Reader) -> Result<Limit, Malformed> {
     Limit::ALL.get(place).copied().ok_or_else(|| reader.malformed("no such limit"))
 }
 
-/// Whether the header needs its last part. It does not until somebody has waited, or a will has passed a limit.
+/// Whether the header needs this part. It does not until somebody has waited, or a will has passed a limit.
 pub(crate) fn has_header_part(header: &StateHeader) -> bool {
     header.waiter_sweep != WaiterSweep::default() || !header.flapping.0.is_empty()
 }

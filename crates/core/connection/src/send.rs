@@ -104,6 +104,7 @@ impl Connection {
             ServerPacket::Linked(_)
             | ServerPacket::Published(_)
             | ServerPacket::BatchPublished(..)
+            | ServerPacket::Retried(_)
             | ServerPacket::SavedPublished(_)
             | ServerPacket::Relayed(_) => Ok(()),
             ServerPacket::WindowEmpty => {

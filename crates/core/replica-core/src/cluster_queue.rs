@@ -83,6 +83,8 @@ impl QueuedCommand {
                 | ClusterCommand::PublishOnce(_)
                 | ClusterCommand::PublishBatch(_)
                 | ClusterCommand::PublishSaved(_)
+                | ClusterCommand::RetryLetters(_)
+                | ClusterCommand::ClearLetters(_)
                 | ClusterCommand::NoteSite(_)
                 | ClusterCommand::ReportRefusal(_)
                 | ClusterCommand::Refill(_)

@@ -31,7 +31,7 @@ use finding::{Finding, Severity};
 /// user, before the first start or while the node runs. If run as root, it checks as the owner of
 /// node.data_dir. It changes nothing.
 ///
-/// Notes list each protection that is off: the settings of `strict`, the ACL, backups, and limits for clients.
+/// Notes list each protection that is off: queues that drop nothing, the ACL, backups, and limits for clients.
 ///
 /// Exit codes: 0 all is well, even with notes; 1 something should be fixed, or the configuration is wrong.
 ///

@@ -35,16 +35,14 @@ const USUAL_DIRECTORY: &str = "quartet-cluster";
 /// its own topics, and the console. The load balancer passes TLS through to the nodes. The command starts
 /// nothing: it prints the next commands, and the ports for the firewall.
 ///
-/// Give --strict unless your clients cannot bear its price (docs/strict.md).
-///
 /// In a terminal, the command prompts for values that the flags do not give.
 ///
 /// Examples:
-///   quartet init --strict
-///   quartet init --strict --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3 --balancer 10.0.0.10 --host mqtt.example.org
-///   quartet init --strict --node a=10.0.1.1@room-a --node b=10.0.2.1@room-b --witness w=10.0.3.1@office --host mqtt.example.org
-///   quartet init --strict --compose --host mqtt.example.org
-///   quartet init --strict --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.9.0
+///   quartet init
+///   quartet init --node a=10.0.0.1 --node b=10.0.0.2 --node c=10.0.0.3 --balancer 10.0.0.10 --host mqtt.example.org
+///   quartet init --node a=10.0.1.1@room-a --node b=10.0.2.1@room-b --witness w=10.0.3.1@office --host mqtt.example.org
+///   quartet init --compose --host mqtt.example.org
+///   quartet init --kubernetes --host mqtt.example.org --image registry.example.org/quartet:0.9.0
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
@@ -69,7 +67,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
 
-    /// Make the cluster strict: an acknowledged message is then lost only if somebody explicitly chooses that
+    /// Make the cluster strict: it makes no guess about duplicates, and closes a denied MQTT 3.x client (docs/strict.md)
     #[arg(long)]
     strict: bool,
 

@@ -29,7 +29,7 @@ const UNTIL_IT_SERVES: Duration = Duration::from_millis(100);
 /// Examples:
 ///   quartet settings
 ///   quartet settings show maximum_sessions
-///   quartet settings set strict=true --dry-run
+///   quartet settings set events=true --dry-run
 ///   quartet settings set maximum_queued_messages=1000 maximum_queued_bytes=64MiB
 ///   quartet settings set maximum_session_expiry=7d --address 10.0.0.1:2884
 ///   quartet settings set maximum_session_expiry=never

@@ -15,6 +15,7 @@ pub mod alarms;
 pub mod audit;
 pub mod backlog;
 pub mod bans;
+pub mod dead_letters;
 pub mod delayed;
 pub mod exchanges;
 pub mod links;
@@ -35,7 +36,7 @@ pub mod waiting;
 pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes alarms sessions session_messages why traffic retained links streams work_queues delayed backlog access users tenants bans tokens audit settings membership sites resources);
+crate::table::subjects!(nodes alarms sessions session_messages why traffic retained links streams work_queues delayed dead_letters backlog access users tenants bans tokens audit settings membership sites resources);
 
 /// What the file of a subject needs.
 mod prelude {

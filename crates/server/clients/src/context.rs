@@ -18,6 +18,7 @@ use crate::client_events::ClientEventMemory;
 use crate::cluster_overrides::ClusterOverrides;
 use crate::connect_lines::ConnectLines;
 use crate::context::open_tenants::OpenTenantPublishers;
+use crate::denied_clients::DeniedClients;
 use crate::finish::RecentConnections;
 use crate::loans::Loans;
 use crate::mailboxes::Mailboxes;
@@ -81,6 +82,8 @@ pub struct ClientContext {
     pub held_messages: Arc<HeldAccount>,
     /// The clients whose messages those are, for operators.
     pub waits: Waits,
+    /// The MQTT 3.x clients that were closed for a denied message.
+    pub denied_clients: DeniedClients,
     /// The traffic by topic, for operators.
     pub(crate) topics: Mutex<TopicTree>,
     /// Recent disconnects and refusals, for operators.
@@ -146,6 +149,7 @@ impl ClientContext {
             open_tenant_publishers: OpenTenantPublishers::default(),
             held_messages: Arc::new(HeldAccount::new(memory.payloads.limit_of_held())),
             waits: Waits::default(),
+            denied_clients: DeniedClients::default(),
             topics: Mutex::default(),
             client_events: Mutex::new(ClientEventMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),

@@ -18,6 +18,7 @@ pub(crate) mod cluster_overrides;
 mod connect_lines;
 pub mod connection_task;
 pub mod context;
+pub mod denied_clients;
 pub mod disconnects;
 mod finish;
 pub mod http_publishers;

@@ -36,9 +36,9 @@ pub const STRICT_SECTION: &str = "
 strict = true
 ";
 
-const STRICT_TEXT: &str = "Strict mode: an acknowledged message is lost only if somebody explicitly chooses that. This key is shorthand \
-                           for several settings, which docs/strict.md lists. If you also set one of those settings explicitly, your value \
-                           wins.";
+const STRICT_TEXT: &str = "Strict mode: the cluster makes no guess about duplicates, and closes the connection of an MQTT 3.x client whose \
+                           message is denied. This key is shorthand for the settings that docs/strict.md lists. If you also set one of \
+                           those explicitly, your value wins.";
 
 /// Returns the key and the value of each setting that `strict = true` stands for.
 pub fn strict_values() -> Vec<(&'static str, String)> {
@@ -68,11 +68,7 @@ pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, 
     let is_switch = |assignment: &&String| name_and_value(assignment).0 == STRICT;
     let mut kept = written(settings);
     // No text names the retired choices. A cluster before version 9 keeps them, unless it is asked for what replaces them.
-    let mut unnamed = Settings {
-        wait_for_room: settings.wait_for_room,
-        when_link_queue_full: settings.when_link_queue_full,
-        ..Settings::of_new_clusters()
-    };
+    let mut unnamed = Settings::of_new_clusters().with_retired_of(settings);
     if let Some(switch) = assignments.iter().rfind(is_switch) {
         let is_on =
             name_and_value(switch).1 != DEFAULT && read_flags(&unnamed, [switch.clone()])?.is_strict();
@@ -82,7 +78,6 @@ pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, 
         }
         if is_on {
             kept.extend(strict);
-            unnamed = Settings::of_new_clusters();
         }
     }
     let mut wanted = Vec::new();
@@ -90,7 +85,7 @@ pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, 
         let (name, value) = name_and_value(assignment);
         let setting = SETTINGS.iter().find(|setting| setting.key == name);
         if let Some(setting) = setting
-            && retired::is_fixed_value(name, value)
+            && retired::is_fixed_value(setting, value)
         {
             (setting.set)(&mut unnamed, (setting.get)(&Settings::of_new_clusters()));
         } else if let Some(advice) = retired::advice(name, value.trim_matches('"')) {
@@ -318,21 +313,25 @@ mod tests {
 
     #[test]
     fn strict_turns_its_settings_on_and_off_and_leaves_the_others() {
-        let before = Settings { maximum_inflight: 7, losses_need_force: true, ..Settings::of_new_clusters() };
+        let before =
+            Settings { maximum_inflight: 7, recognise_repetitions: false, ..Settings::of_new_clusters() };
         assert_eq!(change(&before, &["strict=false"]), Ok(before.clone()), "it is off already");
         let strict = change(&before, &["strict=true"]).expect("valid");
         assert_eq!(strict, before.clone().strict());
         assert_eq!(change(&strict, &["strict=true"]), Ok(strict.clone()));
         assert_eq!(
             change(&strict, &["strict=false"]),
-            Ok(Settings { losses_need_force: false, ..before.clone() })
+            Ok(Settings { recognise_repetitions: true, ..before.clone() })
         );
 
         let with_exception = Ok(Settings { recognise_repetitions: true, ..strict.clone() });
         assert_eq!(change(&before, &["recognise_repetitions=true", "strict=true"]), with_exception);
         assert_eq!(change(&strict, &["recognise_repetitions=default"]), with_exception);
         assert!(change(&before, &["strict=yes please"]).is_err());
-        assert!(check_known(&strict, 7).is_err_and(|why| why.contains("0.8.0")));
+        assert_eq!(
+            Vec::from_iter(strict_values().into_iter().map(|(key, _)| key)),
+            ["recognise_repetitions", "when_publish_denied", "recognise_repetitions_without_dup"]
+        );
     }
 
     #[test]
@@ -371,10 +370,22 @@ mod tests {
             ("wait_for_room=false", "--maximum"),
             ("when_link_queue_full=same", "quartet backlog limit --link NAME"),
             ("when_queue_full=refuse", "write keep"),
+            ("losses_need_force=false", "add --force"),
+            ("acl_binds_operators=false", "console:NAME"),
+            ("hide_denied_payloads=false", "console:NAME"),
+            ("offer_topic_aliases=true", "Clean Start"),
+            ("clean_start_across_users=true", "--client-id"),
+            ("confirm_repeated_pubrel=false", "remove it"),
         ] {
             assert!(change(&new, &[assignment]).is_err_and(|why| why.contains(advice)), "{assignment}");
         }
-        assert_eq!(change(&new, &["wait_for_room=true", "when_link_queue_full=keep"]), Ok(new.clone()));
+        let fixed = [
+            "wait_for_room=true",
+            "when_link_queue_full=keep",
+            "losses_need_force=true",
+            "offer_topic_aliases=false",
+        ];
+        assert_eq!(change(&new, &fixed), Ok(new.clone()));
         assert!(keys(&new).iter().all(|key| retired::advice(key.name, "").is_none()));
     }
 

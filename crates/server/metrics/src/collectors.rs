@@ -1,8 +1,9 @@
 //! The metrics of streams, work queues and delayed messages. They come from the replicated state, so every node reports them.
 
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
-use quartet_broker::{CollectorKind, MessageStream, Stall, Timestamp, WorkView};
+use quartet_broker::{CollectorKind, DeadLetterCounts, MessageStream, Stall, Timestamp, WorkView};
 use quartet_replica::Replica;
 
 use super::series::{IN_CLUSTER, Series};
@@ -12,6 +13,8 @@ pub struct CollectorReport {
     streams: Vec<(String, StreamFigures)>,
     queues: Vec<(String, WorkView)>,
     delayed: usize,
+    /// How many the cluster has, and what has become of all.
+    dead_letters: (u64, DeadLetterCounts),
     time: Timestamp,
 }
 
@@ -44,6 +47,8 @@ impl CollectorReport {
             }),
             queues: replica.work_views(replica.collector_names(CollectorKind::Queue)),
             delayed: replica.read(|broker| broker.delayed().len()),
+            dead_letters: replica
+                .read(|broker| (broker.dead_letters().count(), broker.dead_letters().counts())),
             time,
         }
     }
@@ -85,6 +90,22 @@ impl CollectorReport {
             "delayed_messages",
             "Delayed messages that wait, in the cluster",
             ConstGauge::new(self.delayed as u64),
+        );
+        let (kept, DeadLetterCounts { made, evicted }) = self.dead_letters;
+        registry.register(
+            "dead_letters",
+            "Dead letters that the cluster keeps, without those of links",
+            ConstGauge::new(kept),
+        );
+        registry.register(
+            "dead_letters_made",
+            "Messages that have become dead letters of the cluster",
+            ConstCounter::new(made),
+        );
+        registry.register(
+            "dead_letters_evicted",
+            "Dead letters of the cluster that were dropped for lack of room",
+            ConstCounter::new(evicted),
         );
     }
 }

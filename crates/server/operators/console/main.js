@@ -8,7 +8,7 @@ import { button, card, field, form, nodeIsDown, submit } from "./parts.js";
 const MENU = {
   Monitor: { overview: "Overview", clients: "Clients", lagging: "Lagging", trace: "Trace" },
   Messages: { topics: "Topics", watch: "Watch", retained: "Retained", receivers: "Receivers" },
-  Data: { links: "Links", streams: "Streams", queues: "Queues" },
+  Data: { links: "Links", streams: "Streams", queues: "Queues", dead_letters: "Dead letters" },
   Access: { users: "Users", access: "ACL", tenants: "Tenants", bans: "Bans", tokens: "Tokens" },
   Cluster: { members: "Members", settings: "Settings", audit: "Audit trail" },
 };

@@ -10,6 +10,7 @@ mod backup;
 mod bans;
 mod clock;
 mod cluster;
+mod cluster_letters;
 mod collectors;
 mod connections;
 mod dead_letters;

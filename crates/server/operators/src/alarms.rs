@@ -9,6 +9,7 @@
 
 mod abandoned;
 mod conditions;
+mod dead_letters;
 pub(crate) mod files;
 mod history;
 mod notices;
@@ -100,6 +101,7 @@ impl Alarms {
         alarms.extend(conditions::of_losses(handle, true));
         notices.extend(conditions::of_losses(handle, false));
         notices.extend(tenants::not_isolated(handle, status));
+        notices.extend(dead_letters::notices(handle));
         notices.extend(conditions::of_missing_acl(handle, status));
         alarms.extend(conditions::of_clock(handle).map(|alarm| alarm.on(&self.node)));
         notices.extend(
@@ -130,6 +132,7 @@ impl Alarms {
         let serves = handle.context.serves();
         let mut readings = readings::of(handle, &self.node);
         readings.extend(waiting::readings(handle, &self.node));
+        readings.extend(dead_letters::of_closed_clients(handle, &self.node));
         readings.extend(
             self.stalls.lock().iter().map(|(alarm, position)| Reading::Position(alarm.clone(), *position)),
         );

@@ -196,6 +196,7 @@ impl Driver {
                     | ServerPacket::Linked(_)
                     | ServerPacket::Published(_)
                     | ServerPacket::BatchPublished(..)
+                    | ServerPacket::Retried(_)
                     | ServerPacket::SavedPublished(_)
                     | ServerPacket::Relayed(_) => {}
                 }

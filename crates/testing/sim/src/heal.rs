@@ -67,6 +67,7 @@ impl Cluster {
             self.step += 1;
             self.now += ROUND_TIME.min(10 * round);
             self.operator_makes_room()?;
+            self.operator_clears_letters()?;
             self.round(&mut left)?;
             let is_at_rest = left.iter().all(|left| *left == 0) && self.at_rest();
             if is_at_rest && self.log.tip().receivers().link_count() == 0 {
@@ -140,6 +141,7 @@ impl Cluster {
         self.flights.is_empty()
             && self.log.tip().cluster_version() == NEWEST_CLUSTER_VERSION
             && !self.log.tip().has_work()
+            && self.log.tip().dead_letters().iter().next().is_none()
             && !quartet_replica_core::backlog::awaits_disk_read(self.log.tip())
             && self.nodes.iter().all(|node| node.process.as_ref().is_none_or(quiet))
             && crate::collectors::are_at_rest(self.log.tip())

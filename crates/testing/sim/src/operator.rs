@@ -2,8 +2,8 @@
 //! version of the state that the operator saw. Like any proposal it may arrive late or twice, and must then change nothing.
 
 use quartet_broker::{
-    ChangeLink, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange, LoadAccess,
-    QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
+    ChangeLink, ClearLetters, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange,
+    LoadAccess, QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
 };
 use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult, BacklogSource};
 
@@ -92,6 +92,15 @@ impl Cluster {
             self.operator_loads_acl("")?;
         }
         self.operator_takes_jobs(JobAction::Purge)
+    }
+
+    /// Deletes the cluster's dead letters, so that the check for leaks covers their messages too.
+    pub(crate) fn operator_clears_letters(&mut self) -> Result<(), Finding> {
+        let numbers = Vec::from_iter(self.log.tip().dead_letters().iter().map(|letter| letter.number));
+        if numbers.is_empty() {
+            return Ok(());
+        }
+        self.propose_anywhere(&ClusterCommand::ClearLetters(ClearLetters { numbers }))
     }
 
     fn ends_session(&mut self) -> Option<ClusterCommand> {

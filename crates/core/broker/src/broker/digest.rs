@@ -51,7 +51,16 @@ impl Broker {
             notes,
             subscriptions,
         } = receivers;
-        let Store { messages, retained, delayed, budget, samples: _, publish_keys, tenant_quotas: _ } = store;
+        let Store {
+            messages,
+            retained,
+            delayed,
+            dead_letters,
+            budget,
+            samples: _,
+            publish_keys,
+            tenant_quotas: _,
+        } = store;
         let Acl { access, text_hash, access_changed: _, recheck_from } = acl;
         let Counts {
             counters,
@@ -83,7 +92,11 @@ impl Broker {
                 groups.digest(),
                 retained.digest(),
                 *text_hash,
-                publish_keys.digest() ^ registry.digest() ^ delayed.digest() ^ notes.digest(),
+                publish_keys.digest()
+                    ^ registry.digest()
+                    ^ delayed.digest()
+                    ^ dead_letters.digest()
+                    ^ notes.digest(),
             ],
             Tables::Recomputed => [
                 sessions.iter().fold(0, |digest, (slot, session)| {
@@ -96,6 +109,7 @@ impl Broker {
                 publish_keys.recompute_digest()
                     ^ registry.recompute_digest()
                     ^ delayed.recompute_digest()
+                    ^ dead_letters.recompute_digest()
                     ^ notes.recompute_digest(),
             ],
         };

@@ -10,10 +10,12 @@ use core::num::NonZeroU16;
 use quartet_packet::{PacketId, ReasonCode};
 
 use crate::broker::Broker;
+use crate::receivers::groups::group::GroupSource;
 use crate::receivers::groups::table::Groups;
 use crate::receivers::session::Session;
 use crate::receivers::session::outbound::acknowledgements::{AckOutcome, Released};
 use crate::receivers::session::outbound::window::ClosedTo;
+use crate::stores::dead_letters::letter::DeadReason;
 use crate::stores::references::Messages;
 use crate::values::ack::{Ack, AckKind};
 use crate::values::capability::Capability;
@@ -21,6 +23,7 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, ServerPacket, send};
+use crate::values::mark::Label;
 use crate::values::message::MessageHandle;
 use crate::values::mutants::Mutants;
 use crate::values::receiver::{GroupId, QueueName, SessionSlot};
@@ -122,11 +125,17 @@ impl Acknowledge {
         for (group, delivery) in outcomes.too_large {
             broker.shared_groups().pass_on(self.session, group, delivery, effects);
         }
+        for DeniedCopy { reason, delivery, from } in outcomes.denied {
+            let handle = delivery.handle;
+            broker.keep_taken_copy(reason, self.session, delivery, from, effects);
+            broker.store.messages.release(handle, effects);
+        }
     }
 
     fn cluster_rules(&self, broker: &Broker) -> Rules {
         let closes_window = self.acks.iter().any(|ack| ack.kind == AckKind::CloseWindow)
             && broker.cluster.has(Capability::WindDown);
+        let keeps_denied = broker.cluster.has(Capability::SafeDefaults);
         Rules {
             mutants: broker.cluster.mutants,
             may_guess: broker.cluster.has(Capability::GuessedIds),
@@ -138,7 +147,8 @@ impl Acknowledge {
             keeps_habits: broker.cluster.has(Capability::Habits),
             has_answer_window: broker.cluster.has(Capability::AnswerWindow),
             passes_on: broker.cluster.has(Capability::PassingOn),
-            returns_denied: broker.cluster.has(Capability::Grants),
+            returns_denied: broker.cluster.has(Capability::Grants) && !keeps_denied,
+            keeps_denied,
             confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
         }
     }
@@ -201,13 +211,14 @@ impl Handshakes<'_> {
         } else {
             None
         };
+        let denied = if self.rules.keeps_denied { ack.denied_copy(session) } else { None };
         match ack.apply_to_session(session, self.rules, self.now) {
             Step::Answer(packet) => self.send(packet),
             Step::Received(pubrel, handle) => {
                 self.send(pubrel);
                 match returning {
                     Some((group, delivery)) => self.return_to_group(group, delivery, counted),
-                    None => self.release_and_count_message(handle, counted),
+                    None => self.end_message(handle, counted, denied),
                 }
                 self.outcomes.note_delivered_handle(ack, handle);
                 // PUBREC releases the payload. That may allow more sends before PUBCOMP if the send window is also limited in bytes, as it
@@ -218,7 +229,7 @@ impl Handshakes<'_> {
             }
             Step::Done(handle) => {
                 if let Some(handle) = handle {
-                    self.release_and_count_message(handle, counted);
+                    self.end_message(handle, counted, denied);
                     self.outcomes.note_delivered_handle(ack, handle);
                 }
                 self.outcomes.next = Next::SendMore;
@@ -240,8 +251,12 @@ impl Handshakes<'_> {
         self.effects.push(send(self.client, packet));
     }
 
-    fn release_and_count_message(&mut self, handle: MessageHandle, counted: Option<Ack>) {
-        self.messages.release(handle, self.effects);
+    /// Counts a message that has left the window, and releases it unless it is to become a dead letter.
+    fn end_message(&mut self, handle: MessageHandle, counted: Option<Ack>, denied: Option<DeniedCopy>) {
+        match denied {
+            Some(copy) => self.outcomes.denied.push(copy),
+            None => self.messages.release(handle, self.effects),
+        }
         self.outcomes.count_outcome(counted);
     }
 
@@ -273,9 +288,17 @@ struct MessageOutcomes {
     undelivered: Vec<Undelivered>,
     /// Messages of shared subscriptions that are too large for this client. Another consumer may take them.
     too_large: Vec<(GroupId, Delivery)>,
+    denied: Vec<DeniedCopy>,
     /// The messages that the receiver has accepted, collected so that a work queue can delete a failed job once its dead letter has
     /// arrived. `None` if no work queue waits for that.
     taken: Option<Vec<MessageHandle>>,
+}
+
+/// A message that the client may no longer receive, with the reference that it had in the window.
+struct DeniedCopy {
+    reason: DeadReason,
+    delivery: Delivery,
+    from: Option<GroupSource>,
 }
 
 impl MessageOutcomes {
@@ -303,7 +326,9 @@ impl MessageOutcomes {
 struct Rules {
     mutants: Mutants,
     passes_on: bool,
+    /// Whether a denied QoS 2 message that a member may have goes to the other members, as in cluster versions 6 to 8.
     returns_denied: bool,
+    keeps_denied: bool,
     may_guess: bool,
     closes_to: Option<ClosedTo>,
     keeps_habits: bool,
@@ -333,6 +358,22 @@ impl Ack {
     /// right to read it.
     fn is_for_denied_resend(self) -> bool {
         self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
+    }
+
+    /// The message that this report calls denied, unless a stream or a work queue still has it.
+    #[inline]
+    fn denied_copy(self, session: &Session) -> Option<DeniedCopy> {
+        let reason = if self.kind == AckKind::Withheld {
+            DeadReason::ReceiveDenied
+        } else if self.is_for_denied_resend() {
+            DeadReason::MaybeReceived
+        } else {
+            return None;
+        };
+        let message = session.outbound.inflight().get(&self.packet_id)?;
+        let delivery = message.step.delivery()?;
+        let is_only_copy = delivery.label() == Label::None && session.link.is_none();
+        is_only_copy.then(|| DeniedCopy { reason, delivery: delivery.clone(), from: message.from })
     }
 
     /// Frees the packet identifier of the client's own QoS 2 message at its PUBREL, and returns the PUBCOMP.

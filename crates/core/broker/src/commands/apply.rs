@@ -84,6 +84,8 @@ impl Broker {
                 ClusterCommand::SetDate(set_date) => set_date.apply(self),
                 ClusterCommand::NoteSite(note) => note.apply(self),
                 ClusterCommand::PublishBatch(batch) => batch.apply(self, effects),
+                ClusterCommand::RetryLetters(retry) => retry.apply(self, effects),
+                ClusterCommand::ClearLetters(clear) => clear.apply(self, effects),
                 ClusterCommand::PublishSaved(saved) => saved.apply(self, effects),
             },
         }

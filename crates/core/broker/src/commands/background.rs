@@ -51,6 +51,7 @@ impl Broker {
         self.queues().shorten_streams(&mut budget);
         self.dispatch_jobs(effects);
         self.expire_keys(&mut budget);
+        self.expire_letters(&mut budget, effects);
         while budget > 0 && self.receivers.ends.forget_beyond(self.cluster.settings.remembered_ends) {
             budget -= 1;
         }
@@ -140,6 +141,7 @@ impl Broker {
         let sessions = sessions.into_iter().flatten().map(|(at, _)| at);
         sessions
             .chain(self.store.retained.first_deadline())
+            .chain(self.store.dead_letters.first_deadline().map(|(at, _)| at))
             .chain(self.receivers.next_expiry(&self.cluster))
             .chain(self.registry.next_deadline().map(|date| self.cluster.calendar.due_time(date)))
             .chain(self.receivers.collectors.next_deadline())

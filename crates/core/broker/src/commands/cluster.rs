@@ -354,6 +354,7 @@ impl RemoveRetained {
         for (topic, number) in self.messages {
             if let Some(handle) = broker.store.retained.remove_numbered(&topic, number) {
                 broker.cluster.record_value_removal(ValueName::Retained(&topic));
+                broker.outdate_letters(ValueName::Retained(&topic), None);
                 broker.store.messages.release(handle, effects);
             }
         }

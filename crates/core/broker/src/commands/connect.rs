@@ -253,7 +253,7 @@ impl Connect {
     }
 
     /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and it
-    /// asks for a Clean Start or the session has no messages. With `clean_start_across_users`, a Clean Start is enough.
+    /// asks for a Clean Start or the session has no messages. Before cluster version 9, a setting can make a Clean Start enough.
     fn may_replace_other_users_session(&self, broker: &Broker, session: &Session) -> bool {
         let is_assigned = broker.cluster.has(Capability::Scopes)
             && broker

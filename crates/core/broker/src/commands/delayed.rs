@@ -18,6 +18,7 @@ impl CancelDelayed {
         for number in self.numbers {
             if let Some(key) = broker.store.delayed.get(number).and_then(|delayed| delayed.key) {
                 broker.cluster.record_value_removal(ValueName::Timer(key));
+                broker.outdate_letters(ValueName::Timer(key), None);
             }
             broker.forget_delayed(number);
         }

@@ -2,7 +2,7 @@
 //!
 //! `Publish::apply` has the steps. A message waits if there is no room for it (`publish/holding.rs`). A QoS 2 duplicate is only
 //! acknowledged (`publish/duplicates.rs`). A new message passes its idempotency key (`publish/keys.rs`) and the gate, is answered, and goes
-//! to its receivers.
+//! to its receivers. One that is denied is refused, or becomes a dead letter (`publish/denied.rs`).
 //!
 //! A QoS 2 message is routed here, once, and its identifier is held until PUBREL [MQTT-4.3.3-10]. So its payload goes through the log once,
 //! and subscribers get it one commit earlier than with routing at PUBREL. The message is delivered even if its publisher never sends
@@ -12,6 +12,7 @@
 //! connection is still going through the log and must not be overtaken.
 
 mod compat;
+mod denied;
 mod duplicates;
 mod holding;
 mod keys;
@@ -22,7 +23,7 @@ use crate::broker::Broker;
 use crate::commands::publish::holding::GoesOn;
 use crate::commands::publish::keys::KeyVerdict;
 use crate::gate::idempotency::Keyed;
-use crate::gate::inbound::{Accepted, Content, Publisher, Refusal};
+use crate::gate::inbound::{Accepted, Authorized, Content, Publisher, Refusal};
 use crate::gate::room::Room;
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
@@ -34,7 +35,6 @@ use crate::values::effect::{ServerPacket, send};
 use crate::values::limit::Limit;
 use crate::values::publish::{Publish, PublishVerdict};
 use crate::values::receiver::SessionSlot;
-use crate::values::settings::WhenPublishDenied;
 
 impl Publish {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
@@ -59,7 +59,11 @@ impl Publish {
         let answer = Answer::for_publish(&self);
         let memory = match self.note_packet_id_and_detect_duplicate(keyed, broker) {
             Arrival::New(memory) => memory,
-            Arrival::Known if self.is_redelivered_by_mutant(broker) => Memory::Nothing,
+            Arrival::Known | Arrival::Repeated if self.is_redelivered_by_mutant(broker) => Memory::Nothing,
+            Arrival::Repeated => {
+                self.keep_repetition(keyed, broker, effects);
+                return answer.send(ReasonCode::Success, effects);
+            }
             // A duplicate is acknowledged like its original, even if the message would be rejected now [MQTT-4.3.3-10].
             Arrival::Known => return answer.send(ReasonCode::Success, effects),
         };
@@ -77,6 +81,9 @@ impl Publish {
             Decision::Refuse(reason) => {
                 answer.note_refusal(broker);
                 answer.send(reason, effects);
+                if reason == ReasonCode::NotAuthorized {
+                    answer.fence_if_refusal_closes(broker, effects);
+                }
             }
         }
     }
@@ -127,48 +134,40 @@ impl Publish {
 
     /// Checks the message against the ACL and the limits, and finds its receivers.
     fn pass_gate(self, room: Option<Room>, broker: &mut Broker, effects: &mut Effects) -> Decision {
-        let reason = match self.verdict {
-            PublishVerdict::Refuse(reason) => reason,
-            PublishVerdict::StaleAlias => PublishVerdict::STALE_ALIAS_CODE,
-            PublishVerdict::Admit => {
-                let admitted = match room {
-                    Some(room) => broker.admit_message(
-                        Publisher::Client(self.session),
-                        Content::WithRoom(self.message, room),
-                        effects,
-                    ),
-                    None => broker.admit_or_divert_to_side_queue(self.session, self.message, effects),
-                };
-                match admitted {
-                    Ok(accepted) => return Decision::Accept(accepted),
-                    Err(refusal) => count_refusal_and_pick_code(refusal, is_v5(self.session, broker), broker),
-                }
-            }
+        let authorized = match self.authorize(broker) {
+            Ok(authorized) => authorized,
+            Err(reason) => return self.refuse_or_keep(reason, broker, effects),
         };
-        // MQTT 3.x can reject a message only by closing the connection, and the client would then reconnect and resend it forever.
-        if matches!(reason, ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
-            && self.packet_id.is_some()
-            && broker.cluster.settings.when_publish_denied == WhenPublishDenied::Acknowledge
-            && !is_v5(self.session, broker)
-        {
-            broker.queues().count_publisher_denied();
-            return Decision::Drop;
+        let admitted = match room {
+            Some(room) => broker.admit_message(
+                Publisher::Client(self.session),
+                Content::WithRoom(self.message, room, authorized),
+                effects,
+            ),
+            None => broker.admit_or_divert_to_side_queue(self.session, self.message, effects),
+        };
+        match admitted {
+            Ok(accepted) => Decision::Accept(accepted),
+            Err(refusal) => {
+                Decision::Refuse(count_refusal_and_pick_code(refusal, is_v5(self.session, broker), broker))
+            }
         }
-        Decision::Refuse(reason)
     }
 
-    /// The reason code, if the publisher may not publish this message.
-    fn reason_to_refuse(&self, broker: &Broker) -> Option<ReasonCode> {
+    /// Fails with the reason code if the publisher may not publish this message.
+    #[inline]
+    fn authorize(&self, broker: &Broker) -> Result<Authorized, ReasonCode> {
         match self.verdict {
-            PublishVerdict::Refuse(reason) => Some(reason),
-            PublishVerdict::StaleAlias => Some(PublishVerdict::STALE_ALIAS_CODE),
-            PublishVerdict::Admit
-                if !broker.may_publish(Publisher::Client(self.session), &self.message.topic, None) =>
-            {
-                Some(ReasonCode::NotAuthorized)
+            PublishVerdict::Refuse(reason) => Err(reason),
+            PublishVerdict::StaleAlias => Err(PublishVerdict::STALE_ALIAS_CODE),
+            PublishVerdict::Admit => {
+                broker.authorize_client(self.session, &self.message.topic).ok_or(ReasonCode::NotAuthorized)
             }
-            PublishVerdict::Admit => None,
         }
+    }
+
+    fn reason_to_refuse(&self, broker: &Broker) -> Option<ReasonCode> {
+        self.authorize(broker).err()
     }
 }
 
@@ -192,8 +191,10 @@ fn count_refusal_and_pick_code(refusal: Refusal, is_v5: bool, broker: &mut Broke
 
 /// Whether a PUBLISH is a new message or a QoS 2 duplicate.
 enum Arrival {
-    /// A duplicate: the PUBLISH belongs to an open handshake, or repeats a message for which the client has already sent PUBREL.
+    /// A duplicate: the PUBLISH belongs to an open handshake.
     Known,
+    /// It seems to repeat a message for which the client has already sent PUBREL.
+    Repeated,
     /// The message is new.
     New(Memory),
 }
@@ -261,8 +262,7 @@ impl Answer {
         }
     }
 
-    /// Records that a QoS 2 message was rejected. With the setting `confirm_repeated_pubrel`, a later PUBREL with its packet identifier
-    /// could otherwise be answered with Success.
+    /// Records that a QoS 2 message was rejected. A later PUBREL with its packet identifier could otherwise be answered with Success.
     fn note_refusal(&self, broker: &mut Broker) {
         if self.qos == QoS::ExactlyOnce
             && let Some(packet_id) = self.packet_id

@@ -105,6 +105,8 @@ fn is_use(command: &Command) -> bool {
             | C::PublishOnce(_)
             | C::PublishBatch(_)
             | C::PublishSaved(_)
+            | C::RetryLetters(_)
+            | C::ClearLetters(_)
             | C::SetQueueRule(_)
             | C::CancelDelayed(_),
         ) => true,

@@ -17,6 +17,7 @@ use crate::gate::fan_out::FanOut;
 use crate::gate::inbound::{Content, Publisher};
 use crate::receivers::session::inbound::content_hash;
 use crate::receivers::session::will::SessionWill;
+use crate::stores::dead_letters::letter::DeadReason;
 use crate::stores::flapping::Device;
 use crate::stores::retained::publisher as client_hash;
 use crate::values::capability::Capability;
@@ -97,12 +98,11 @@ impl Broker {
             return 0;
         };
         // The will may be denied now: the ACL may have changed since CONNECT, or the will was not checked then.
-        let handle = will.message.handle;
         let fingerprint = will.fingerprint;
-        let Ok(accepted) = self.admit_message(Publisher::Will(slot), Content::Stored(will.message), effects)
+        let Ok(accepted) =
+            self.admit_message(Publisher::Will(slot), Content::Stored(will.message.clone()), effects)
         else {
-            self.counts.counters.wills_denied += 1;
-            self.store.messages.release(handle, effects);
+            self.set_denied_will_aside(slot, &will.message, effects);
             return 0;
         };
         self.note_will_at_limit(slot, fingerprint, accepted.exceeds_limit);
@@ -110,6 +110,20 @@ impl Broker {
         accepted.publish(self, effects);
         self.counts.counters.wills_published += 1;
         work
+    }
+
+    /// Keeps a will that the ACL denies as a dead letter. That of a client which an operator has locked out is meant to be dropped.
+    fn set_denied_will_aside(&mut self, slot: SessionSlot, will: &StoredMessage, effects: &mut Effects) {
+        self.counts.counters.wills_denied += 1;
+        if self.cluster.has(Capability::SafeDefaults)
+            && will.qos > QoS::AtMostOnce
+            && self.revocation(slot).is_none()
+        {
+            let letter =
+                self.unpublished_letter(DeadReason::WillDenied, self.letter_client(slot), will, None);
+            self.keep_letter(letter, effects);
+        }
+        self.store.messages.release(will.handle, effects);
     }
 
     fn note_will_at_limit(

@@ -67,6 +67,8 @@ pub enum Loser {
     Owner(Owner),
     /// All receivers, delayed messages and retained messages of this tenant.
     Tenant(Box<str>),
+    /// The cluster's dead letters.
+    DeadLetters,
     /// The store of retained messages.
     Retained,
 }

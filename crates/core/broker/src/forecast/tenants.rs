@@ -96,7 +96,7 @@ fn deleted(source: &impl ForecastSource, id: TenantId) -> Option<MessageLoss> {
             .filter_map(|name| broker.inspect().link(name))
             .map(|side| side.queued + side.inflight)
             .sum();
-        let messages = used.stored_messages + used.retained_messages + aside + sent;
+        let messages = used.stored_messages + used.retained_messages + used.dead_letters + aside + sent;
         // A client may have what it has not confirmed.
         Some(MessageLoss {
             is_exact: sent == 0,

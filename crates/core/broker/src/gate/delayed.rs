@@ -18,6 +18,7 @@ use crate::mutant;
 use crate::receivers::queues::capacity::MAX_EVICTIONS;
 use crate::stores::cluster::ClusterState;
 use crate::stores::cluster::value_dates::ValueName;
+use crate::stores::dead_letters::letter::DeadReason;
 use crate::stores::delayed::{DelayedBy, DelayedMessage, DelayedMessages, MAX_DELAYED};
 use crate::values::amount::ITEM_BYTES;
 use crate::values::capability::Capability;
@@ -158,13 +159,30 @@ impl Broker {
         if (self.forget_delayed(handle.number()) || mutant!(self.cluster.mutants, DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
         {
-            let by = message.published_by.clone();
-            let content = Content::New(Message { topic: delay.topic.clone(), ..message });
-            if self.publish(Publisher::Delayed { added, address }, content, effects).is_err() {
-                self.queues().count_publisher_denied();
-                let client_id = by.map(|by| by.client_id.detach()).unwrap_or_default();
-                effects.push(Effect::DelayedDenied { client_id, topic: delay.topic.detach() });
+            let message = Message { topic: delay.topic, ..message };
+            if self
+                .publish(Publisher::Delayed { added, address }, Content::New(message.clone()), effects)
+                .is_err()
+            {
+                self.keep_denied_delayed(message, added, address, effects);
             }
+        }
+    }
+
+    fn keep_denied_delayed(
+        &mut self,
+        message: Message,
+        added: Option<u32>,
+        address: Option<IpAddr>,
+        effects: &mut Effects,
+    ) {
+        let by = message.published_by.clone().unwrap_or_default();
+        self.queues().count_publisher_denied();
+        effects
+            .push(Effect::DelayedDenied { client_id: by.client_id.detach(), topic: message.topic.detach() });
+        if self.cluster.has(Capability::SafeDefaults) {
+            let client = self.letter_client_of_delayed(&by, added, address, &message.topic);
+            self.keep_unpublished(DeadReason::DelayedDenied, client, message, None, effects);
         }
     }
 

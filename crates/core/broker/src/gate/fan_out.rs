@@ -16,6 +16,7 @@ mod full_links;
 pub(super) mod matching;
 pub(crate) mod refusal;
 mod replaced;
+mod retried;
 mod sharing;
 mod skipped;
 mod spreading;
@@ -77,6 +78,8 @@ pub(crate) struct FanOut {
     link_time: Option<Timestamp>,
     /// Set if the message is stored already, and only moves. No limit then applies.
     moved: Option<Lifetime>,
+    /// The number of the dead letter that the message was.
+    retried_letter: Option<u64>,
     birth: Option<Box<Birth>>,
 }
 
@@ -149,15 +152,18 @@ enum Retention {
 }
 
 impl Retention {
-    /// Records when the retained value changed, so that an older message recovered from a lost site cannot overwrite it.
-    fn record_change_date(&self, message: Option<&Message>, broker: &mut Broker) {
-        let cluster = &mut broker.cluster;
+    /// Records that the retained value has changed, so that no older message overwrites it: one that is recovered from a lost site, or a
+    /// dead letter.
+    fn record_change(&self, message: Option<&Message>, retried_letter: Option<u64>, broker: &mut Broker) {
         let (topic, ended) = match self {
             Self::Unchanged => return,
-            Self::Deleted(topic) => (topic, Some(cluster.date())),
+            Self::Deleted(topic) => (topic, Some(broker.cluster.date())),
             Self::Set { topic, .. } => (topic, None),
         };
-        cluster.record_value_date(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
+        broker
+            .cluster
+            .record_value_date(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
+        broker.outdate_letters(ValueName::Retained(topic), retried_letter);
     }
 
     fn for_message(
@@ -307,6 +313,7 @@ impl FanOut {
             admitted: None,
             link_time: None,
             moved: None,
+            retried_letter: None,
             birth: None,
         }
     }
@@ -345,6 +352,7 @@ impl FanOut {
             admitted: None,
             link_time: None,
             moved: None,
+            retried_letter: None,
             birth,
         }
     }
@@ -378,7 +386,7 @@ impl FanOut {
         self.send_replaced(broker, effects);
         let is_spread = self.is_spread(broker);
         let (handle, unstored) = self.bytes.into_handle_and_unstored_message(broker);
-        self.retention.record_change_date(unstored.as_ref(), broker);
+        self.retention.record_change(unstored.as_ref(), self.retried_letter, broker);
         let expires_at = match self.moved {
             Some(lifetime) if !mutant!(broker.cluster.mutants, MoveAgesAnew) => lifetime.expires_at,
             _ => self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds)),

@@ -20,6 +20,7 @@ use crate::mutant;
 use crate::receivers::ledger::lines::Standing;
 use crate::receivers::session::Session;
 use crate::stores::cluster::ClusterState;
+use crate::stores::cluster::value_dates::ValueName;
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::ANONYMOUS;
 use crate::values::capability::Capability;
@@ -29,7 +30,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::message::stored::StoredMessage;
-use crate::values::receiver::SessionSlot;
+use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 use crate::values::waiting::{Leeway, MessageOutline};
 
@@ -40,6 +41,10 @@ pub const MAX_COPIES_PER_ENTRY: u64 = 16_384;
 /// Proof that a message was checked against its publisher's rights and the limits. A fan-out requires one, and only this module can create
 /// it.
 pub(crate) struct Permit(());
+
+/// Proof that a client may publish to a message's topic. Its PUBLISH asks before the gate takes the message, so that it can keep a denied
+/// one.
+pub(crate) struct Authorized(());
 
 /// Where a message comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +73,11 @@ pub(crate) enum Publisher {
     /// An operator who republishes a message recovered from a lost site. If `checks_rights` is set, the rights of the original publisher
     /// are checked. Unless `is_delivered` is set, subscribers get nothing, and only the retained message changes.
     Saved { checks_rights: bool, is_delivered: bool },
+    /// An operator who retries the cluster's dead letter with this number, which was never published. It has the rights of its client,
+    /// whose `session` may still exist.
+    Retried { number: u64, session: Option<SessionSlot> },
+    /// An operator who gives the cluster's dead letter with this number back to the receiver from which it was taken.
+    Returned { number: u64, to: QueueName },
     /// The broker itself, as it publishes an event under `$events`.
     Event,
     /// The broker itself, as it publishes a value under `$SYS`.
@@ -83,7 +93,7 @@ pub(crate) enum Content {
     /// The message is not stored yet.
     New(Message),
     /// A client's new message, for which room has been found.
-    WithRoom(Message, Room),
+    WithRoom(Message, Room, Authorized),
     /// The message is already stored. [`Accepted`] takes over the caller's reference to it.
     Stored(StoredMessage),
 }
@@ -160,7 +170,9 @@ impl Publisher {
     fn session(self) -> Option<SessionSlot> {
         match self {
             Self::Client(slot) | Self::Will(slot) | Self::Link(slot, _) | Self::Imported(slot) => Some(slot),
+            Self::Retried { session, .. } => session,
             Self::Delayed { .. }
+            | Self::Returned { .. }
             | Self::DeadLetter
             | Self::Moved { .. }
             | Self::Http
@@ -178,11 +190,21 @@ impl Publisher {
         if let Self::Client(slot) = self { Some(slot) } else { None }
     }
 
+    /// The number of the dead letter that is being published.
+    fn retried_letter(self) -> Option<u64> {
+        if let Self::Retried { number, .. } = self { Some(number) } else { None }
+    }
+
     /// Whether this publisher can delay a message by its topic.
     fn may_delay(self) -> bool {
         matches!(
             self,
-            Self::Client(_) | Self::Http | Self::HttpUser(_) | Self::Superseded(_) | Self::Saved { .. }
+            Self::Client(_)
+                | Self::Http
+                | Self::HttpUser(_)
+                | Self::Superseded(_)
+                | Self::Saved { .. }
+                | Self::Retried { .. }
         )
     }
 
@@ -196,6 +218,8 @@ impl Publisher {
             | Self::DeadLetter
             | Self::Moved { .. }
             | Self::Saved { .. }
+            | Self::Retried { .. }
+            | Self::Returned { .. }
             | Self::Event
             | Self::System
             | Self::Imported(_)
@@ -211,7 +235,9 @@ impl Publisher {
             | Self::Http
             | Self::HttpUser(_)
             | Self::Superseded(_)
-            | Self::Saved { .. } => AtFullQueue::Refuse,
+            | Self::Saved { .. }
+            | Self::Retried { .. }
+            | Self::Returned { .. } => AtFullQueue::Refuse,
             Self::DeadLetter
                 if cluster.has(Capability::FailedJobsKept) && !mutant!(cluster.mutants, FailedJobDropped) =>
             {
@@ -235,6 +261,12 @@ impl Publisher {
 }
 
 impl Broker {
+    /// `None` if the client of this session may not publish to `topic`.
+    #[inline]
+    pub(crate) fn authorize_client(&self, slot: SessionSlot, topic: &Topic) -> Option<Authorized> {
+        self.may_publish(Publisher::Client(slot), topic, None).then_some(Authorized(()))
+    }
+
     /// Checks a message against its publisher's rights and the limits, and finds its receivers. A delayed message is stored instead. If a
     /// limit rejects the message, that limit's counter is increased.
     // Inlined for speed: the path of a client's PUBLISH then loses the branches for other publishers, and its message is not copied from
@@ -253,7 +285,7 @@ impl Broker {
                 }
                 Box::new(FanOut::for_stored_message(self, stored, publisher.session()))
             }
-            Content::WithRoom(message, room) => {
+            Content::WithRoom(message, room, Authorized(())) => {
                 return self.admit_with_room(publisher, message, room, effects);
             }
             Content::New(message) => {
@@ -313,9 +345,6 @@ impl Broker {
         room: Room,
         effects: &mut Effects,
     ) -> Result<Accepted, Refusal> {
-        if !self.may_publish(publisher, &message.topic, message.published_by.as_deref()) {
-            return Err(Refusal::Denied);
-        }
         if let Some(delay) = self.cluster.delay_of(&message.topic) {
             return self.store_delayed(publisher, &delay, message, effects);
         }
@@ -452,9 +481,14 @@ impl Broker {
                 .filter(|session| message.qos > QoS::AtMostOnce && session.version.is_v5())
                 .map(|session| session.user),
             Publisher::Link(..) | Publisher::Http => Some(ANONYMOUS),
-            Publisher::HttpUser(_) | Publisher::Saved { .. } => Some(self.hash_of_recorded_user(message)),
+            Publisher::HttpUser(_) | Publisher::Saved { .. } | Publisher::Retried { .. } => {
+                Some(self.hash_of_recorded_user(message))
+            }
             // These messages are already stored, so publishing them frees as much disk space as it takes.
-            Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
+            Publisher::Moved { .. }
+            | Publisher::Delayed { .. }
+            | Publisher::DeadLetter
+            | Publisher::Returned { .. } => None,
             Publisher::Will(_)
             | Publisher::Superseded(_)
             | Publisher::Event
@@ -523,6 +557,9 @@ impl Broker {
             self.counts.at_quotas.note(limit, login.and_then(|login| login.tenant), self.cluster.time);
             return Err(Refusal::CannotWait(limit));
         }
+        if let Some(key) = delay.key_hash(self.cluster.seed) {
+            self.outdate_letters(ValueName::Timer(key), publisher.retried_letter());
+        }
         Ok(Accepted { fan_out: None, is_throttled: false, exceeds_limit: false })
     }
 
@@ -541,6 +578,13 @@ impl Broker {
         }
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
+            Publisher::Returned { number, to } => FanOut::for_returned_letter(self, message, number, to),
+            Publisher::Retried { number, session } => {
+                let user = self.hash_of_recorded_user(&message);
+                FanOut::for_new_message(self, message, session)
+                    .with_retained_owner(user)
+                    .of_retried_letter(number)
+            }
             Publisher::System => FanOut::for_system_value(self, message),
             Publisher::Certificate { user } => {
                 FanOut::for_new_message(self, message, None).with_retained_owner(user)

@@ -21,6 +21,8 @@ pub struct TenantUse {
     pub stored_bytes: u64,
     /// Delayed messages. They are included in `stored_messages`.
     pub delayed_messages: u64,
+    /// The tenant's among the cluster's dead letters. They count towards no quota.
+    pub dead_letters: u64,
     /// Retained messages.
     pub retained_messages: u64,
     /// The bytes of the retained messages.
@@ -65,6 +67,7 @@ impl Broker {
             stored_messages: stored.messages,
             stored_bytes: stored.weight(),
             delayed_messages: self.store.delayed.tenant_totals().of(id).messages,
+            dead_letters: self.store.dead_letters.count_of(id),
             retained_messages: retained.messages,
             retained_bytes: retained.bytes,
             streams: collectors(ReceiverKind::Stream),

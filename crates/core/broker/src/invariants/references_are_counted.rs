@@ -39,6 +39,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     for (_, retained) in broker.store.retained.iter() {
         *references.entry(retained.handle).or_insert(0_u32) += 1;
     }
+    for letter in broker.store.dead_letters.iter() {
+        *references.entry(letter.delivery.handle).or_insert(0_u32) += 1;
+    }
     let (kept, summed) = (broker.store.messages.bytes(), broker.store.messages.recompute_bytes());
     require(kept == summed, INVARIANT.id, || format!("{kept} bytes kept, {summed} summed"))?;
     let counted: BTreeMap<_, _> = broker.store.messages.iter().collect();

@@ -71,6 +71,7 @@ fn sum(broker: &Broker, tenant: &Tenant) -> TenantUse {
             all.retained_bytes += u64::from(retained.size);
         }
     }
+    all.dead_letters = length(store.dead_letters.iter().filter(|letter| letter.client.tenant == id).count());
     let users = length(registry.users.after("").filter(|user| user.tenant == id).count());
     TenantUse {
         stored_messages: stored.messages,

@@ -155,9 +155,9 @@ impl<'a> Ledger<'a> {
 
         // The exact usage is unknown, so take the lower of two overestimates, for memory and for disk. A sum over queues counts a shared
         // message several times, and the store's totals lag behind removals.
-        let used =
-            in_memory.bytes.saturating_sub(self.bytes_of_ended_queues()).min(self.store.messages.bytes())
-                + self.total_on_disk().weight().min(self.store.budget.estimated_backlog_bytes());
+        let in_store = self.store.messages.bytes().saturating_sub(self.store.dead_letters.bytes());
+        let used = in_memory.bytes.saturating_sub(self.bytes_of_ended_queues()).min(in_store)
+            + self.total_on_disk().weight().min(self.store.budget.estimated_backlog_bytes());
         let configured = self.settings.backlog_budget;
         let percent = u64::from(self.settings.backlog_disk_percent).min(100);
         let share_of_disk = |basis: BudgetBasis| basis.disk / 100 * percent;

@@ -71,6 +71,7 @@ impl BrokerBuilder {
             full_queues,
             waiter_sweep,
             flapping,
+            dead_letter_counts,
             budget,
             calendar,
             broadcasts,
@@ -100,6 +101,7 @@ impl BrokerBuilder {
         broker.receivers.full_queues = FullQueues::restored(full_queues);
         broker.receivers.waiters.sweep = waiter_sweep;
         broker.receivers.flapping = flapping;
+        broker.store.dead_letters.counts = dead_letter_counts;
         broker.store.budget = budget;
         broker.receivers.broadcasts = broadcasts;
         broker.cluster.ended_boots = ended_boots.into_iter().collect();
@@ -160,6 +162,11 @@ impl BrokerBuilder {
             }
             Row::Delayed(message) => {
                 self.broker.store.delayed.restore(message);
+                Ok(())
+            }
+            Row::DeadLetter(letter) => {
+                self.broker.store.messages.add_references(letter.delivery.handle, letter.delivery.size, 1);
+                self.broker.store.dead_letters.restore(letter);
                 Ok(())
             }
             Row::UsedKey(key, used) => {

@@ -34,6 +34,7 @@ use crate::stored::frozen::{group_part, session_part};
 use crate::stored::parts::{RetainedPart, StateHeader};
 use crate::stored::rows::{Row, RowChange, RowKey, Rows};
 use crate::stores::acl::AccessState;
+use crate::stores::dead_letters::DeadLetterChanges;
 use crate::stores::delayed::DelayedChanges;
 use crate::stores::publish_keys::KeyChanges;
 use crate::stores::publish_keys::batch::BatchChanges;
@@ -59,6 +60,7 @@ pub struct Changes {
     registry: RegistryChanges,
     collectors: CollectorChanges,
     delayed: DelayedChanges,
+    dead_letters: DeadLetterChanges,
     notes: NoteTable,
 }
 
@@ -77,6 +79,7 @@ impl Broker {
             + self.registry.changed()
             + self.receivers.collectors.changed_count()
             + self.store.delayed.changed_count()
+            + self.store.dead_letters.changed_count()
             + self.receivers.notes.changed()
     }
 
@@ -103,6 +106,7 @@ impl Broker {
             registry: self.registry.take_changed(),
             collectors: self.receivers.collectors.take_changed(),
             delayed: self.store.delayed.take_changed(),
+            dead_letters: self.store.dead_letters.take_changed(),
             notes: self.receivers.notes.take_changed(),
         }
     }
@@ -140,8 +144,16 @@ impl Broker {
             notes,
             subscriptions: _,
         } = receivers;
-        let Store { messages: _, retained, delayed, budget: _, samples: _, publish_keys, tenant_quotas: _ } =
-            store;
+        let Store {
+            messages: _,
+            retained,
+            delayed,
+            dead_letters,
+            budget: _,
+            samples: _,
+            publish_keys,
+            tenant_quotas: _,
+        } = store;
         Changes {
             header: Some(self.header()),
             access: Some(acl.access.clone()).filter(|access| *access != AccessState::default()),
@@ -157,6 +169,7 @@ impl Broker {
             notes: notes.all().clone(),
             collectors: collectors.iter().map(|(slot, collector)| (slot, Some(collector.clone()))).collect(),
             delayed: delayed.iter().map(|message| (message.number, Some(message.clone()))).collect(),
+            dead_letters: dead_letters.iter().map(|letter| (letter.number, Some(letter.clone()))).collect(),
         }
     }
 }
@@ -178,6 +191,7 @@ impl Changes {
             registry,
             collectors,
             delayed,
+            dead_letters,
             notes,
         } = self;
         if let Some(header) = header.take() {
@@ -258,6 +272,12 @@ impl Changes {
             each(message.map_or(RowChange::Delete(RowKey::Delayed(number)), |message| {
                 RowChange::Put(Row::Delayed(message))
             }));
+        }
+        for (number, letter) in mem::take(dead_letters) {
+            each(match letter {
+                Some(letter) => RowChange::Put(Row::DeadLetter(letter)),
+                None => RowChange::Delete(RowKey::DeadLetter(number)),
+            });
         }
         for ((link, key), value) in mem::take(notes) {
             each(match value.is_empty() {

@@ -78,6 +78,7 @@ impl Broker {
                 .chain(self.store.delayed.iter().cloned().map(Row::Delayed))
                 .chain(notes)
                 .chain(self.store.publish_keys.table.all().0.into_values().flatten().map(Row::KeyBatch))
+                .chain(self.store.dead_letters.iter().cloned().map(Row::DeadLetter))
                 .collect(),
         }
     }
@@ -102,8 +103,16 @@ impl Broker {
             notes: _,
             subscriptions,
         } = receivers;
-        let Store { messages, retained, delayed: _, budget, samples: _, publish_keys, tenant_quotas: _ } =
-            store;
+        let Store {
+            messages,
+            retained,
+            delayed: _,
+            dead_letters,
+            budget,
+            samples: _,
+            publish_keys,
+            tenant_quotas: _,
+        } = store;
         let Acl { access: _, text_hash: _, access_changed: _, recheck_from } = acl;
         let Counts {
             counters,
@@ -147,6 +156,7 @@ impl Broker {
             full_queues: full_queues.iter().collect(),
             waiter_sweep: waiters.sweep,
             flapping: flapping.clone(),
+            dead_letter_counts: dead_letters.counts,
             budget: budget.clone(),
             calendar: calendar.clone(),
             broadcasts: broadcasts.clone(),

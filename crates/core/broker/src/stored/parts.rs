@@ -32,6 +32,7 @@ use crate::stores::budget::BudgetState;
 use crate::stores::cluster::command_stream::CommandStream;
 use crate::stores::cluster::sites::SiteState;
 use crate::stores::counts::EventCounters;
+use crate::stores::dead_letters::DeadLetterCounts;
 use crate::stores::flapping::FlappingClients;
 use crate::stores::publish_keys::{KeyCounts, UsedKey};
 use crate::stores::registry::admission::Login;
@@ -131,6 +132,8 @@ pub struct StateHeader {
     pub waiter_sweep: WaiterSweep,
     /// The clients whose wills have passed the limit of a queue.
     pub flapping: FlappingClients,
+    /// What has become of the cluster's dead letters.
+    pub dead_letter_counts: DeadLetterCounts,
     /// How much disk space queued messages may use and do use, with the capacity that each node has reported.
     pub budget: BudgetState,
     /// The clock corrections that convert the timestamps of log entries to wall-clock dates.

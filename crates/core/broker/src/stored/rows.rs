@@ -16,6 +16,7 @@
 //!   delayed  number          a delayed message without its payload
 //!   note     slot, key       a note of a link
 //!   keys     time, holder    the idempotency keys of one client and millisecond
+//!   letter   number          a dead letter of the cluster, without its payload
 //! ```
 //!
 //! [`Broker::begin_changes`] returns the changes since the last checkpoint. [`BrokerBuilder`] builds the state from rows in the order of
@@ -40,6 +41,7 @@ use crate::stored::builder::BrokerBuilder;
 use crate::stored::error::Error;
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::stores::acl::AccessState;
+use crate::stores::dead_letters::letter::DeadLetter;
 use crate::stores::delayed::DelayedMessage;
 use crate::stores::publish_keys::UsedKey;
 use crate::stores::publish_keys::batch::{KeyBatch, KeyBatchId};
@@ -81,6 +83,8 @@ pub enum RowKey {
     LinkNote(SessionSlot, String),
     /// The idempotency keys that one client used in one millisecond.
     KeyBatch(KeyBatchId),
+    /// A dead letter of the cluster, by its number.
+    DeadLetter(u64),
 }
 
 /// One record of the stored state. A checkpoint writes only the records that have changed.
@@ -135,6 +139,8 @@ pub enum Row {
     LinkNote(SessionSlot, LinkNote),
     /// The idempotency keys that one client used in one millisecond.
     KeyBatch(KeyBatch),
+    /// A dead letter of the cluster, without its payload.
+    DeadLetter(DeadLetter),
 }
 
 impl Row {
@@ -157,6 +163,7 @@ impl Row {
             Self::Delayed(message) => RowKey::Delayed(message.number),
             Self::LinkNote(link, note) => RowKey::LinkNote(*link, note.key.clone()),
             Self::KeyBatch(batch) => RowKey::KeyBatch(batch.id),
+            Self::DeadLetter(letter) => RowKey::DeadLetter(letter.number),
         }
     }
 }

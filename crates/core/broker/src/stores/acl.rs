@@ -7,7 +7,7 @@
 //!   CONNECT with a will ──► may it publish there?            else 0x87, and the session is unchanged
 //!   PUBLISH ──► may it publish there?                        else 0x87, unless the identifier is held
 //!   SUBSCRIBE ──► may it receive any topic of the filter?    else 0x87; a shared one and a worker need all topics
-//!   a due will ──► may it still publish there?               else it is dropped
+//!   a due will ──► may it still publish there?               else it becomes a dead letter
 //!   each delivery, retained ones too ──► may it receive?     else the session does not get it
 //! ```
 //! A subscription that a new ACL denies is kept, but delivers nothing. A client that resumes its session does not subscribe again. So if
@@ -15,7 +15,7 @@
 //!
 //! A new ACL also applies to messages that are already queued, but the state machine does not know their topics. So the subscriber's node
 //! checks each message older than [`checked_from`](AccessState::checked_from) before sending it. It reports a denied message through the
-//! log ([`AckKind::Withheld`](crate::values::ack::AckKind::Withheld)).
+//! log ([`AckKind::Withheld`](crate::values::ack::AckKind::Withheld)), which makes it a dead letter.
 //!
 //! Two settings leave out the checks at CONNECT and SUBSCRIBE, as Mosquitto does: `when_will_denied` and `when_subscription_denied`.
 //!

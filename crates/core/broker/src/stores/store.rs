@@ -3,6 +3,7 @@
 use alloc::collections::BTreeMap;
 
 use crate::stores::budget::BudgetState;
+use crate::stores::dead_letters::DeadLetters;
 use crate::stores::delayed::DelayedMessages;
 use crate::stores::publish_keys::PublishKeys;
 use crate::stores::references::Messages;
@@ -16,6 +17,7 @@ pub(crate) struct Store {
     pub(crate) messages: Messages,
     pub(crate) retained: RetainedMessages,
     pub(crate) delayed: DelayedMessages,
+    pub(crate) dead_letters: DeadLetters,
     pub(crate) budget: BudgetState,
     pub(crate) samples: Samples,
     pub(crate) publish_keys: PublishKeys,

@@ -21,14 +21,14 @@ pub enum AckKind {
     /// node could not deliver the message, the reason [code](Undelivered::code) says why.
     Discard,
     /// Not an MQTT packet: the subscriber's node reports that it did not send the message, because the ACL or the client's token now denies
-    /// it. The delivery ends. A message from a shared subscription goes to the other members.
+    /// it. A message from a shared subscription goes to the other members, and any other becomes a dead letter.
     Withheld,
     /// Not an MQTT packet: the subscriber's node reports that it will not resend a QoS 2 message that an earlier connection may have
     /// received. The reason code says why, as for `Discard`.
     ///
     /// A client that got the skipped QoS 2 message earlier still holds its packet identifier, and would drop the next message with it as a
-    /// duplicate. So the broker continues as after a PUBREC, and sends PUBREL. Since cluster version 6, a denied message from a shared
-    /// subscription also goes to the other members, because a duplicate is better than a loss.
+    /// duplicate. So the broker continues as after a PUBREC, and sends PUBREL. A denied message becomes a dead letter, and goes to no
+    /// other member of a shared subscription [MQTT-4.8.2-5].
     LeftOut,
     /// Not an MQTT packet: the node has written a batch of retained or queued QoS 0 messages, and asks for the next. This provides
     /// back-pressure (see `ServerPacket::Replaying`). The packet identifier is unused.

@@ -51,6 +51,7 @@ pub(crate) enum DigestKind {
     Sites,
     Wait,
     Flapping,
+    DeadLetter,
 }
 
 impl DigestKind {
@@ -90,6 +91,7 @@ impl DigestKind {
             Self::Sites => 32,
             Self::Wait => 33,
             Self::Flapping => 34,
+            Self::DeadLetter => 35,
         }
     }
 }

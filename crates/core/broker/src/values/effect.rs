@@ -21,7 +21,7 @@ use crate::values::mark::Label;
 use crate::values::message::id::Era;
 use crate::values::message::{Message, MessageHandle};
 use crate::values::principal::Revocation;
-use crate::values::publish::{KeyRefusal, Publish, PublishOutcome, Relayed, SavedOutcome};
+use crate::values::publish::{KeyRefusal, Publish, PublishOutcome, Relayed, RetryOutcome, SavedOutcome};
 use crate::values::receiver::{Receiver, SessionSlot};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::LogIndex;
@@ -86,7 +86,7 @@ pub enum Effect {
         /// The log index of the session's last CONNECT, which distinguishes it from other sessions with the same client id.
         last_connect: LogIndex,
     },
-    /// Every node logs that a due delayed message was dropped, because its publisher is no longer allowed to publish it.
+    /// Every node logs that a due delayed message was not published, because its publisher is no longer allowed to publish it.
     DelayedDenied {
         /// The client that published the delayed message.
         client_id: Utf8String,
@@ -208,6 +208,8 @@ pub enum ServerPacket {
     /// Internal: tells the requester the result of republishing each message that was recovered from a lost site
     /// ([`PublishSaved`](crate::PublishSaved)).
     SavedPublished(Vec<SavedOutcome>),
+    /// Internal: tells the requester what has become of each dead letter that [`RetryLetters`](crate::RetryLetters) has handled.
+    Retried(Vec<RetryOutcome>),
     /// Internal: tells a bridge how much of its request to publish or dead-letter messages ([`Relay`](crate::Relay)) was applied.
     Relayed(Relayed),
 }

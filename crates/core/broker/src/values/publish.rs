@@ -52,7 +52,7 @@ pub struct Publish {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PublishMarks {
     /// A resend that had only a topic alias. The alias may have meant another topic on the connection of the original, so the message is
-    /// a duplicate whenever its packet identifier is held.
+    /// a duplicate whenever its packet identifier is held. Only nodes before 0.9.0 resolve such an alias, and set this.
     pub is_resent_by_alias: bool,
     /// The idempotency key is a user property of the message, so the log does not store it a second time.
     pub has_key_in_properties: bool,
@@ -146,4 +146,21 @@ pub enum KeyRefusal {
     OtherContent,
     /// The key table is full, and no key can be evicted because all are within their guaranteed lifetime.
     NoRoom,
+}
+
+/// What a retry has done with one of the cluster's dead letters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RetryOutcome {
+    /// It is published, or back with its receiver.
+    Sent,
+    /// It is deleted: it has expired, its idempotency key shows that it was published, or a newer delayed message has replaced it.
+    Obsolete,
+    /// There is no such letter any more.
+    Gone,
+    /// It stays, since its client is still denied.
+    Denied,
+    /// It stays, since the receiver from which it was taken has ended or unsubscribed.
+    NoReceiver,
+    /// It stays, and so do those behind it, since this limit is reached. `None` stands for the memory of idempotency keys.
+    NoRoom(Option<Limit>),
 }

@@ -70,9 +70,9 @@ settings! {
     19 work_per_entry: u32 = 256, CountAboveZero, since 1;
     /// How many ended sessions are remembered, in order to refuse a late CONNECT that was sent before its session ended.
     20 remembered_ends: u32 = 65_536, CountAboveZero, since 1;
-    /// Whether the cluster recognises a QoS 2 message that a client publishes again with DUP after its PUBREL, and does not publish it
-    /// again. `paho.mqtt.golang` resends messages in this way when a connection is lost. The detection works only for clients whose packet
-    /// identifiers increase with few gaps.
+    /// Whether the cluster recognises a QoS 2 message that an MQTT 3.x client publishes again with DUP after its PUBREL, and makes it a dead
+    /// letter instead of publishing it again. `paho.mqtt.golang` resends messages in this way when a connection is lost. The detection works
+    /// only for clients whose packet identifiers increase with few gaps.
     21 recognise_repetitions: bool = true, Flag, since 3;
     /// Whether a client whose subscriptions overlap gets one copy of a message for each subscription that has an identifier. Otherwise the
     /// client gets a single copy with all the identifiers, which Node-RED cannot handle.
@@ -80,8 +80,8 @@ settings! {
     /// What the queue of a session or a shared subscription does at a limit. `keep` makes publishers wait for as long as the queue is
     /// full. `drop-newest` (or `drop`) and `drop-oldest` discard acknowledged messages and count them.
     23 when_queue_full: WhenQueueFull = WhenQueueFull::Drop => WhenQueueFull::Keep, Choice(WhenQueueFull::NAMES), since 3;
-    /// What happens when an MQTT 3.x client publishes a message that the ACL denies: `acknowledge` acknowledges and drops the message,
-    /// `close` closes the connection.
+    /// What happens when an MQTT 3.x client publishes a message that the ACL denies: `acknowledge` acknowledges the message and keeps
+    /// it as a dead letter, `close` closes the connection.
     24 when_publish_denied: WhenPublishDenied = WhenPublishDenied::Close => WhenPublishDenied::Acknowledge,
         Choice(WhenPublishDenied::NAMES), since 3;
     /// Whether user properties, content type and response topic may contain control characters, such as line feeds, and non-characters.
@@ -91,20 +91,20 @@ settings! {
     /// refused, and when a session ends.
     26 events: bool = false, Flag, since 3;
     /// Whether a repeated QoS 2 message is also recognised without DUP, as paho for Python sends it after a failed reconnect. Use it only
-    /// if payloads never repeat: after a publisher restarts, a new message that equals one of its last messages can be lost.
+    /// if payloads never repeat: after a publisher restarts, a new message that equals one of its last messages can become
+    /// a dead letter.
     27 recognise_repetitions_without_dup: bool = false, Flag, since 4;
     /// How long a member of a shared subscription may be offline before its unacknowledged QoS 1 messages go to the other members.
     // The default allows ten seconds to detect a failed node, plus time for its clients to reconnect.
     28 return_shared_messages_after: u32 = u32::MAX => 30, Expiry, since 4;
-    /// What happens when a client connects with a will that it may not publish: `refuse` refuses the client, `drop` admits the client and
-    /// drops the will if it is still denied when it is due, as Mosquitto does.
+    /// What happens when a client connects with a will that it may not publish: `refuse` refuses the client, `drop` admits the client, as
+    /// Mosquitto does, and does not publish the will if it is still denied when it is due.
     29 when_will_denied: WhenWillDenied = WhenWillDenied::Refuse, Choice(WhenWillDenied::NAMES), since 4;
     /// What happens when the ACL denies a subscription: `refuse` returns an error in SUBACK, `filter` grants the subscription and delivers
     /// only the messages that the ACL allows, as Mosquitto does.
     30 when_subscription_denied: WhenSubscriptionDenied = WhenSubscriptionDenied::Refuse,
         Choice(WhenSubscriptionDenied::NAMES), since 4;
-    /// Whether a client with Clean Start may take the client id of another user's session, as in Mosquitto. That session ends, and its
-    /// queue is lost. Otherwise the client is refused.
+    /// Retired: whether a Clean Start may end the session of another user. From cluster version 9 on it is always false.
     31 clean_start_across_users: bool = false, Flag, since 4;
     /// Maximum queued messages that stay in memory, for all queues together. One queue may use an eighth of this number. Further messages
     /// wait on disk. While clients are reading from queues, those queues may together keep twice this number in memory, plus a few
@@ -137,8 +137,8 @@ settings! {
     /// limits how many messages a program loses from its MQTT library's memory when it restarts. A worker that publishes a result for each
     /// message also gets no more QoS 1 and 2 messages than it can answer. A change applies to new connections.
     41 window_follows_reader: bool = false => true, Flag, since 6;
-    /// Whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. Otherwise it gets 0x92, as for a refused
-    /// message, and paho cannot tell the two apart.
+    /// Retired: whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. From cluster version 9 on it is
+    /// always true. Otherwise it gets 0x92, as for a refused message.
     42 confirm_repeated_pubrel: bool = false => true, Flag, since 6;
     /// Whether MQTT clients can use idempotency keys: the user property `idempotency-key`, and `$once/KEY/TOPIC`. Publishing over HTTP
     /// always supports them.
@@ -150,23 +150,20 @@ settings! {
     /// That saves processor time and disk syncs, and delays each acknowledgement by a few milliseconds. `cluster.commit_interval` overrides
     /// it.
     45 group_commit: bool = false => true, Flag, since 7;
-    /// Whether a change that would delete stored messages needs `--force`. Otherwise the change is made, with a warning. Commands that lock
-    /// a client out, such as `user disable` and `ban add`, never need it.
-    46 losses_need_force: bool = false, Flag, since 7;
-    /// Whether every route of the HTTP API hides a payload from an operator if an ACL rule explicitly denies its topic to that operator.
-    47 hide_denied_payloads: bool = false, Flag, since 7;
+    /// Retired: whether a change that would delete stored messages needs `--force`. Only nodes of 0.8.0 read it.
+    46 losses_need_force: bool = false => true, Flag, since 7;
+    /// Retired: whether the HTTP API hides a payload that an ACL rule denies to the operator. Only nodes of 0.8.0 read it.
+    47 hide_denied_payloads: bool = false => true, Flag, since 7;
     /// Whether clients are refused until the first ACL is loaded. The nodes still report that they are ready, so that `quartet apply` can
     /// load the ACL.
     48 wait_for_first_acl: bool = false, Flag, since 7;
     /// Whether the status shows only a notice when a tenant's own quota drops or refuses messages. Otherwise the status reports the cluster
     /// as `degraded`.
     49 tenant_quotas_are_notices: bool = false, Flag, since 7;
-    /// Whether MQTT 5.0 clients are offered topic aliases for what they publish. With topic aliases, Paho for Java and Spring lose messages
-    /// when they reconnect. A change applies to new connections.
-    50 offer_topic_aliases: bool = true, Flag, since 8;
-    /// Whether the ACL also applies to operators. The console and the HTTP API then show a payload only if the ACL lets the operator read
-    /// it. A change also needs `--force` if it opens the cluster to every client, or denies topics that a persistent session subscribes to.
-    51 acl_binds_operators: bool = false, Flag, since 8;
+    /// Retired: whether all MQTT 5.0 clients are offered topic aliases. Only nodes of 0.8.0 read it.
+    50 offer_topic_aliases: bool = true => false, Flag, since 8;
+    /// Retired: whether the ACL also applies to operators. Only nodes of 0.8.0 read it.
+    51 acl_binds_operators: bool = false => true, Flag, since 8;
     /// Retired: whether publishers wait when a stream or the store of retained messages has no room. From cluster version 9 on it is
     /// always true. Otherwise a stream deletes its oldest messages at the disk budget or a tenant's quota, and a retained message from an
     /// MQTT 3.x client is delivered but not retained.
@@ -208,7 +205,7 @@ choice! {
 choice! {
     /// What happens when an MQTT 3.x client publishes to a denied topic. MQTT 3.x can signal a rejection only by closing the connection.
     WhenPublishDenied {
-        /// The message is acknowledged, dropped and counted.
+        /// The message is acknowledged, and kept as a dead letter.
         1 Acknowledge "acknowledge",
         /// The connection is closed.
         0 Close "close",

@@ -51,9 +51,9 @@ reasons! {
     AwayAtQos0 "away_at_qos_0", "the messages or the subscription had QoS 0, and the subscriber was offline", "publish and subscribe at QoS 1 or 2, or set queue_qos0_messages";
     NoMember "no_member", "the last member left the shared subscription while the messages were queued", "keep at least one member with a persistent session";
     Refused "refused_by_receiver", "the subscriber or the link's target refused the messages", "look for the cause in the subscriber's log, or with quartet link show";
-    ReceiverDenied "receiver_denied", "the subscriber was not allowed to receive the topic", "allow the topic in the ACL, and in the subscriber's JWT if the JWT lists topics";
+    ReceiverDenied "receiver_denied", "the subscriber was not allowed to receive the topic", "allow the topic in the ACL, and in the subscriber's JWT if the JWT lists topics; then quartet dead-letters retry sends those that had been queued";
     PublisherDenied "publisher_denied", "the publisher was denied, but had an acknowledgement because it uses MQTT 3.1.1 or because the message was delayed",
-        "allow the topic in the ACL; for delayed messages also check that the publisher's user is not disabled, removed or banned";
+        "allow the topic in the ACL; for delayed messages also check that the publisher's user is not disabled, removed or banned; then run quartet dead-letters retry";
     Characters "control_characters", "the topic or a property had control characters, which make clients close their connection", "let the publisher leave out control characters";
     ShortOfDisk "short_of_disk", "a node was short of disk space, so QoS 0 messages for a link were not queued", "free disk space on the node that quartet status names";
     Deleted "deleted_from_stream", "a stream deleted messages before a reader had read them; the count may include messages that the reader's filter does not match",

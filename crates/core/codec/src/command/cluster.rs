@@ -6,7 +6,7 @@ use quartet_broker::{
 };
 
 use super::origin::{origin, put_origin};
-use super::{backlog, collector, kind, link, registry, removal, saved, system};
+use super::{backlog, collector, kind, letters, link, registry, removal, saved, system};
 use crate::reader::{Malformed, Reader};
 use crate::settings;
 use crate::writer::Writer;
@@ -101,6 +101,8 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::NOTE_SITE => ClusterCommand::NoteSite(crate::sites::note(reader)?),
         kind::PUBLISH_BATCH => ClusterCommand::PublishBatch(link::publish_batch(reader)?),
         kind::PUBLISH_SAVED => ClusterCommand::PublishSaved(saved::saved(reader)?),
+        kind::RETRY_LETTERS => ClusterCommand::RetryLetters(letters::retry(reader)?),
+        kind::CLEAR_LETTERS => ClusterCommand::ClearLetters(letters::clear(reader)?),
         kind::RAISE_BUDGET => ClusterCommand::RaiseBudget(backlog::raise_budget(reader)?),
         kind::SET_QUEUE_RULE => ClusterCommand::SetQueueRule(backlog::set_queue_rule(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),

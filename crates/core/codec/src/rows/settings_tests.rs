@@ -68,9 +68,9 @@ proptest! {
         }
         if proposed_for <= applied_in && Capability::KeepsByDefault.is_in(applied_in) {
             // Only the retired choices differ from what was proposed.
-            let Settings { when_queue_full, when_link_queue_full, wait_for_room, .. } = *broker.settings();
-            let proposed = settings.known_to(proposed_for);
-            prop_assert_eq!(broker.settings(), &Settings { when_queue_full, when_link_queue_full, wait_for_room, ..proposed });
+            let when_queue_full = broker.settings().when_queue_full;
+            let proposed = settings.known_to(proposed_for).with_retired_of(broker.settings());
+            prop_assert_eq!(broker.settings(), &Settings { when_queue_full, ..proposed });
         }
     }
 }

@@ -20,9 +20,9 @@ pub enum WarningCause {
     Repetition,
     /// The message is new, but its packet identifier was still in use for an earlier message.
     HeldIdentifier,
-    /// The message was acknowledged and dropped, since the client may not publish to this topic.
+    /// The message was acknowledged but not published, since the client may not publish to this topic.
     Denied(Topic),
-    /// A delayed message was dropped when it became due, because its client may no longer publish to this topic.
+    /// A delayed message was not published when it became due, because its client may no longer publish to this topic.
     DelayedDenied(Topic),
 }
 

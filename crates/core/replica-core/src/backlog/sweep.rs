@@ -35,6 +35,8 @@ pub struct Sweep {
     positions: Vec<(BacklogId, Range<u64>)>,
     is_sorted: bool,
     numbers: RoaringTreemap,
+    /// Those of `numbers` that only dead letters are known to refer to.
+    unmeasured: RoaringTreemap,
     /// The range of message numbers that each file covers, in ascending order.
     files: Vec<Range<u64>>,
     live: Vec<LiveMessages>,
@@ -50,10 +52,21 @@ impl Sweep {
     /// Starts a garbage collection. `files` has the range of message numbers of each message file, in ascending order.
     #[must_use]
     pub fn new(files: Vec<Range<u64>>) -> Self {
-        let (positions, is_sorted, numbers, without_file, measure, missing_items, mutants) =
+        let (positions, is_sorted, numbers, unmeasured, without_file, measure, missing_items, mutants) =
             Default::default();
         let live = vec![LiveMessages::default(); files.len()];
-        Self { positions, is_sorted, numbers, files, live, without_file, measure, missing_items, mutants }
+        Self {
+            positions,
+            is_sorted,
+            numbers,
+            unmeasured,
+            files,
+            live,
+            without_file,
+            measure,
+            missing_items,
+            mutants,
+        }
     }
 
     /// Marks the messages and on-disk queue items that one row of the state refers to, so that they are not deleted.
@@ -80,6 +93,13 @@ impl Sweep {
             Row::Delayed(message) => {
                 self.measure.live += ITEM_BYTES;
                 self.mark(message.number, message.size);
+            }
+            // A dead letter keeps its message on disk, but takes no room from the queues.
+            Row::DeadLetter(letter) => {
+                let Delivery { handle, size, .. } = letter.delivery;
+                if handle.is_in_backlog() && self.keep(handle.number(), size) {
+                    self.unmeasured.insert(handle.number());
+                }
             }
             Row::Group(group) => {
                 self.backlog(group.backlog.as_deref());
@@ -185,14 +205,21 @@ impl Sweep {
     }
 
     fn mark(&mut self, number: u64, size: u32) {
-        if !self.numbers.insert(number) {
-            return;
+        if self.keep(number, size) || self.unmeasured.remove(number) {
+            self.measure.live += u64::from(size);
         }
-        self.measure.live += u64::from(size);
+    }
+
+    /// Keeps a message from being deleted. Returns false if it was kept already.
+    fn keep(&mut self, number: u64, size: u32) -> bool {
+        if !self.numbers.insert(number) {
+            return false;
+        }
         let at = self.files.partition_point(|file| file.end <= number);
         match self.files.get(at).filter(|file| file.contains(&number)).and(self.live.get_mut(at)) {
             Some(live) => *live = LiveMessages { count: live.count + 1, bytes: live.bytes + u64::from(size) },
             None => _ = self.without_file.insert(number),
         }
+        true
     }
 }

@@ -458,6 +458,7 @@ impl Bridge {
             | ServerPacket::Linked(..)
             | ServerPacket::Published(..)
             | ServerPacket::BatchPublished(..)
+            | ServerPacket::Retried(..)
             | ServerPacket::SavedPublished(..)
             | ServerPacket::Relayed(..) => return,
         };

@@ -6,29 +6,12 @@ use futures::future::join_all;
 use quartet_admin::Address;
 use quartet_admin::nodes::{GetMetrics, GetNode};
 use quartet_admin::settings::GetSettings;
-use quartet_configuration::{Config, settings};
+use quartet_configuration::Config;
 use quartet_operators::admin::address;
 
 use super::finding::{Finding, Severity};
 
-/// What can happen without each setting of `strict`.
-const RISKS: [(&str, &str); 10] = [
-    ("when_queue_full", "a full queue drops acknowledged messages"),
-    ("when_publish_denied", "an MQTT 3.1.1 message that the ACL denies is acknowledged and dropped"),
-    ("recognise_repetitions", "a new message may be taken for a duplicate"),
-    ("recognise_repetitions_without_dup", "a new message may be taken for a duplicate, even without DUP"),
-    ("confirm_repeated_pubrel", "a publisher may take an accepted message for a refused one"),
-    ("clean_start_across_users", "one user can end the session of another"),
-    ("offer_topic_aliases", "Paho for Java and Spring lose messages at a reconnect"),
-    ("losses_need_force", "a change may drop stored messages without --force"),
-    (
-        "acl_binds_operators",
-        "a change may open the cluster, or take topics from subscribers, without --force",
-    ),
-    ("hide_denied_payloads", "operators see payloads that the ACL denies to them"),
-];
-
-/// The settings that limit clients, and are not part of `strict` because only the operator knows good values.
+/// The settings that limit clients. They have no default, because only the operator knows good values.
 const LIMITS: [(&str, &str); 3] = [
     ("maximum_session_expiry", "an abandoned session collects messages for ever"),
     ("maximum_user_queued_bytes", "the sessions of one user can take all room for waiting messages"),
@@ -45,7 +28,11 @@ struct Protections {
 
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
     let protections = in_force(config).await.unwrap_or_else(|| configured(config));
-    let mut notes = not_strict(&protections);
+    let mut notes = Vec::new();
+    if let Some(rule) = protections.settings.get("when_queue_full").filter(|rule| *rule != "keep") {
+        let found = format!("{rule}, so a full queue drops acknowledged messages");
+        notes.push(note("when_queue_full", &found, "quartet settings set when_queue_full=keep"));
+    }
     if !protections.has_acl {
         notes.push(note("ACL", "there is none, so each client may use all topics", "quartet acl load FILE"));
     }
@@ -66,22 +53,6 @@ pub(super) async fn check(config: &Config) -> Vec<Finding> {
 
 fn note(what: &str, found: &str, remedy: &str) -> Finding {
     Finding::new(what, Severity::Note, found, remedy)
-}
-
-fn not_strict(protections: &Protections) -> Vec<Finding> {
-    let mut notes = Vec::new();
-    for (key, wanted) in settings::strict_values() {
-        if protections.settings.get(key) != Some(&wanted) {
-            let risk = RISKS.iter().find(|(own, _)| *own == key).map_or("", |(_, risk)| risk);
-            notes.push(note(key, &format!("not {wanted}, so {risk}"), ""));
-        }
-    }
-    if notes.is_empty() {
-        return vec![Finding::good("strict", "all of its protections are on")];
-    }
-    let remedy = "run quartet settings set strict=true, or write strict = true under [settings] before the first start";
-    notes.push(note("strict", "off, since the settings above differ; docs/strict.md says its price", remedy));
-    notes
 }
 
 fn configured(config: &Config) -> Protections {
@@ -115,18 +86,4 @@ async fn ask(node: &Address) -> Option<Protections> {
 
 fn unquoted(values: impl Iterator<Item = (String, Option<String>)>) -> BTreeMap<String, String> {
     values.filter_map(|(key, toml)| Some((key, toml?.trim_matches('"').to_owned()))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_setting_of_strict_has_its_risk() {
-        let mut of_strict = Vec::from_iter(settings::strict_values().into_iter().map(|(key, _)| key));
-        let mut with_risk = RISKS.map(|(key, _)| key);
-        of_strict.sort_unstable();
-        with_risk.sort_unstable();
-        assert_eq!(of_strict, with_risk);
-    }
 }

@@ -9,7 +9,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["dev", "pub", "sub", "status", "why"]),
     ("Look at clients and messages", &["client", "session", "subscription", "retained", "trace", "rr"]),
     ("Control access", &["user", "acl", "cert", "token", "tenant", "ban", "passwd", "audit"]),
-    ("Store and forward messages", &["stream", "queue", "link", "delayed", "backlog"]),
+    ("Store and forward messages", &["stream", "queue", "link", "delayed", "dead-letters", "backlog"]),
     (
         "Set up and run a node",
         &["init", "server", "config", "doctor", "reload", "drain", "healthcheck", "import"],

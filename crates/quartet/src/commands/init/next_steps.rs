@@ -67,12 +67,6 @@ pub(super) fn text(plan: &InitPlan, into: &Path, has_package: bool) -> Result<St
         "\nMake a token for the console at {console}:\n  {on_a_node} token add admin --role write"
     )?;
     backups(&mut out, plan, into, &on_a_node)?;
-    if !plan.is_strict {
-        writeln!(
-            out,
-            "\nWithout --strict, a mistyped ACL or command can drop acknowledged messages: see `quartet settings show strict`."
-        )?;
-    }
     writeln!(out, "\n{who} need the CA, {authority}.")?;
     writeln!(out, "Keep {} safe: whoever has it can join the cluster.", path("certs/authority.key"))?;
     writeln!(

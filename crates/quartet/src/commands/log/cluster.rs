@@ -76,6 +76,12 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             "· a request over HTTP publishes {}",
             words::count(batch.messages.len() as u64, "message")
         ),
+        ClusterCommand::RetryLetters(retry) => {
+            format!("· an operator retries {}", words::count(retry.letters.len() as u64, "dead letter"))
+        }
+        ClusterCommand::ClearLetters(clear) => {
+            format!("· an operator clears {}", words::count(clear.numbers.len() as u64, "dead letter"))
+        }
         ClusterCommand::PublishSaved(saved) => {
             format!("· an operator publishes {}", words::count(saved.messages.len() as u64, "saved message"))
         }

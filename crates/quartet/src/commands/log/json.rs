@@ -141,6 +141,13 @@ fn of_cluster(command: &ClusterCommand) -> Value {
             let topics = Vec::from_iter(batch.messages.iter().map(|publish| publish.message.topic.as_str()));
             json!({ "kind": "publish-batch", "topics": topics })
         }
+        ClusterCommand::RetryLetters(retry) => {
+            let numbers = Vec::from_iter(retry.letters.iter().map(|(number, _)| number));
+            json!({ "kind": "retry-dead-letters", "numbers": numbers })
+        }
+        ClusterCommand::ClearLetters(clear) => {
+            json!({ "kind": "clear-dead-letters", "numbers": clear.numbers })
+        }
         ClusterCommand::PublishSaved(saved) => {
             json!({ "kind": "publish-saved", "messages": saved.messages.len() })
         }
@@ -207,6 +214,7 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::BatchPublished(_, outcomes) => {
             json!({ "kind": "batch-published", "outcomes": format!("{outcomes:?}") })
         }
+        ServerPacket::Retried(outcomes) => json!({ "kind": "retried", "outcomes": format!("{outcomes:?}") }),
         ServerPacket::SavedPublished(outcomes) => {
             json!({ "kind": "saved-published", "messages": outcomes.len() })
         }

@@ -215,7 +215,7 @@ fn of_deed(AuditAction { action, subject, .. }: &AuditAction, change: &RegistryC
             "# {action} {} (site publish --retain repeats it, from cluster version 6 on)",
             escaped(subject)
         ),
-        ("queue purge" | "delayed cancel", ..) => {
+        ("queue purge" | "delayed cancel" | "dead-letters clear", ..) => {
             format!("# {action} {} (site publish may bring these back)", escaped(subject))
         }
         _ => format!("# {action} {}", escaped(subject)),

@@ -148,6 +148,7 @@ pub enum AlarmKind {
     PublishersWait = 46,
     QueueFull = 47,
     ClientsClosed = 48,
+    DeadLetters = 55,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -225,7 +226,8 @@ impl AlarmKind {
             Self::SessionAbandoned => "an offline session stops its publishers, or soon will",
             Self::PublishersWait => "publishers wait for room",
             Self::QueueFull => "a queue is full",
-            Self::ClientsClosed => "clients are closed for lack of room",
+            Self::ClientsClosed => "clients are closed",
+            Self::DeadLetters => "the cluster has dead letters",
             Self::NoAcl => "users may use all topics",
             Self::MembersLeftOut => "a restore has left out members",
             Self::PeerUnreachable => "calls to a peer fail",

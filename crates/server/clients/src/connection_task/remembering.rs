@@ -82,6 +82,13 @@ impl Task {
             let own = self.connection.refusal(RefusalOf::Message(Some(*packet_id)), *code);
             let detail = RefusalDetail::of(own);
             let topic = message.and_then(Handshake::topic);
+            if *code == ReasonCode::NotAuthorized
+                && !self.connection.is_v5()
+                && let Some(client_id) = self.connection.client_id()
+            {
+                let topic = detail.topic.or(topic).unwrap_or_default();
+                self.context.denied_clients.count_closed(client_id.as_str(), topic);
+            }
             self.log_refused(refused, RefusalDetail { topic: detail.topic.or(topic), ..detail });
             // Omit the topic, so that a rejection that `remember_command` already recorded is not counted twice. Only the answer tells
             // whether a stale alias is rejected.

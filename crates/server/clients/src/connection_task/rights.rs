@@ -4,8 +4,8 @@
 //!
 //! ```text
 //!   PUBLISH at QoS 0 beside the log ──► dropped              if its publisher or its receiver may not
-//!   PUBLISH through the log ──────────► proposed empty       the state refuses it, and still answers an identifier that is
-//!                                                            in an open handshake
+//!   PUBLISH through the log ──────────► proposed empty       at MQTT 5.0. The state refuses it, and still answers an identifier that
+//!                                                            is in an open handshake
 //!   a message from the state ─────────► withheld             if it was published under an earlier list, is from a stream, or is a job;
 //!                                                            and if the client's token denies it
 //!   SUBSCRIBE to a work queue ────────► proposed as refused  if the client may not receive all of the queue's topics
@@ -147,16 +147,25 @@ impl Task {
     }
 
     /// Checks a PUBLISH against the ACL. A denied one is marked as rejected and stripped of its content, to keep that out of the Raft log.
+    /// One whose client cannot be told stays whole: the state machine denies it too, and keeps it as a dead letter.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
         let topic = &publish.message.topic;
         if publish.verdict != PublishVerdict::Admit || self.rights.check_publish(&self.context, topic) {
             return;
         }
-        publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);
-        // If the packet id has an open handshake, keep the content: the state machine needs it to tell a retransmission from a new message.
-        if !self.connection.was_open(publish) {
-            publish.message.payload = bytes::Bytes::new();
-            publish.message.properties = PublishProperties::default();
+        let is_kept = publish.packet_id.is_some()
+            && !self.connection.is_v5()
+            && Capability::SafeDefaults.is_in(self.context.replica.cluster_version());
+        if !is_kept {
+            publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);
+            // With an open handshake, the state machine needs the content to tell a retransmission from a new message.
+            if !self.connection.was_open(publish) {
+                publish.message.payload = bytes::Bytes::new();
+                publish.message.properties = PublishProperties::default();
+            }
+        } else if self.rights.reads_only {
+            // The state machine does not know an operator's role. This code closes the connection, and leaves nothing to retry.
+            publish.verdict = PublishVerdict::Refuse(ReasonCode::UnspecifiedError);
         }
         // Trace and log the denial here, because before MQTT 5.0 the acknowledgement cannot show it.
         self.trace(|| packet_text::DENIED.to_owned());

@@ -9,8 +9,8 @@ pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str
     Some(match disconnect_reason {
         DisconnectReason::Broken(error) => return of_error(error),
         DisconnectReason::Closed(CloseReason::NotAuthorized) => {
-            "give the client another id, or end the old session with `quartet session delete`; with the setting \
-             clean_start_across_users a Clean Start ends it"
+            "give the client another id, end the old session with `quartet session delete`, or hand the id over with `quartet user \
+             change NAME --client-id ID`"
         }
         DisconnectReason::Closed(CloseReason::Revoked(Revocation::Banned)) => {
             "`quartet ban list` shows the ban"
@@ -78,7 +78,7 @@ fn of_error(error: Error) -> Option<&'static str> {
         }
         Error::WillNotGranted => "let its credentials allow the topic of its will",
         Error::TopicAliasUnknown(_) => {
-            "if its library keeps aliases across connections, run quartet settings set offer_topic_aliases=false"
+            "have it define each alias anew on each connection, or set limits.topic_alias_maximum = 0"
         }
         Error::DollarTopic => "have it publish to another topic",
         Error::WaitedUnheard => "`quartet status` names what is full",

@@ -143,6 +143,7 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::BatchPublished(_, outcomes) => {
             format!("· {} messages over HTTP are answered", outcomes.len())
         }
+        ServerPacket::Retried(outcomes) => format!("· {} dead letters are answered", outcomes.len()),
         ServerPacket::SavedPublished(outcomes) => format!("· {} saved messages are answered", outcomes.len()),
         ServerPacket::Published(outcome) => format!("· the request over HTTP is answered: {outcome:?}"),
         ServerPacket::KeyNote(KeyRefusal::Repeated) => {

@@ -3,7 +3,7 @@
 //! A file that has one of them still works, with a warning, so that it stops neither a node nor a pipeline in a rolling upgrade. A command
 //! that asks for what no longer exists is refused.
 
-use quartet_broker::SETTINGS;
+use quartet_broker::{SETTINGS, Setting, SettingKind, Settings};
 
 use super::{DEFAULT, SECTION};
 use crate::layers::Value;
@@ -25,6 +25,26 @@ pub fn advice(key: &str, value: &str) -> Option<&'static str> {
             "when_link_queue_full is gone, since links and work queues keep their messages from behaviour 9 on; remove it, and let \
              a single one drop with quartet backlog limit --link NAME (or --queue NAME) --when-full drop-newest",
         ),
+        ("losses_need_force", _) => Some(
+            "losses_need_force is gone, since a change that costs messages is always refused; remove it, and add --force to a command \
+             that is meant to cost them",
+        ),
+        ("acl_binds_operators" | "hide_denied_payloads", _) => Some(
+            "acl_binds_operators and hide_denied_payloads are gone, since the ACL always binds operators; remove them, and let the \
+             ACL allow the user console:NAME what the token NAME is to see",
+        ),
+        ("offer_topic_aliases", _) => Some(
+            "offer_topic_aliases is gone, since aliases are offered only to a client with Clean Start and a Session Expiry Interval \
+             of 0; remove it, and set limits.topic_alias_maximum = 0 to offer none at all",
+        ),
+        ("clean_start_across_users", _) => Some(
+            "clean_start_across_users is gone, since no user can end the session of another from behaviour 9 on; remove it, and hand \
+             a client id over with quartet user change NAME --client-id ID",
+        ),
+        ("confirm_repeated_pubrel", _) => Some(
+            "confirm_repeated_pubrel is gone, since the repeated PUBREL of an accepted message always gets success from behaviour 9 \
+             on; remove it",
+        ),
         (RULE, REFUSE) => Some(
             "the rule refuse is gone, and is keep from behaviour 9 on; write keep, or drop-newest or drop-oldest if a full queue \
              should drop messages",
@@ -34,8 +54,13 @@ pub fn advice(key: &str, value: &str) -> Option<&'static str> {
 }
 
 /// Whether this gives a retired key the value that it always has now.
-pub(super) fn is_fixed_value(key: &str, value: &str) -> bool {
-    matches!((key, value), ("wait_for_room", "true" | DEFAULT) | ("when_link_queue_full", KEEP | DEFAULT))
+pub(super) fn is_fixed_value(setting: &Setting, value: &str) -> bool {
+    let fixed = match (setting.kind, (setting.get)(&Settings::of_new_clusters())) {
+        (SettingKind::Flag, 0) => "false",
+        (SettingKind::Flag, _) => "true",
+        _ => KEEP,
+    };
+    setting.is_retired() && (value == fixed || value == DEFAULT)
 }
 
 /// Takes the retired keys out of a node's configuration, and puts `keep` in place of `refuse`. Returns a warning for each.

@@ -31,7 +31,7 @@ use quartet_clients::links::session::TakenLink;
 const USUAL_PAGE: usize = 100;
 const LARGEST_PAGE: usize = 1000;
 /// Payloads are cut to this many bytes in a list, so that a page stays below the maximum response size.
-const SHOWN_BYTES: usize = 1024;
+pub(super) const SHOWN_BYTES: usize = 1024;
 /// The maximum number of dead letters that one request retries. That many take about a second.
 const RETRIED_AT_ONCE: u64 = 10_000;
 
@@ -90,13 +90,6 @@ fn shown(viewer: &Viewer, handles: &[MessageHandle], most_bytes: usize) -> Vec<R
         let quartet_link::DeadLetter { position, time, refusal, message } =
             quartet_link::DeadLetter::read(&*viewer.replica.message(*handle)?)?;
         let is_denied = viewer.hides_payload(message.topic.as_str());
-        let cut = str::from_utf8(&message.payload)
-            .map_or(most_bytes.min(message.payload.len()), |text| text.floor_char_boundary(most_bytes));
-        let properties = if is_denied || message.properties.as_bytes().len() > most_bytes {
-            Default::default()
-        } else {
-            message.properties.clone()
-        };
         let name = |text: &quartet_packet::Utf8String| {
             Some(text.as_str().to_owned()).filter(|text| !text.is_empty())
         };
@@ -109,15 +102,21 @@ fn shown(viewer: &Viewer, handles: &[MessageHandle], most_bytes: usize) -> Vec<R
             client_id: message.published_by.as_ref().and_then(|by| name(&by.client_id)),
             user: message.published_by.as_ref().and_then(|by| name(&by.user)),
             payload_bytes: message.payload.len() as u64,
-            message: json!(MessageJson::from(&Message {
-                payload: message.payload.slice(..if is_denied { 0 } else { cut }),
-                properties,
-                ..message
-            }))
-            .to_string(),
+            message: shown_message(message, is_denied, most_bytes).to_string(),
         })
     };
     handles.iter().filter_map(one).collect()
+}
+
+/// A dead letter's message as JSON, with at most `most_bytes` of its payload. If it is hidden, it has neither payload nor properties.
+pub(super) fn shown_message(mut message: Message, is_hidden: bool, most_bytes: usize) -> serde_json::Value {
+    let cut = str::from_utf8(&message.payload)
+        .map_or(most_bytes.min(message.payload.len()), |text| text.floor_char_boundary(most_bytes));
+    message.payload.truncate(if is_hidden { 0 } else { cut });
+    if is_hidden || message.properties.as_bytes().len() > most_bytes {
+        message.properties = Default::default();
+    }
+    json!(MessageJson::from(&message))
 }
 
 /// Whether the topic of a retained message has another value by now.

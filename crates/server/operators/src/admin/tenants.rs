@@ -220,6 +220,7 @@ pub(super) fn contents(broker: &Broker, tenant: &Tenant, pruned: u64) -> Vec<Str
         (used.queues, "work queue"),
         (used.stored_messages - used.delayed_messages, "stored message"),
         (used.delayed_messages, "delayed message"),
+        (used.dead_letters, "dead letter"),
         (used.retained_messages, "retained message"),
     ];
     all.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| words::count(count, what)).collect()

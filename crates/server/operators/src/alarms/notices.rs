@@ -13,8 +13,7 @@ pub(super) const RIGHTS_CHANGED: &str = "rights_changed";
 pub(super) const BEYOND_TOKEN: &str = "token_denied";
 
 /// Drops that the publisher or the receiver has caused or asked for.
-const OF_CLIENTS: [Undelivered; 6] = [
-    Undelivered::PublisherDenied,
+const OF_CLIENTS: [Undelivered; 5] = [
     Undelivered::Characters,
     Undelivered::TooLarge,
     Undelivered::CleanStart,

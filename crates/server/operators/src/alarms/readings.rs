@@ -227,7 +227,7 @@ fn deleted_early(broker: &Broker, stream: &MessageStream) -> Reading {
     Reading::Count(Alarm::new(AlarmKind::BacklogRoom, name, cause, remedy), stream.evicted)
 }
 
-/// Counts undelivered messages by reason. Intended drops, such as message expiry, are left out.
+/// Counts undelivered messages by reason. Intended drops, such as message expiry, are left out, and so are dead letters of the cluster.
 fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
     let counters = statistics.counters;
     Undelivered::ALL.into_iter().filter_map(move |reason| {
@@ -245,9 +245,6 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             Undelivered::Refused => {
                 ("messages refused by their receiver (a link keeps them as dead letters)", counted)
             }
-            Undelivered::PublisherDenied => {
-                ("messages acknowledged and dropped because their publisher is denied", counted)
-            }
             Undelivered::Characters => ("messages dropped for their control characters", counted),
             Undelivered::ShortOfDisk => ("QoS 0 messages for links dropped while disk was short", counted),
             Undelivered::Deleted => ("messages deleted from a stream before a reader got them", counted),
@@ -257,6 +254,7 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             | Undelivered::ConnectionEnded
             | Undelivered::Removed
             | Undelivered::AwayAtQos0
+            | Undelivered::PublisherDenied
             | Undelivered::ReceiverDenied => return None,
         };
         let remedy = if reason == Undelivered::QueueFull { LONGEST_QUEUES } else { reason.remedy() };

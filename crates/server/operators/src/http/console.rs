@@ -21,7 +21,7 @@ const FILES: &[(&str, &str)] = files! {
     "views/streams.js" "views/tokens.js" "views/topics.js" "views/link_form.js" "views/why.js" "views/trace.js"
     "views/tenant.js" "views/tenant_parts.js" "views/tenants.js"
     "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
-    "views/client_messages.js" "views/link_fields.js"
+    "views/client_messages.js" "views/dead_letters.js" "views/link_fields.js"
     "views/alarms.js" "views/link.js" "views/shared.js" "views/topic_value.js" "views/tree_place.js"
 };
 
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn served_console_files_total_less_than_170_kb() {
-        assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 170_000);
+    fn served_console_files_total_less_than_175_kb() {
+        assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 175_000);
     }
 }

@@ -1,4 +1,4 @@
-//! Logs warnings about clients whose PUBLISH was dropped, was taken for a duplicate, or reused the packet identifier of an unfinished
+//! Logs warnings about clients whose PUBLISH was denied, was taken for a duplicate, or reused the packet identifier of an unfinished
 //! handshake. The client itself gets no error.
 
 use std::collections::HashMap;
@@ -38,7 +38,7 @@ impl WarningLog {
                     client_id,
                     messages,
                     "a client sent a PUBLISH again that it had already released, as some libraries do after a lost connection; it \
-                     was taken for a repetition and not delivered twice; see the setting recognise_repetitions"
+                     was taken for a repetition and not delivered twice; quartet dead-letters list has its copy"
                 ),
                 WarningCause::HeldIdentifier => tracing::warn!(
                     client_id,
@@ -50,15 +50,15 @@ impl WarningLog {
                     client_id,
                     topic = topic.as_str(),
                     messages,
-                    "a delayed message was dropped when it was due: its user is disabled, removed or banned, or the ACL no longer \
-                     allows the topic; see quartet user show, quartet ban list and quartet acl show"
+                    "a delayed message was not published when it was due: its user is disabled, removed or banned, or the ACL no \
+                     longer allows the topic; see quartet dead-letters list, quartet user show and quartet acl show"
                 ),
                 WarningCause::Denied(topic) => tracing::warn!(
                     client_id,
                     topic = topic.as_str(),
                     messages,
-                    "a PUBLISH was dropped and acknowledged because the ACL does not allow it to this client: before MQTT \
-                     5.0 the only other way to refuse it is to close the connection; allow the topic, or change the client"
+                    "a PUBLISH was acknowledged but not published, because the ACL does not allow it to this client and MQTT 3.x \
+                     has no refusal; allow the topic and run quartet dead-letters retry, or change the client"
                 ),
             }
         }

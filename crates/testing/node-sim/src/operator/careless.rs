@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quartet_admin::access::{GetAccessList, LoadAccessList, NewAccessList, ReplaceAccessList};
+use quartet_admin::dead_letters::{RetryDeadLetters, Selection};
 use quartet_admin::settings::ChangeSettings;
 use quartet_admin::{Address, Error};
 use tokio::time::{sleep, timeout};
@@ -39,7 +40,7 @@ async fn any(node: Address) -> Result<(), Error> {
     let is_known = |subscribed: Duration| subscribed + SPREADING < now();
     let has_subscriber =
         history::with(|history| history.clients.iter().any(|client| client.subscribed.is_some_and(is_known)));
-    match number(1..=3) {
+    match number(1..=4) {
         1 if has_subscriber => {
             let body = NewAccessList { text: pick(&MISTYPED).to_owned(), replaces: None };
             node.ask(LoadAccessList { dry_run: false, body }).await?;
@@ -55,6 +56,9 @@ async fn any(node: Address) -> Result<(), Error> {
         3 if has_subscriber => {
             let assignments = vec!["maximum_queued_age=2s".to_owned()];
             node.ask(ChangeSettings { assignments, force: false }).await?;
+        }
+        4 => {
+            node.ask(RetryDeadLetters { body: Selection::default() }).await?;
         }
         _ => {}
     }

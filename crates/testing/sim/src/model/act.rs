@@ -465,6 +465,7 @@ impl ModelState {
             | ServerPacket::Linked(_)
             | ServerPacket::Published(_)
             | ServerPacket::BatchPublished(..)
+            | ServerPacket::Retried(_)
             | ServerPacket::SavedPublished(_)
             | ServerPacket::Relayed(_) => {}
         }

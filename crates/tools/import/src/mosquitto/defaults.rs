@@ -20,11 +20,12 @@ pub(super) const CIPHERS: &str = "TLS 1.2 needs ECDHE with AES-GCM or ChaCha20. 
 pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bool, import: &mut Import<'_>) {
     let lacks = |option| general.get(option).is_none();
     let has_users = security.has_passwords() || has_tls;
-    if has_users {
-        let key = import.installation.set("settings", "clean_start_across_users", true);
-        import.notes.add(PLACE, "any user may begin a clean session with a client id", Outcome::Same, key);
-    }
     let notes = [
+        (
+            has_users,
+            "any user may begin a clean session with a client id",
+            "a client is refused if another user has a session with its id; `quartet user change NAME --client-id ID` hands the id over",
+        ),
         (
             lacks("max_queued_messages"),
             "max_queued_messages 1000",

@@ -33,6 +33,8 @@ pub enum MigrationChange {
     StoresWait,
     /// Clients without a tenant, and links, go on reaching the cluster's tenants without that right.
     TenantsStayOpen,
+    /// A Clean Start no longer ends the session of another user.
+    SessionsAreProtected,
     /// A user, session, link or work queue gets a rule of its own.
     Rule {
         /// Whose rule it is.
@@ -81,6 +83,10 @@ impl fmt::Display for MigrationChange {
             Self::TenantsStayOpen => out.write_str(
                 "open_tenants is true, so that clients without a tenant and links go on reaching all tenants; give that right to those \
                  that quartet status names, then run quartet settings set open_tenants=false",
+            ),
+            Self::SessionsAreProtected => out.write_str(
+                "a client is refused if another user has a session with its client id; to hand an id over, run quartet user change \
+                 NAME --client-id ID",
             ),
             Self::Rule { holder, when_full, reason } => {
                 write_holder(holder, out)?;

@@ -102,5 +102,8 @@ pub(super) fn migrate(before: &Settings, is_declared: impl Fn(&Setting) -> bool)
     if !before.wait_for_room {
         changes.push(MigrationChange::StoresWait);
     }
+    if before.clean_start_across_users {
+        changes.push(MigrationChange::SessionsAreProtected);
+    }
     Migration { settings, changes }
 }

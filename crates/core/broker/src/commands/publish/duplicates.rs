@@ -45,7 +45,7 @@ impl Publish {
             None | Some(Recognised::Open) => Arrival::Known,
             Some(Recognised::Repeated) => {
                 broker.counts.counters.newer.repetitions += 1;
-                Arrival::Known
+                Arrival::Repeated
             }
             Some(Recognised::New(message)) => Arrival::New(Memory::Message(message)),
             Some(Recognised::Replacing(message)) => {
@@ -94,7 +94,8 @@ impl Publish {
             content: mutant!(broker.cluster.mutants, AlikeContents, right = content, wrong = NonZeroU64::MIN),
             dup: self.dup,
             may_repeat: settings.recognise_repetitions
-                && (self.dup || settings.recognise_repetitions_without_dup),
+                && (self.dup || settings.recognise_repetitions_without_dup)
+                && self.may_be_set_aside(broker),
             // paho for Python uses up identifiers at QoS 0, so its count has gaps. With its setting, payloads never repeat.
             needs_dense_count: is_standard_first && !settings.recognise_repetitions_without_dup,
             is_standard_first,

@@ -82,10 +82,12 @@ impl Broker {
         Some(1 + self.end_session(slot, SessionEnd::Operator, effects))
     }
 
-    /// Deletes one retained or delayed message of the tenant. Returns the cost in work units, or `None` if none is left.
+    /// Deletes one retained or delayed message or dead letter of the tenant. Returns the cost in work units, or `None` if none is left.
     fn delete_message_of(&mut self, tenant: &Tenant, effects: &mut Effects) -> Option<u32> {
         if let Some(topic) = self.store.retained.first_of_tenant(&tenant.name) {
             self.store.messages.release(self.store.retained.remove(&topic)?, effects);
+        } else if let Some(number) = self.store.dead_letters.any_of(tenant.id) {
+            self.delete_letter(number, effects);
         } else {
             let (_, number) = *self.store.delayed.tenant_totals().largest_of(tenant.id).next()?;
             self.forget_delayed(number);

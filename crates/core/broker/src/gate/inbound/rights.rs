@@ -7,13 +7,15 @@ use quartet_packet::{Topic, sparkplug};
 use crate::broker::Broker;
 use crate::gate::inbound::Publisher;
 use crate::mutant;
+use crate::receivers::session::Session;
 use crate::stores::acl::ClientIdentity;
+use crate::stores::dead_letters::letter::{DeadLetter, DeadReason};
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
 use crate::values::capability::Capability;
 use crate::values::message::{Message, PublishedBy};
 use crate::values::principal::{Principal, Revocation};
-use crate::values::receiver::ReceiverKind;
+use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
 
 impl Broker {
@@ -32,6 +34,7 @@ impl Broker {
             | Publisher::HttpUser(_)
             | Publisher::Superseded(_)
             | Publisher::Delayed { .. }
+            | Publisher::Retried { .. }
             | Publisher::Saved { checks_rights: true, .. }
                 if self.cluster.settings.sparkplug_aware && sparkplug::is_of_broker(topic) =>
             {
@@ -66,7 +69,21 @@ impl Broker {
             Publisher::Delayed { added, address } => self
                 .publisher_to_recheck(by)
                 .is_none_or(|by| self.may_still_publish(by, added, address, topic)),
-            Publisher::DeadLetter
+            Publisher::Retried { number, session } => self
+                .store
+                .dead_letters
+                .get(number)
+                .zip(by)
+                .is_some_and(|(letter, by)| self.may_retry(letter, by, session, topic)),
+            Publisher::Returned { to: QueueName::Session(slot), .. } => {
+                self.receivers.sessions.get(slot).map(Session::client).is_some_and(|client| {
+                    client.namespace().is_none_or(|namespace| namespace.contains(topic))
+                        && self.rights().may_receive(client, topic)
+                })
+            }
+            // A shared subscription gives its messages only to members that may receive them.
+            Publisher::Returned { to: QueueName::Group(_), .. }
+            | Publisher::DeadLetter
             | Publisher::Link(..)
             | Publisher::Moved { .. }
             | Publisher::Http
@@ -75,6 +92,23 @@ impl Broker {
             | Publisher::Certificate { .. }
             | Publisher::Imported(_) => true,
         }
+    }
+
+    /// Whether the client of a dead letter may publish it now. Only a connection shows which topics its credentials allow.
+    fn may_retry(
+        &self,
+        letter: &DeadLetter,
+        by: &PublishedBy,
+        session: Option<SessionSlot>,
+        topic: &Topic,
+    ) -> bool {
+        let session = session.and_then(|slot| self.receivers.sessions.get(slot));
+        let connected = session.filter(|session| self.cluster.live(session).is_some());
+        let is_granted = letter.reason != DeadReason::TokenDenied
+            || connected.is_some_and(|session| self.rights().may_publish(session.client(), topic));
+        is_granted
+            && self.tenant_of_publisher(&by.client_id, topic) == letter.client.tenant
+            && self.may_still_publish(by, letter.client.added, letter.client.address, topic)
     }
 
     /// The client recorded as the publisher of a message that has no publishing session, such as a delayed message. `None` for an

@@ -46,7 +46,7 @@ pub(crate) struct Inbound {
     /// The state that recognises repeated messages. `None` before the first QoS 2 message, and for sessions that end with their connection.
     pub(crate) deduplication: Option<Box<Deduplication>>,
     /// Whether the last message of each packet identifier was accepted, so that a repeated PUBREL gets the right reason code in its
-    /// PUBCOMP. Only recorded for MQTT 5.0 clients, if `confirm_repeated_pubrel` is on.
+    /// PUBCOMP. Only recorded for MQTT 5.0 clients.
     pub(crate) outcomes: Outcomes,
 }
 

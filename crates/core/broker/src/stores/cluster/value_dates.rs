@@ -46,7 +46,7 @@ pub(crate) enum ValueName<'a> {
 }
 
 impl ValueName<'_> {
-    fn hash(self, seed: u64) -> u64 {
+    pub(crate) fn hash(self, seed: u64) -> u64 {
         match self {
             Self::Retained(topic) => {
                 DigestHasher::new(DigestKind::Sites).word(seed).bytes(topic.as_bytes()).finish()

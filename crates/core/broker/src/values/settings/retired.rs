@@ -1,17 +1,29 @@
-//! The choices that cluster version 9 has retired: the settings `wait_for_room` and `when_link_queue_full`, and the rule `refuse`.
+//! The choices that cluster version 9 has retired: the settings in `RETIRED`, and the rule `refuse`.
 //!
 //! Old logs and stored states contain them, so their fields and numbers stay. From that version on, each way into the state gives them
 //! one fixed value. Code that reads them therefore need not ask for the cluster version.
 
 use crate::values::capability::Capability;
 use crate::values::settings::table::Setting;
-use crate::values::settings::{Settings, WhenLinkQueueFull, WhenQueueFull};
+use crate::values::settings::{SETTINGS, Settings, WhenQueueFull};
+
+/// The fixed value of each is its default in new clusters.
+const RETIRED: [&str; 8] = [
+    "clean_start_across_users",
+    "when_link_queue_full",
+    "confirm_repeated_pubrel",
+    "losses_need_force",
+    "hide_denied_payloads",
+    "offer_topic_aliases",
+    "acl_binds_operators",
+    "wait_for_room",
+];
 
 impl Setting {
     /// Whether users can no longer see or choose this setting.
     #[must_use]
     pub fn is_retired(&self) -> bool {
-        matches!(self.key, "wait_for_room" | "when_link_queue_full")
+        RETIRED.contains(&self.key)
     }
 }
 
@@ -25,12 +37,17 @@ impl WhenQueueFull {
 impl Settings {
     /// These settings with the fixed value in place of each retired choice.
     pub(crate) fn without_retired(self) -> Self {
-        Self {
-            when_queue_full: self.when_queue_full.without_retired(),
-            when_link_queue_full: WhenLinkQueueFull::Keep,
-            wait_for_room: true,
-            ..self
+        let when_queue_full = self.when_queue_full.without_retired();
+        Self { when_queue_full, ..self }.with_retired_of(&Self::of_new_clusters())
+    }
+
+    /// These settings, with the values that `other` has for the retired ones.
+    #[must_use]
+    pub fn with_retired_of(mut self, other: &Self) -> Self {
+        for setting in SETTINGS.iter().filter(|setting| setting.is_retired()) {
+            (setting.set)(&mut self, (setting.get)(other));
         }
+        self
     }
 
     /// The defaults that a new cluster got from the release that introduced `cluster_version`.
@@ -40,6 +57,10 @@ impl Settings {
         if !Capability::KeepsByDefault.is_in(cluster_version) {
             defaults.when_queue_full = WhenQueueFull::Drop;
             defaults.wait_for_room = false;
+            defaults.losses_need_force = false;
+            defaults.hide_denied_payloads = false;
+            defaults.offer_topic_aliases = true;
+            defaults.acl_binds_operators = false;
         }
         defaults.for_formation(cluster_version)
     }

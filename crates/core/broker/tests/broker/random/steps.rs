@@ -119,6 +119,11 @@ pub(crate) enum Step {
         topic: usize,
         late: bool,
     },
+    /// An operator retries or clears up to three dead letters, after the first `skip`.
+    Letters {
+        skip: usize,
+        clear: bool,
+    },
     /// An operator changes users, bans or tokens. Request numbers come from a small range, so some requests look like duplicates.
     Registry {
         request: u64,
@@ -179,6 +184,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (0_usize..5, prop::bool::weighted(0.1)).prop_map(|(list, late)| Step::Load { list, late }),
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(client, late)| Step::EndSession { client, late }),
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(topic, late)| Step::RemoveRetained { topic, late }),
+        2 => (0_usize..3, prop::bool::weighted(0.2)).prop_map(|(skip, clear)| Step::Letters { skip, clear }),
         1 => peer.prop_map(|peer| Step::Poisoned { peer }),
         4 => (0_u64..40, change()).prop_map(|(request, change)| Step::Registry { request, change }),
         1 => Just(Step::Thaw),

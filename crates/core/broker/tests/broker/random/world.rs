@@ -7,13 +7,13 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quartet_acl::{Action, Subject};
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, ChangeRegistry, Changes, ClusterCommand,
-    Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects,
-    EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, ChangeRegistry, Changes, ClearLetters,
+    ClusterCommand, Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect,
+    Effect, Effects, EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle,
     NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
     PublishSystem, PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode,
-    Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Tenant, Timestamp, Unsubscribe, Upgrade,
-    VoteDigest, WhenQueueFull, Will, invariants,
+    RetryLetters, Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Tenant, Timestamp,
+    Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -285,7 +285,7 @@ impl World {
                     read_at: LogIndex((self.index - 1).saturating_sub(*late)),
                     client_id: text(CLIENTS[*client]),
                     principal: Principal(text(user)),
-                    version: Version::V5,
+                    version: if *client == 1 { Version::V3_1_1 } else { Version::V5 },
                     clean_start: *clean,
                     session_expiry: *expiry,
                     receive_maximum: *receive_maximum,
@@ -479,6 +479,7 @@ impl World {
                 let number = self.first.retained(&topic)?.number.checked_sub(u64::from(*late))?;
                 ClusterCommand::RemoveRetained(RemoveRetained { messages: vec![(topic, number)] }).into()
             }
+            Step::Letters { skip, clear } => self.retry_or_clear_letters(*skip, *clear)?.into(),
             Step::Registry { request, change } => ClusterCommand::ChangeRegistry(ChangeRegistry {
                 request: *request,
                 valid_until: Timestamp(self.time + 1_000),
@@ -489,6 +490,24 @@ impl World {
             .into(),
             Step::Poisoned { .. } | Step::Thaw | Step::Rows { .. } => return None,
         })
+    }
+
+    fn retry_or_clear_letters(&mut self, skip: usize, clear: bool) -> Option<ClusterCommand> {
+        let chosen = self.first.dead_letters().iter().skip(skip).take(3);
+        if clear {
+            let numbers = chosen.map(|letter| letter.number).collect();
+            return Some(ClusterCommand::ClearLetters(ClearLetters { numbers }));
+        }
+        let mut letters = Vec::new();
+        for letter in chosen {
+            let topic = self.store[&letter.delivery.handle].clone();
+            letters
+                .push((letter.number, Message { topic, ..message(0, 2, letter.retained.is_some(), None) }));
+        }
+        self.serial += 1;
+        let (boot, _) = self.first.highest_boot(NodeId(1))?;
+        let requester = ConnectionId { node: NodeId(1), boot, serial: self.serial };
+        Some(ClusterCommand::RetryLetters(RetryLetters { requester, letters }))
     }
 
     /// Carries out the state machine's output as a node would. Fails on an impossible action, such as a send to a closed connection.
@@ -591,6 +610,7 @@ impl World {
             | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(_)
+            | ServerPacket::Retried(_)
             | ServerPacket::SavedPublished(_)
             | ServerPacket::Linked(_)
             | ServerPacket::Published(_)

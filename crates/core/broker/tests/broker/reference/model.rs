@@ -11,6 +11,7 @@ mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartet_broker::Capability;
 pub(crate) use timers::{Delay, Timer};
 
 use crate::reference::features::{Feature, FeatureSet};
@@ -390,10 +391,7 @@ impl Model {
             Some(at) if answer == Answer::TooLarge && self.debts[at].by == Feature::Shared => {
                 self.pass_on(at, sent)
             }
-            Some(at)
-                if matches!(answer, Answer::Withheld | Answer::LeftOut)
-                    && self.debts[at].by == Feature::Shared =>
-            {
+            Some(at) if self.goes_to_other_members(answer) && self.debts[at].by == Feature::Shared => {
                 let debt = &mut self.debts[at];
                 debt.holder = None;
                 debt.is_required &= debt.passed_to.is_empty();
@@ -401,6 +399,12 @@ impl Model {
             Some(at) => drop(self.debts.remove(at)),
             None => {}
         }
+    }
+
+    /// A denied QoS 2 message that a member may have goes to no other member, except in older clusters.
+    fn goes_to_other_members(&self, answer: Answer) -> bool {
+        answer == Answer::Withheld
+            || answer == Answer::LeftOut && !Capability::SafeDefaults.is_in(self.cluster_version)
     }
 
     /// Records that a stream reader was notified that the positions before `next` are deleted.

@@ -184,6 +184,7 @@ impl Subject {
             | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(_)
+            | ServerPacket::Retried(_)
             | ServerPacket::SavedPublished(_) => return None,
         };
         let message = &self.store[&handle];

@@ -46,6 +46,7 @@
 //! stream s a/# [keep=60] [maximum=99]
 //! queue q a/# [key=topic.2] [window=1] [attempts=2] [pause=1] [timeout=5] [dead=x]
 //! cancel 1                                    cancels delayed message 1
+//! letters retry [again]                       retries all dead letters of the cluster; also `letters clear 1` and `show letters`
 //! limit session bob [messages=2] [bytes=9] [age=5] [keep|drop-oldest|drop-newest] [read_at=3]
 //!                                             sets queue limits; also `limit user`
 //! tenant acme [sessions=2 …] [disable]

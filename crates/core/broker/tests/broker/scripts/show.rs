@@ -140,6 +140,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             relayed.limit.map(|limit| format!(", {}", limit.name())).unwrap_or_default()
         ),
         ServerPacket::BatchPublished(_, outcomes) => format!("({outcomes:?})"),
+        ServerPacket::Retried(outcomes) => format!("({outcomes:?})"),
         ServerPacket::SavedPublished(outcomes) => format!("({outcomes:?})"),
         ServerPacket::Published(outcome) => format!("({outcome:?})"),
         ServerPacket::KeyNote(note) => format!("(key: {note:?})"),

@@ -2,6 +2,7 @@
 
 mod collectors;
 mod commands;
+mod letters;
 mod registry;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,8 @@ pub(crate) struct Stage {
     refill: Refill,
     history: Option<History>,
     due: PublishDue,
+    /// The dead letters of the last `letters retry`, likewise.
+    retried: Vec<(u64, Message)>,
     /// The state as database rows, updated after each entry as a checkpoint would. The script command `restart` loads the broker from them.
     rows: Rows,
 }
@@ -69,6 +72,7 @@ impl Stage {
             serials: 0,
             proposed: BTreeMap::new(),
             store: BTreeMap::new(),
+            retried: Vec::new(),
             wills: BTreeSet::new(),
             spilled: BTreeMap::new(),
             refill: Refill::default(),
@@ -124,6 +128,10 @@ impl Stage {
             "show" => {
                 self.finish_quietly();
                 let name = line.word(1)?;
+                if name == "letters" {
+                    output.extend(self.show_letters());
+                    return Ok(output);
+                }
                 if name == "backlog" {
                     let all = self.broker.ledger().budget_usage();
                     output.push(format!(

@@ -180,6 +180,7 @@ fn name_of(loser: &Loser) -> String {
         Loser::Owner(owner) => owner_in_words(owner),
         Loser::Tenant(name) => format!("the tenant {name}"),
         Loser::Retained => "the retained ones".to_owned(),
+        Loser::DeadLetters => "the cluster's dead letters".to_owned(),
     }
 }
 
@@ -226,7 +227,11 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
             "drops columns of",
             Some("they are written without them, so undoing it saves them only while the link is paused"),
         ),
-        Cause::Denied => ("denied", "denies", AT_DELIVERY),
+        Cause::Denied => (
+            "denied",
+            "denies",
+            Some("at their delivery they become dead letters, whose room is bounded, so undo it soon"),
+        ),
         Cause::Characters => ("characters", "forbids the control characters in", AT_DELIVERY),
         Cause::Filtered => (
             FILTERED,
@@ -238,7 +243,7 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
         Cause::PublisherDenied => (
             "publisher-denied",
             "denies",
-            Some("they are dropped when they are due, so undoing it before then saves them"),
+            Some("when they are due they become dead letters, whose room is bounded, so undo it soon"),
         ),
         Cause::OverLimit => ("over-limit", "leaves no room in the queue for", EVICTED),
         Cause::OverBudget => (OVER_BUDGET, "leaves no room in the budget or quota for", EVICTED),
@@ -281,7 +286,7 @@ fn wording(cause: Cause) -> (&'static str, &'static str, Option<&'static str>) {
         Cause::NotResent => (
             "not-resent",
             "prevents a resend of",
-            Some("they were sent, and are lost only if the client does not get them now"),
+            Some("they were sent, and become dead letters only if the client does not get them now"),
         ),
     }
 }

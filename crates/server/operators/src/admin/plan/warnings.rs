@@ -45,11 +45,6 @@ pub(super) async fn find_warnings(replica: Replica, intent: Intent) -> Result<Ve
 
 /// The most serious warning for a change of the settings.
 fn warning_for_settings(broker: &Broker, after: &Settings) -> Option<String> {
-    if broker.settings().is_strict() && !after.is_strict() {
-        return Some(
-            "the cluster is no longer strict; quartet doctor lists the protections that are off".to_owned(),
-        );
-    }
     warning_for_newly_full_receiver(broker, after)
 }
 

@@ -219,6 +219,7 @@ impl BackupExaminer {
                 countable([message.number])?;
                 contents.delayed_messages += 1;
             }
+            Row::DeadLetter(letter) => countable([letter.number])?,
             Row::QueueRules(_)
             | Row::Ended { .. }
             | Row::UsedKey(..)

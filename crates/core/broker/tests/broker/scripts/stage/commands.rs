@@ -42,6 +42,7 @@ impl Stage {
             "stream" | "queue" => self.collect(line),
             "history" => self.history(line),
             "due" => Ok(self.due(line)),
+            "letters" => self.letters(line),
             "cancel" => Ok(ClusterCommand::CancelDelayed(quartet_broker::CancelDelayed {
                 numbers: vec![line.number(1)?],
             })
@@ -308,7 +309,7 @@ impl Stage {
         }
     }
 
-    fn new_connection(&mut self, client: &str, line: &Line) -> Outcome<ConnectionId> {
+    pub(super) fn new_connection(&mut self, client: &str, line: &Line) -> Outcome<ConnectionId> {
         let origin = self.origin(line.text("node").unwrap_or("A"))?;
         self.serials += 1;
         let (node, boot, serial) = (origin.node, origin.boot, self.serials);
@@ -644,10 +645,12 @@ fn small<T: TryFrom<u64>>(number: u64) -> Outcome<T> {
     T::try_from(number).map_err(|_| format!("{number} is too large here"))
 }
 
-/// Parses `token=a/#,b`: a token that lets the client receive these topics and publish nothing.
+/// Parses `token=a/#,b`: a token that lets the client receive these topics, and publish only to those of `publishes=`.
 fn grants(line: &Line) -> Outcome<quartet_acl::AccessList> {
     let Some(filters) = line.text("token") else { return Ok(Default::default()) };
-    quartet_acl::AccessList::granting([], filters.split(',')).map_err(|problems| problems[0].to_string())
+    let publishes = line.text("publishes").into_iter().flat_map(|topics| topics.split(','));
+    quartet_acl::AccessList::granting(publishes, filters.split(','))
+        .map_err(|problems| problems[0].to_string())
 }
 
 fn turn(line: &Line) -> LineTurn {
