@@ -29,6 +29,7 @@ CAUSES = {
     "QuartetPublishersRefused": {"messages_refused_total": "0+1"},
     "QuartetBacklogDamaged": {"backlog_damaged_files": "1"},
     "QuartetMessagesNotQueued": {"messages_overflowed_total": "0+1"},
+    "QuartetPublishersDenied": {"publishes_denied_total": "0+1"},
     "QuartetChangeDropsMessages": {"stored_messages_denied_total": "0+1"},
     "QuartetMessagesUndelivered": {'messages_undelivered_total reason="too_large"': "0+1"},
     "QuartetMemoryAtMark": {"memory_used_bytes": "9", "memory_mark_bytes": "9"},

@@ -538,7 +538,7 @@ impl Metrics {
         );
         registry.register(
             "stored_messages_denied",
-            "Queued messages that were dropped because the ACL or a group had changed, and their subscriber may no longer receive them",
+            "Queued messages that were not sent because the ACL or a group had changed, and their subscriber may no longer receive them",
             self.stored_messages_denied.clone(),
         );
         registry.register(

@@ -246,7 +246,11 @@ fn state(registry: &mut Registry, status: &Status) {
         counted.fenced,
     );
     one("wills_published", "Wills published", counted.wills_published);
-    one("wills_denied", "Wills dropped because they were no longer allowed", counted.wills_denied);
+    one(
+        "wills_denied",
+        "Wills that were not published because they were no longer allowed",
+        counted.wills_denied,
+    );
     one(
         "publishes_repeated",
         "QoS 2 messages that a client resent after its PUBREL, which were recognised as duplicates and not delivered again",
@@ -259,7 +263,7 @@ fn state(registry: &mut Registry, status: &Status) {
     );
     one(
         "publishes_denied",
-        "Denied messages of MQTT 3.1 and 3.1.1 clients that were acknowledged and dropped",
+        "Acknowledged messages that were denied to their publisher: at MQTT 3.1 and 3.1.1, or delayed ones",
         counted.newer.publishes_denied,
     );
     one(

@@ -37,7 +37,7 @@ pub struct ClearLetters {
 impl ClearLetters {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         for number in self.numbers {
-            broker.delete_letter(number, effects);
+            broker.give_up_letter(number, effects);
         }
     }
 }

@@ -136,6 +136,7 @@ impl Broker {
     pub(crate) fn keep_letter(&mut self, letter: DeadLetter, effects: &mut Effects) {
         self.store.messages.add_references(letter.delivery.handle, letter.delivery.size, 1);
         for evicted in self.store.dead_letters.add(letter) {
+            self.count_lost_letter(evicted.reason);
             self.store.messages.release(evicted.delivery.handle, effects);
         }
     }
@@ -147,13 +148,28 @@ impl Broker {
         }
     }
 
+    /// Deletes a dead letter that was never delivered, if it exists.
+    pub(crate) fn give_up_letter(&mut self, number: u64, effects: &mut Effects) {
+        if let Some(letter) = self.store.dead_letters.get(number) {
+            self.count_lost_letter(letter.reason);
+            self.delete_letter(number, effects);
+        }
+    }
+
+    /// A copy that was taken from a receiver was counted when it left the queue, and a denied will has a counter of its own.
+    fn count_lost_letter(&mut self, reason: DeadReason) {
+        if matches!(reason, DeadReason::PublishDenied | DeadReason::TokenDenied | DeadReason::DelayedDenied) {
+            self.queues().count_publisher_denied();
+        }
+    }
+
     /// Deletes the dead letters whose message has expired, within the budget.
     pub(crate) fn expire_letters(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
             && let Some((at, number)) = self.store.dead_letters.first_deadline()
             && at <= self.cluster.time
         {
-            self.delete_letter(number, effects);
+            self.give_up_letter(number, effects);
             *budget -= 1;
         }
     }

@@ -9,7 +9,7 @@
 use alloc::sync::Arc;
 use core::net::IpAddr;
 
-use quartet_packet::Topic;
+use quartet_packet::{QoS, Topic};
 
 use crate::broker::Broker;
 use crate::gate::fan_out::FanOut;
@@ -177,12 +177,14 @@ impl Broker {
         effects: &mut Effects,
     ) {
         let by = message.published_by.clone().unwrap_or_default();
-        self.queues().count_publisher_denied();
+        self.counts.counters.newer.publishes_denied += 1;
         effects
             .push(Effect::DelayedDenied { client_id: by.client_id.detach(), topic: message.topic.detach() });
-        if self.cluster.has(Capability::SafeDefaults) {
+        if self.cluster.has(Capability::SafeDefaults) && message.qos != QoS::AtMostOnce {
             let client = self.letter_client_of_delayed(&by, added, address, &message.topic);
             self.keep_unpublished(DeadReason::DelayedDenied, client, message, None, effects);
+        } else {
+            self.queues().count_publisher_denied();
         }
     }
 

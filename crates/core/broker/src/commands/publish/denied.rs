@@ -35,14 +35,13 @@ impl Publish {
         {
             return Decision::Refuse(reason);
         }
-        broker.queues().count_publisher_denied();
+        broker.counts.counters.newer.publishes_denied += 1;
         if keeps {
             let by_acl = self.verdict == PublishVerdict::Admit;
-            self.keep_as_letter(
-                if by_acl { DeadReason::PublishDenied } else { DeadReason::TokenDenied },
-                broker,
-                effects,
-            );
+            let reason = if by_acl { DeadReason::PublishDenied } else { DeadReason::TokenDenied };
+            self.keep_as_letter(reason, broker, effects);
+        } else {
+            broker.queues().count_publisher_denied();
         }
         Decision::Drop
     }

@@ -55,9 +55,9 @@ impl Queues<'_> {
         }
     }
 
-    /// Counts a message that was denied but still acknowledged to its publisher. It counts as one undelivered copy without a receiver.
+    /// Counts a denied message that its publisher had an acknowledgement for, once it is gone for good. It counts as one undelivered copy
+    /// without a receiver.
     pub(crate) fn count_publisher_denied(&mut self) {
-        self.counts.counters.newer.publishes_denied += 1;
         if let Some(accounts) = self.accounts() {
             accounts.matched += 1;
             accounts.undelivered.add(Undelivered::PublisherDenied, 1);
