@@ -6,7 +6,7 @@
 //! ```
 
 mod field;
-
+mod footprint;
 mod jq;
 pub(crate) mod json;
 pub(crate) mod keys;
@@ -16,7 +16,7 @@ mod template;
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_sparkplug::Metric;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, SystemTime};
 
@@ -27,6 +27,7 @@ use crate::error::{ContentError, DefinitionError};
 use crate::url::choice;
 use crate::{LinkDefinition, Record};
 pub use field::{Field, FieldValue};
+use footprint::Held;
 pub(crate) use jq::Expression;
 use keys::Keys;
 pub use template::Template;
@@ -74,8 +75,7 @@ pub struct Part<'a> {
     /// The number of the element or metric within its message, from 1. `None` if the part is the whole message.
     pub number: Option<usize>,
     keys: &'a Keys,
-    /// The payload as a jq value, parsed on first use.
-    payload: &'a OnceCell<Result<Val, ContentError>>,
+    payload: &'a Parsed,
     element: Option<Element<'a>>,
     /// The element as JSON text, computed on first use.
     json: OnceCell<String>,
@@ -83,12 +83,21 @@ pub struct Part<'a> {
     body: Option<Body>,
 }
 
+/// What jq keeps of one message between its evaluations.
+#[derive(Debug, Default)]
+struct Parsed {
+    /// The payload as a jq value, parsed on first use.
+    value: OnceCell<Result<Val, ContentError>>,
+    /// The memory of that value, and of the elements of `--each`. It counts towards the limit of each evaluation.
+    held: Cell<Held>,
+}
+
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "a box would cost each metric an allocation")]
 enum Element<'a> {
     Json(Val),
     /// A Sparkplug metric with its topic, and its jq value, which is computed on first use.
-    Metric(SparkplugTopic<'a>, Metric, OnceCell<Result<Val, ContentError>>),
+    Metric(SparkplugTopic<'a>, Metric, OnceCell<Result<(Val, Held), ContentError>>),
 }
 
 /// The content that is sent for a part, as a payload, a Kafka value or an HTTP body.
@@ -153,7 +162,7 @@ impl Shape {
             && (self.passes_deletions || self.make_parts(record, |_| Ok(((), 0))).is_err())
     }
 
-    fn part<'a>(&'a self, record: &'a Record, payload: &'a OnceCell<Result<Val, ContentError>>) -> Part<'a> {
+    fn part<'a>(&'a self, record: &'a Record, payload: &'a Parsed) -> Part<'a> {
         Part {
             record,
             number: None,
@@ -180,7 +189,7 @@ impl Shape {
         }
         // Catch panics, so that a bug here or in a library fails only this message and not the whole link.
         let work = || match self.passes_unchanged(record) {
-            true => make(&self.part(record, &OnceCell::new())).map(|(made, bytes)| (vec![made], bytes)),
+            true => make(&self.part(record, &Parsed::default())).map(|(made, bytes)| (vec![made], bytes)),
             false => self.make_parts(record, make),
         };
         catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(ContentError::Panicked))
@@ -191,7 +200,7 @@ impl Shape {
         record: &Record,
         mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
     ) -> Result<(Vec<T>, usize), ContentError> {
-        let payload = OnceCell::new();
+        let payload = Parsed::default();
         let part = |number, element| Part { number, element, ..self.part(record, &payload) };
         let (whole, mut all, mut sum) = (part(None, None), Vec::new(), 0);
         let (elements, growth): (Vec<_>, _) = match &self.each {
@@ -323,7 +332,27 @@ impl Part<'_> {
 
     /// The whole payload as a jq value.
     fn message(&self) -> Result<Val, ContentError> {
-        self.payload.get_or_init(|| json::value(&self.record.message.payload)).clone()
+        let parse = || {
+            let (value, held) = json::value(&self.record.message.payload)?;
+            self.hold(held);
+            Ok(value)
+        };
+        self.payload.value.get_or_init(parse).clone()
+    }
+
+    /// Notes memory that stays taken until the whole message is done.
+    fn hold(&self, more: Held) {
+        self.payload.held.set(self.payload.held.get().with(more));
+    }
+
+    /// The memory of the jq values that this part has so far.
+    fn held(&self) -> Held {
+        match &self.element {
+            Some(Element::Metric(.., value)) if let Some(Ok((_, own))) = value.get() => {
+                self.payload.held.get().with(*own)
+            }
+            _ => self.payload.held.get(),
+        }
     }
 
     /// The input (`.`) of jq expressions: this part's element or metric, or else the whole payload.
@@ -331,7 +360,9 @@ impl Part<'_> {
         match &self.element {
             None => self.message(),
             Some(Element::Json(value)) => Ok(value.clone()),
-            Some(Element::Metric(.., value)) => value.get_or_init(|| json::value(self.bytes())).clone(),
+            Some(Element::Metric(.., value)) => {
+                value.get_or_init(|| json::value(self.bytes())).clone().map(|(value, _)| value)
+            }
         }
     }
 }

@@ -1,11 +1,14 @@
 //! An expression of jq. Its input is the payload, and variables have the rest of the message.
 
 mod dialect;
+mod frames;
 mod functions;
 mod influx;
 mod metering;
 mod numbers;
 mod paths;
+mod regex;
+mod room;
 mod syntax;
 
 use std::fmt;
@@ -15,12 +18,14 @@ use std::sync::Arc;
 use jaq_core::load::parse::Def;
 use jaq_core::load::{Arena, File, Loader};
 use jaq_core::native::Fun;
-use jaq_core::{Compiler, Ctx, Filter, ValT, Vars};
+use jaq_core::{Compiler, Ctx, Exn, Filter, ValT, Vars};
 use jaq_json::{Num, Val};
 use quartet_packet::PublishProperty;
 
+use self::frames::Frames;
 use self::metering::{BUDGET, Meter, Metered, Rewriter};
 use self::syntax::Results;
+use super::footprint::{self, Held};
 use super::{FieldValue, Part, json};
 use crate::error::{ContentError, ExpressionError};
 
@@ -33,7 +38,9 @@ const VARIABLES: [(&str, Variable); 14] = [
     ("$topic", |part| Ok(text(part.record.message.topic.as_str()))),
     ("$levels", |part| Ok(part.record.message.topic.levels().map(text).collect())),
     ("$payload", |part| {
-        Ok(text(str::from_utf8(&part.record.message.payload).map_err(|_| ContentError::NotUtf8)?))
+        let payload = &part.record.message.payload;
+        str::from_utf8(payload).map_err(|_| ContentError::NotUtf8)?;
+        Ok(Val::utf8_str(payload.clone()))
     }),
     ("$message", |part| part.message()),
     ("$properties", |part| Ok(properties(part))),
@@ -98,8 +105,14 @@ impl Expression {
         );
         let modules =
             loader.load(&arena, File { code: &main, path: () }).map_err(|_| ExpressionError::NotLoaded)?;
-        let compiler = Compiler::default()
-            .with_funs(natives.into_iter().chain(metering::functions()).chain(paths::functions()));
+        let compiler = Compiler::default().with_funs(
+            natives
+                .into_iter()
+                .chain(metering::functions())
+                .chain(room::functions())
+                .chain(frames::functions())
+                .chain(paths::functions()),
+        );
         let filter = compiler
             .with_global_vars(named.iter().map(|(name, _)| *name))
             .compile(modules)
@@ -133,8 +146,12 @@ impl Expression {
             return Err(ExpressionError::AmbiguousAssignment);
         }
         let try_out = |pattern: &String| {
-            let run =
-                Self::parse(r#". as $pattern | "" | test($pattern)"#)?.run(Vec::new(), text(pattern), 1);
+            let run = Self::parse(r#". as $pattern | "" | test($pattern)"#)?.run(
+                Vec::new(),
+                text(pattern),
+                Held::default(),
+                1,
+            );
             run.map(drop)
                 .map_err(|why| ExpressionError::InvalidRegex { pattern: pattern.clone(), why: why.into() })
         };
@@ -148,20 +165,28 @@ impl Expression {
         if let Some(found) = self.keys.as_ref().and_then(|keys| scalar_at(&input, keys)) {
             return Ok(vec![found.clone()]);
         }
-        self.run(variables, input, most)
+        self.run(variables, input, part.held(), most)
     }
 
-    fn run(&self, variables: Vec<Val>, input: Val, most: usize) -> Result<Vec<Val>, ContentError> {
+    fn run(
+        &self,
+        variables: Vec<Val>,
+        input: Val,
+        held: Held,
+        most: usize,
+    ) -> Result<Vec<Val>, ContentError> {
         let run = || {
-            let meter = Meter::new(&self.filter.lut);
+            let meter = Meter::new(&self.filter.lut, held, Frames::new(&self.source));
             let results = self.filter.id.run((Ctx::<Metered>::new(&meter, Vars::new(variables)), input));
-            let weighed = results
-                .take(most + 1)
-                .map(|result| result.and_then(|value| meter.weigh(&value).map(|_| value)));
-
-            weighed.collect::<Result<_, _>>().map_err(|end| match end.get_err() {
+            let charged = results.take(most + 1).map(|result| {
+                let value = result.map_err(|end| room::printable(&meter, end))?;
+                room::room_to_print(&meter, &value)?;
+                room::member(&meter, &value)?;
+                Ok(value)
+            });
+            charged.collect::<Result<_, Exn<'_, Val>>>().map_err(|end| match end.get_err() {
                 Ok(error) => ContentError::Jq { raised: crate::one_line(&error.to_string()) },
-                Err(_) => ContentError::JqOverBudget { max: BUDGET },
+                Err(_) => ContentError::JqOverBudget { max: Held::LIMIT },
             })
         };
         catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(ContentError::JqPanicked))
@@ -191,14 +216,20 @@ impl Expression {
         let (results, mut elements) = (self.results(part, BUDGET)?, Vec::new());
         for result in results {
             match (result, self.results) {
-                (Val::Arr(inner), Results::Array | Results::Mixed) => elements.extend(inner.iter().cloned()),
+                (Val::Arr(inner), Results::Array | Results::Mixed) => {
+                    elements.extend(inner.iter().take(most + 1).cloned());
+                }
                 (_, Results::Array) => {
                     return Err(ContentError::NotAnArray { expression: self.source.clone() });
                 }
                 (element, _) => elements.push(element),
             }
+            if elements.len() > most {
+                return Err(ContentError::TooManyElements { most });
+            }
         }
-        if elements.len() > most { Err(ContentError::TooManyElements { most }) } else { Ok(elements) }
+        part.hold(Held { bytes: elements.iter().map(footprint::unshared).sum(), largest_copy: 0 });
+        Ok(elements)
     }
 }
 
@@ -223,7 +254,9 @@ fn scalar_at<'a>(input: &'a Val, keys: &[String]) -> Option<&'a Val> {
 }
 
 fn natives() -> impl Iterator<Item = Fun<Metered>> {
-    let own = Vec::from_iter(functions::natives().into_iter().chain([influx::function()]));
+    let own = Vec::from_iter(
+        functions::natives().into_iter().chain(regex::functions()).chain([influx::function()]),
+    );
     let replaced = Vec::from_iter(own.iter().map(|(name, ..)| *name).chain(LEFT_OUT));
     let standard = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
     standard.filter(move |(name, ..)| !replaced.contains(name)).chain(own)

@@ -5,14 +5,18 @@ use std::borrow::Cow;
 
 use jaq_json::{Num, Val};
 
+use super::footprint::{self, Forecast, Held};
 use crate::error::ContentError;
 
-/// Maximum size in bytes of a payload that jq reads. The parsed value takes up to sixteen times as much memory.
+/// Maximum size in bytes of a payload that jq reads. Its parsed value must also fit into [`Held::LIMIT`].
 const LARGEST: usize = 4 << 20;
 /// Maximum nesting depth of arrays and objects. Parsing and dropping them is recursive.
 pub(super) const DEEPEST: usize = 128;
 /// Maximum number of characters in a number. Parsing takes time quadratic in the length.
 const LONGEST_NUMBER: usize = 1000;
+
+/// How many times its own size a text may take before its parsing begins: made UTF-8, and with `inf` spelled out.
+pub(super) const COPIES_TO_PARSE: usize = 6;
 
 /// The words for NaN, infinity and its negative, in this order.
 pub(crate) type Words = [&'static str; 3];
@@ -26,6 +30,18 @@ const AS_NUMBERS: Words = ["NaN", "Infinity", "-Infinity"];
 /// # Errors
 /// The JSON is nested too deeply, or has a number that is too long.
 pub(crate) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, ContentError> {
+    scan(text, words, |_| {})
+}
+
+/// Returns the [`repaired`] text for [`parse`], and the memory that its value will take.
+pub(super) fn prepared(text: &str) -> Result<(Cow<'_, str>, Held), ContentError> {
+    let mut forecast = Forecast::default();
+    let repaired = scan(text, AS_NUMBERS, |token| forecast.add(token))?;
+    Ok((repaired, forecast.finish()))
+}
+
+/// Repairs the text, and shows each of its tokens to `visit`.
+fn scan(text: &str, words: Words, mut visit: impl FnMut(&[u8])) -> Result<Cow<'_, str>, ContentError> {
     let text = text
         .trim_start_matches('\u{feff}')
         .trim_end_matches(|end: char| end == '\0' || end.is_ascii_whitespace());
@@ -55,6 +71,7 @@ pub(crate) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, Content
         if depth > DEEPEST {
             return Err(ContentError::JsonTooDeep { max: DEEPEST });
         }
+        visit(&bytes[place..place + length]);
         place += length;
     }
     Ok(if copied == 0 { text.into() } else { (result + &text[copied..]).into() })
@@ -79,27 +96,33 @@ fn special_number(word: &[u8]) -> Option<usize> {
     if is("nan") { Some(0) } else { (is("inf") || is("infinity")).then(|| 1 + usize::from(word[0] == b'-')) }
 }
 
-/// Parses JSON text into a jq value, after the repairs of `repaired`.
+/// Parses [`prepared`] JSON text into a jq value.
 pub(super) fn parse(text: &str) -> Result<Val, ContentError> {
-    jaq_json::read::parse_single(repaired(text, AS_NUMBERS)?.as_bytes())
+    jaq_json::read::parse_single(text.as_bytes())
         .map_err(|error| ContentError::TextNotJson { error: error.to_string() })
 }
 
-/// Converts a payload to a jq value. Text that is not JSON becomes a string.
-pub(super) fn value(payload: &[u8]) -> Result<Val, ContentError> {
+/// Converts a payload to a jq value, and says how much memory that takes. Text that is not JSON becomes a string.
+pub(super) fn value(payload: &[u8]) -> Result<(Val, Held), ContentError> {
     if payload.len() > LARGEST {
         return Err(ContentError::TooLargeForJq { max: LARGEST });
     }
     let text = str::from_utf8(payload).map_err(|_| ContentError::NotUtf8)?;
-    let parsed = jaq_json::read::parse_single(repaired(text, AS_NUMBERS)?.as_bytes());
-    Ok(parsed.unwrap_or_else(|_| text.to_owned().into()))
+    let (repaired, held) = prepared(text)?;
+    if held.room().is_none() {
+        return Err(ContentError::TooManyValuesForJq { max: Held::LIMIT });
+    }
+    Ok(match parse(&repaired) {
+        Ok(value) => (value, held),
+        Err(_) => (text.to_owned().into(), Held { bytes: footprint::text(text.len()), largest_copy: 0 }),
+    })
 }
 
 /// Serializes a value as strict JSON. jaq's own output may contain `+1.5`, `NaN`, byte strings, and keys that are not strings.
 pub(super) fn text(value: &Val) -> String {
-    let mut json = String::new();
+    let mut json = Vec::new();
     write(value, &mut json);
-    json
+    String::from_utf8(json).unwrap_or_default()
 }
 
 /// A value as text: a string without quotes, and anything else as JSON.
@@ -110,30 +133,42 @@ pub(super) fn plain(value: &Val) -> String {
     }
 }
 
-fn write(value: &Val, json: &mut String) {
-    let quoted = |value| serde_json::to_string(&plain(value)).unwrap_or_default();
+fn write(value: &Val, json: &mut Vec<u8>) {
     match value {
-        Val::Num(Num::Float(number)) if !number.is_finite() => json.push_str("null"),
-        Val::Num(Num::Dec(digits)) => json.push_str(&decimal(digits)),
-        Val::TStr(_) | Val::BStr(_) => json.push_str(&quoted(value)),
+        Val::Num(Num::Float(number)) if !number.is_finite() => json.extend(b"null"),
+        Val::Num(Num::Dec(digits)) => json.extend(decimal(digits).as_bytes()),
+        Val::TStr(_) | Val::BStr(_) => write_quoted(value, json),
         Val::Arr(items) => {
-            json.push('[');
+            json.push(b'[');
             for (nth, item) in items.iter().enumerate() {
-                json.extend((nth > 0).then_some(','));
+                json.extend((nth > 0).then_some(b','));
                 write(item, json);
             }
-            json.push(']');
+            json.push(b']');
         }
         Val::Obj(fields) => {
-            json.push('{');
+            json.push(b'{');
             for (nth, (key, item)) in fields.iter().enumerate() {
-                json.extend([if nth > 0 { "," } else { "" }, &quoted(key), ":"]);
+                json.extend((nth > 0).then_some(b','));
+                write_quoted(key, json);
+                json.push(b':');
                 write(item, json);
             }
-            json.push('}');
+            json.push(b'}');
         }
-        Val::Null | Val::Bool(_) | Val::Num(_) => json.push_str(&value.to_string()),
+        Val::Null | Val::Bool(_) | Val::Num(_) => json.extend(value.to_string().as_bytes()),
     }
+}
+
+fn write_quoted(value: &Val, json: &mut Vec<u8>) {
+    let text = match value {
+        Val::TStr(bytes) | Val::BStr(bytes) => String::from_utf8_lossy(bytes),
+        // A key of that kind may have such keys itself. With `text`, each level would escape the next again, and so double it.
+        Val::Arr(_) | Val::Obj(_) => value.to_string().into(),
+        Val::Null | Val::Bool(_) | Val::Num(_) => text(value).into(),
+    };
+    // Writing a string to memory cannot fail.
+    serde_json::to_writer(json, &text).ok();
 }
 
 /// A number with all its digits, but without the `+`, the leading zeros and the bare point that JSON forbids.

@@ -44,6 +44,10 @@ pub enum ContentError {
     JsonTooDeep { max: usize },
     #[error("jq reads payloads of up to {max} bytes")]
     TooLargeForJq { max: usize },
+    #[error(
+        "jq has reached its limit: the payload has so many values that they would take more than {max} bytes"
+    )]
+    TooManyValuesForJq { max: usize },
     #[error("jq has reached its limit: half a million steps, {max} bytes, or too many levels")]
     JqOverBudget { max: usize },
     #[error("jq has failed on it")]

@@ -85,6 +85,6 @@ fn binary<'s>(left: Tree<'s>, operator: BinaryOp<&'s str>, right: Tree<'s>) -> T
     Term::BinOp(left.into(), operator, right.into())
 }
 
-fn bind<'s>(value: Tree<'s>, name: &'s str, then: Tree<'s>) -> Tree<'s> {
+pub(super) fn bind<'s>(value: Tree<'s>, name: &'s str, then: Tree<'s>) -> Tree<'s> {
     binary(value, BinaryOp::Pipe(Some(Pattern::Var(name))), then)
 }

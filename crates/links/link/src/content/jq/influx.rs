@@ -1,11 +1,15 @@
 //! The jq function `influx(MEASUREMENT; TAGS; FIELDS; TIME)`. It builds one line of InfluxDB's line protocol, and escapes users' text.
 
+use jaq_core::box_iter::box_once;
 use jaq_core::native::{Fun, bome, v};
 use jaq_core::{Error, Native};
 use jaq_json::{Num, Val};
 
 use super::metering::Metered;
 use crate::content::json::{self, plain as text};
+
+/// The most memory that one byte of the arguments takes on its way into the line: it may be escaped as JSON, and that again for the line.
+const MOST_PER_BYTE: usize = 32;
 
 /// Why the arguments of `influx` cannot form a valid line.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +28,13 @@ enum LineError {
 
 pub(super) fn function() -> Fun<Metered> {
     let run = Native::<Metered>::new(|(mut context, _)| {
-        let [time, fields, tags, measurement] = [(); 4].map(|()| context.pop_var());
+        let arguments = [(); 4].map(|()| context.pop_var());
+        let meter = *context.data();
+        let size = arguments.iter().map(|argument| meter.weigh(argument)).sum::<Result<usize, _>>();
+        if let Err(end) = size.and_then(|size| meter.ask_for(size * MOST_PER_BYTE)) {
+            return box_once(Err(end));
+        }
+        let [time, fields, tags, measurement] = arguments;
         bome(
             line(&measurement, &tags, &fields, &time)
                 .map(Val::from)

@@ -1,5 +1,8 @@
 //! Bounds for jq, whose interpreter has none. A program and jq's own definitions are rewritten to call a meter at each step. The meter
 //! ends the run when its time, memory or stack is used up. No `try` can catch that. A time-out would not do: a thread cannot be stopped.
+//!
+//! The meter has two accounts. *Work* pays for steps, and for each reading of a value. *Memory* pays for what is built, and `room.rs` says
+//! when. The meter does not see a value freed, so nothing is paid back.
 
 use std::cell::{Cell, RefCell};
 
@@ -13,10 +16,12 @@ use jaq_core::path::{Part, Path};
 use jaq_core::{DataT, Exn, Lut, Native};
 use jaq_json::{Num, Val};
 
-use super::{dialect, numbers};
+use super::frames::Frames;
+use super::{dialect, numbers, room};
+use crate::content::footprint::{self, Held};
 use crate::content::json::DEEPEST;
 
-/// The budget for one evaluation of a jq expression. A unit is about one byte that is allocated or read.
+/// The work that one evaluation of a jq expression may do. A unit is about one byte that is written or read.
 pub(super) const BUDGET: usize = 64 << 20;
 /// The budget units that one evaluation step costs. The budget allows half a million steps, which take about a tenth of a second.
 const STEP: usize = 128;
@@ -26,11 +31,15 @@ pub(super) const VALUE: usize = 16;
 const SEARCH: usize = 64;
 /// Maximum number of bits in an integer. Multiplication takes time quadratic in that number.
 const LONGEST_INTEGER: u64 = 4096;
-/// Maximum bytes of stack for one evaluation: a quarter of a thread's stack.
-const STACK: usize = 512 << 10;
+/// Maximum bytes of stack for one evaluation: half of a thread's stack.
+const STACK: usize = 1 << 20;
 
 /// Native functions whose first argument is searched in their input.
 const SEARCHES: [&str; 5] = ["contains", "indices", "matches", "split_matches", "split_"];
+/// Native functions that collect the results of their argument.
+const COLLECTORS: [&str; 4] = ["sort_by", "group_by", "min_by_or_empty", "max_by_or_empty"];
+/// Native functions that charge the memory of their result piece by piece.
+const SELF_CHARGING: [&str; 5] = ["matches", "split_matches", "split_", "fromjson", "_sum"];
 /// Native functions that do not read their input as a whole, and build nothing.
 const CHEAP: [&str; 8] = ["first", "last", "limit", "skip", "range", "length", "has", "error_empty"];
 
@@ -44,10 +53,12 @@ impl DataT for Metered {
     type Data<'a> = &'a Meter<'a>;
 }
 
-/// Tracks the remaining budget and the stack use of one jq evaluation.
+/// Tracks the remaining work, the memory and the stack use of one jq evaluation.
 pub(super) struct Meter<'a> {
     lut: &'a Lut<Metered>,
     left: Cell<usize>,
+    held: Cell<Held>,
+    pub(super) frames: Frames,
     /// An address near the beginning of the run's stack.
     stack: usize,
 }
@@ -59,10 +70,36 @@ impl<'a> HasLut<'a, Metered> for &'a Meter<'a> {
 }
 
 impl<'a> Meter<'a> {
-    pub(super) fn new(lut: &'a Lut<Metered>) -> Self {
-        Self { lut, left: Cell::new(BUDGET), stack: stack_address() }
+    /// `held` is what the input and the variables take.
+    pub(super) fn new(lut: &'a Lut<Metered>, held: Held, frames: Frames) -> Self {
+        Self { lut, left: Cell::new(BUDGET), held: Cell::new(held), frames, stack: stack_address() }
     }
 
+    /// The bytes of memory that may still be taken.
+    pub(super) fn room(&self) -> usize {
+        self.held.get().room().unwrap_or(0).saturating_sub(self.frames.bytes())
+    }
+
+    /// Ends the run unless there is room for so many bytes.
+    pub(super) fn ask_for<'e>(&self, bytes: usize) -> Result<(), Exn<'e, Val>> {
+        if self.held.get().room().is_some() && bytes <= self.room() {
+            Ok(())
+        } else {
+            self.charge(usize::MAX)
+        }
+    }
+
+    /// Charges so many bytes of memory.
+    pub(super) fn hold<'e>(&self, bytes: usize) -> Result<(), Exn<'e, Val>> {
+        self.hold_all(Held { bytes, largest_copy: 0 })
+    }
+
+    pub(super) fn hold_all<'e>(&self, more: Held) -> Result<(), Exn<'e, Val>> {
+        self.held.set(self.held.get().with(more));
+        self.ask_for(0)
+    }
+
+    /// Charges work.
     pub(super) fn charge<'e>(&self, cost: usize) -> Result<(), Exn<'e, Val>> {
         let left = self.left.get().checked_sub(cost).filter(|_| self.stack.abs_diff(stack_address()) < STACK);
         self.left.set(left.unwrap_or(0));
@@ -78,7 +115,9 @@ impl<'a> Meter<'a> {
     pub(super) fn weigh_at<'e>(&self, value: &Val, depth: usize) -> Result<usize, Exn<'e, Val>> {
         let mut left = self.left.get();
         let size = take_size(value, &mut left, depth).map_or(usize::MAX, |()| self.left.get() - left);
-        self.charge(size).map(|()| size)
+        self.charge(size)?;
+        self.hold_all(Held { bytes: 0, largest_copy: footprint::copy(value) })?;
+        Ok(size)
     }
 }
 
@@ -108,31 +147,35 @@ fn take_size(value: &Val, left: &mut usize, depth: usize) -> Option<()> {
     }
 }
 
+/// Defines a jq function that charges the meter and passes its input on. It also works in path expressions and updates.
+macro_rules! passing {
+    ($charge:expr) => {
+        Native::<Metered>::new(|(context, value)| {
+            box_once($charge(*context.data(), &value).map(|_| super::numbers::whole_if_exact(value)))
+        })
+        .with_paths(|(context, found)| match found.1.iter().nth(crate::content::json::DEEPEST) {
+            // Limit the length of a path, because dropping one is recursive and could overflow the stack.
+            Some(_) => box_once(Err(Exn::halt(0))),
+            None => box_once($charge(*context.data(), &found.0).map(|_| found)),
+        })
+        .with_update(|(context, value), update| match $charge(*context.data(), &value) {
+            Ok(_) => update(value),
+            Err(end) => box_once(Err(end)),
+        })
+    };
+}
+pub(super) use passing;
+
 /// The metering functions whose calls `Rewriter` inserts into programs. A user's program cannot spell their names.
 pub(super) fn functions() -> [Fun<Metered>; 8] {
-    // Defines a jq function that charges the meter and passes its input on. It also works in path expressions and updates.
-    macro_rules! passing {
-        ($charge:expr) => {
-            Native::<Metered>::new(|(context, value)| {
-                box_once($charge(*context.data(), &value).map(|_| numbers::whole_if_exact(value)))
-            })
-            .with_paths(|(context, found)| match found.1.iter().nth(DEEPEST) {
-                // Limit the length of a path, because dropping one is recursive and could overflow the stack.
-                Some(_) => box_once(Err(Exn::halt(0))),
-                None => box_once($charge(*context.data(), &found.0).map(|_| found)),
-            })
-            .with_update(|(context, value), update| match $charge(*context.data(), &value) {
-                Ok(_) => update(value),
-                Err(end) => box_once(Err(end)),
-            })
-        };
-    }
     fn step<'e>(meter: &Meter<'_>, _: &Val) -> Result<(), Exn<'e, Val>> {
         meter.charge(STEP)
     }
     macro_rules! operator {
         ($math:expr) => {
-            Native::<Metered>::new(|(mut context, _)| {
+            Native::<Metered>::new(|(mut context, input)| {
+                // The input is often the left operand too, which would then be copied.
+                drop(input);
                 let (left, right) = (context.pop_var(), context.pop_var());
                 box_once(numbers::calculate(context.data(), left, $math, right))
             })
@@ -163,6 +206,8 @@ pub(super) struct Rewriter {
     natives: Vec<(&'static str, usize)>,
     /// The literal regular expressions in the programs rewritten so far.
     pub(super) patterns: RefCell<Vec<String>>,
+    /// The names of the functions that those programs call, in order.
+    called: RefCell<Vec<String>>,
 }
 
 pub(super) fn call<'s>(name: &'s str) -> Tree<'s> {
@@ -175,6 +220,11 @@ pub(super) fn pipe<'s>(first: Tree<'s>, then: Tree<'s>) -> Tree<'s> {
 
 fn weighed(term: Tree<'_>) -> Tree<'_> {
     if is_constant(&term) { term } else { pipe(term, call("!weigh")) }
+}
+
+/// The term, with each of its results passed through one of the functions that charge the meter.
+fn then<'s>(term: Tree<'s>, charge: &'s str) -> Tree<'s> {
+    pipe(term, call(charge))
 }
 
 fn stepped(term: Tree<'_>) -> Tree<'_> {
@@ -193,12 +243,22 @@ pub(super) fn is_constant(term: &Tree<'_>) -> bool {
 
 impl Rewriter {
     pub(super) fn new(natives: Vec<(&'static str, usize)>) -> Self {
-        Self { natives, patterns: RefCell::default() }
+        Self { natives, patterns: RefCell::default(), called: RefCell::default() }
     }
 
     pub(super) fn definition<'s>(&self, Def { name, args, body }: Def<&'s str>) -> Def<&'s str> {
+        let earlier_calls = self.called.borrow().len();
+        let mut body = self.term(body);
+        if self.called.borrow()[earlier_calls..].iter().any(|called| called == name) {
+            let has_filters = args.iter().any(|argument| !argument.starts_with('$'));
+            body = dialect::bind(
+                call(if has_filters { "!frame_with_filters" } else { "!frame" }),
+                "$!frame",
+                body,
+            );
+        }
         // Charge the step before the body, so that a call at the end of the body stays a tail call.
-        Def { name, args, body: pipe(call("!step"), self.term(body)) }
+        Def { name, args, body: pipe(call("!step"), body) }
     }
 
     fn term<'s>(&self, term: Tree<'s>) -> Tree<'s> {
@@ -207,37 +267,34 @@ impl Rewriter {
         let term = dialect::as_in_jq(term);
         match term {
             Term::Id | Term::Num(_) | Term::Var(_) | Term::Break(_) => term,
-            Term::Recurse => stepped(term),
-            Term::Str(format, parts) => {
-                let part = |part| {
-                    if let StrPart::Term(term) = part {
-                        StrPart::Term(weighed(self.term(term)))
-                    } else {
-                        part
-                    }
-                };
-                weighed(Term::Str(format, parts.into_iter().map(part).collect()))
+            Term::Recurse => then(stepped(term), "!iterated"),
+            Term::Str(format, parts) => self.string(format, parts),
+            Term::Arr(items) => {
+                weighed(Term::Arr(items.map(|items| then(self.term(*items), "!member").into())))
             }
-            Term::Arr(items) => weighed(Term::Arr(items.map(inner))),
-            Term::Obj(fields) => weighed(Term::Obj(
-                fields
+            Term::Obj(fields) if fields.is_empty() => Term::Obj(fields),
+            Term::Obj(fields) => {
+                let fields = fields
                     .into_iter()
-                    .map(|(key, value)| (self.term(key), value.map(|value| self.term(value))))
-                    .collect(),
-            )),
+                    .map(|(key, value)| (self.term(key), value.map(|value| self.term(value))));
+                then(weighed(Term::Obj(fields.collect())), "!built")
+            }
             Term::Neg(term) => Term::Neg(inner(term)),
             Term::BinOp(left, operator, right) => self.operation(*left, operator, *right),
             Term::Label(name, term) => Term::Label(name, inner(term)),
-            Term::Fold(kind, items, pattern, steps) => Term::Fold(
-                kind,
-                inner(items),
-                self.pattern(pattern),
-                steps.into_iter().map(|step| stepped(self.term(step))).collect(),
-            ),
+            Term::Fold(kind, items, pattern, steps) => {
+                let mut steps = Vec::from_iter(steps.into_iter().map(|step| stepped(self.term(step))));
+                if let Some(update) = steps.get_mut(1) {
+                    let round = dialect::bind(call("!frame"), "$!frame", std::mem::take(update));
+                    *update = Term::Call("!ahead", vec![round]);
+                }
+                Term::Fold(kind, inner(items), self.pattern(pattern), steps)
+            }
             // Charge for the size of a caught error, because catching it formats the values in it.
             Term::TryCatch(term, catch) => {
                 let catch = catch.map_or_else(|| call("empty"), |catch| self.term(*catch));
-                Term::TryCatch(inner(term), Some(pipe(call("!weigh"), catch).into()))
+                let attempt = Term::Call("!attempt", vec![self.term(*term)]);
+                Term::TryCatch(attempt.into(), Some(pipe(call("!made"), catch).into()))
             }
             Term::IfThenElse(branches, last) => Term::IfThenElse(
                 branches
@@ -256,12 +313,19 @@ impl Rewriter {
                     let index = |term, rounding| weighed(self.term(dialect::index(term, rounding)));
                     let path = |start: Tree<'s>, part| Term::Path(start.into(), Path(vec![(part, optional)]));
                     match part {
-                        Part::Index(term) => path(before, Part::Index(index(term, "floor"))),
-                        Part::Range(None, None) => stepped(path(before, Part::Range(None, None))),
+                        Part::Index(term @ (Term::Str(..) | Term::Num(_))) => {
+                            path(before, Part::Index(index(term, "floor")))
+                        }
+                        Part::Index(term) => {
+                            then(path(before, Part::Index(index(term, "floor"))), "!indexed")
+                        }
+                        Part::Range(None, None) => {
+                            stepped(path(then(before, "!iterated"), Part::Range(None, None)))
+                        }
                         Part::Range(from, to) => {
                             let ends =
                                 [from.map(|from| index(from, "floor")), to.map(|to| index(to, "ceil"))];
-                            weighed(dialect::slice(before, ends, optional))
+                            then(weighed(dialect::slice(before, ends, optional)), "!indexed")
                         }
                     }
                 })
@@ -269,7 +333,21 @@ impl Rewriter {
         }
     }
 
+    /// Each interpolated part is charged twice: as the format has made it, and for its place in the whole string.
+    fn string<'s>(&self, format: Option<&'s str>, parts: Vec<StrPart<&'s str, Tree<'s>>>) -> Tree<'s> {
+        let is_interpolated = parts.iter().any(|part| matches!(part, StrPart::Term(_)));
+        let Some(format) = format.filter(|_| is_interpolated) else { return Term::Str(format, parts) };
+        let formatted = |part| match part {
+            StrPart::Term(term) => {
+                StrPart::Term(then(then(then(self.term(term), "!room_to_print"), format), "!built"))
+            }
+            literal => literal,
+        };
+        weighed(Term::Str(Some("!built"), parts.into_iter().map(formatted).collect()))
+    }
+
     fn call<'s>(&self, name: &'s str, mut arguments: Vec<Tree<'s>>) -> Tree<'s> {
+        self.called.borrow_mut().push(name.to_owned());
         self.patterns.borrow_mut().extend(dialect::pattern(name, &arguments));
         if !self.natives.iter().any(|(native, count)| *native == name && *count == arguments.len()) {
             return Term::Call(name, arguments);
@@ -278,12 +356,22 @@ impl Rewriter {
             return stepped(Term::Call(name, arguments));
         }
         if name == "path" {
-            return weighed(stepped(Term::Call(name, arguments)));
+            return then(stepped(Term::Call(name, arguments)), "!made");
         }
-        if let Some(first) = arguments.first_mut().filter(|_| SEARCHES.contains(&name)) {
-            *first = Term::Call("!search", vec![std::mem::take(first)]);
+        if let Some(first) = arguments.first_mut() {
+            let argument = std::mem::take(first);
+            *first = match name {
+                _ if SEARCHES.contains(&name) => Term::Call("!search", vec![argument]),
+                _ if COLLECTORS.contains(&name) => then(argument, "!member"),
+                "strftime" | "strflocaltime" => then(argument, "!room_for_format"),
+                _ => argument,
+            };
         }
-        pipe(call("!weigh"), weighed(stepped(Term::Call(name, arguments))))
+        let native = stepped(Term::Call(name, arguments));
+        if SELF_CHARGING.contains(&name) {
+            return pipe(call("!weigh"), weighed(native));
+        }
+        pipe(call(room::guard_of(name)), then(native, "!made"))
     }
 
     fn operation<'s>(&self, left: Tree<'s>, operator: BinaryOp<&'s str>, right: Tree<'s>) -> Tree<'s> {

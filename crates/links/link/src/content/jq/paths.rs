@@ -10,6 +10,7 @@ use jaq_core::{Bind, Error, Native, ValT, ValX};
 use jaq_json::{Map, Rc, Val};
 
 use super::metering::{Meter, Metered, VALUE};
+use crate::content::footprint::{self, ENTRY, SLOT};
 
 /// `!update($paths; f)`: the first result of `f` replaces the value at each path. Paths without a result are deleted at the end.
 pub(super) fn functions() -> [Fun<Metered>; 1] {
@@ -39,7 +40,12 @@ fn update<'e>(
         meter.weigh_at(new.as_ref().unwrap_or(&Val::Null), path.len())?;
         match new {
             Some(new) => whole = put(meter, whole, &path, Some(&new))?,
-            None => deleted.push(path),
+            None => {
+                meter.hold(
+                    footprint::array(path.len()) + path.iter().map(footprint::as_member).sum::<usize>(),
+                )?;
+                deleted.push(path);
+            }
         }
     }
     deleted.sort();
@@ -49,20 +55,33 @@ fn update<'e>(
 
 /// Sets the value at a path, or deletes it.
 fn put<'e>(meter: &Meter<'_>, whole: Val, path: &[Val], new: Option<&Val>) -> ValX<'e, Val> {
-    let Some((step, rest)) = path.split_first() else { return Ok(new.cloned().unwrap_or_default()) };
+    let Some((step, rest)) = path.split_first() else {
+        meter.hold(new.map_or(0, footprint::as_member))?;
+        return Ok(new.cloned().unwrap_or_default());
+    };
+    meter.hold(footprint::copy_if_shared(&whole))?;
     let removes = new.is_none() && rest.is_empty();
     let charge = |is_shared: bool, length: usize| {
         meter.charge(length * if is_shared { VALUE } else { removes.into() })
     };
     match (whole, step) {
         (Val::Null, _) if new.is_none() => Ok(Val::Null),
-        (Val::Null, Val::TStr(_)) => put(meter, Val::obj(Map::default()), path, new),
-        (Val::Null, _) => put(meter, Val::Arr(Rc::default()), path, new),
+        (Val::Null, Val::TStr(_)) => {
+            meter.hold(footprint::object(1))?;
+            put(meter, Val::obj(Map::default()), path, new)
+        }
+        (Val::Null, _) => {
+            meter.hold(footprint::array(1))?;
+            put(meter, Val::Arr(Rc::default()), path, new)
+        }
         (Val::Obj(mut fields), Val::TStr(_)) => {
             charge(Rc::strong_count(&fields) > 1, fields.len())?;
             if removes {
                 Rc::make_mut(&mut fields).shift_remove(step);
             } else if new.is_some() || fields.contains_key(step) {
+                if !fields.contains_key(step) {
+                    meter.hold(2 * ENTRY + footprint::as_member(step))?;
+                }
                 let slot = Rc::make_mut(&mut fields).entry(step.clone()).or_default();
                 *slot = put(meter, take(slot), rest, new)?;
             }
@@ -79,6 +98,7 @@ fn put<'e>(meter: &Meter<'_>, whole: Val, path: &[Val], new: Option<&Val>) -> Va
                 Some(index) if removes => drop(items.remove(index)),
                 Some(index) => {
                     meter.charge(index.saturating_sub(items.len()).saturating_mul(VALUE))?;
+                    meter.hold((index + 1).saturating_sub(items.len()) * SLOT)?;
                     items.resize(items.len().max(index + 1), Val::Null);
                     items[index] = put(meter, take(&mut items[index]), rest, new)?;
                 }
@@ -89,6 +109,7 @@ fn put<'e>(meter: &Meter<'_>, whole: Val, path: &[Val], new: Option<&Val>) -> Va
         }
         (whole @ (Val::Arr(_) | Val::TStr(_)), Val::Obj(_)) => {
             meter.weigh(&whole)?;
+            meter.hold(footprint::outermost(&whole) + new.map_or(0, footprint::outermost))?;
             whole.map_index(step, Opt::Essential, |slice| {
                 (!removes).then(|| put(meter, slice, rest, new)).into_iter()
             })
