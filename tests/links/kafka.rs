@@ -86,11 +86,11 @@ fn kafka_link_logs_in_maps_topics_keys_and_headers_and_rejects_oversized_records
             json!({ "content_type": "application/json", "user": [["unit", "C"], ["mqtt.topic", "forged"]] });
         stage
             .publish(
-                json!({ "topic": "plant/hall 1", "payload": r#"{"id":"m7"}"#, "properties": properties }),
+                json!({ "topic": "plant/hall_1", "payload": r#"{"id":"m7"}"#, "properties": properties }),
             )
             .await?;
-        stage.publish(json!({ "topic": "plant/hall 1", "payload": random_text(5000) })).await?;
-        stage.publish(json!({ "topic": "plant/hall 1", "payload": "last", "qos": 0 })).await?;
+        stage.publish(json!({ "topic": "plant/hall_1", "payload": random_text(5000) })).await?;
+        stage.publish(json!({ "topic": "plant/hall_1", "payload": "last", "qos": 0 })).await?;
         stage.publish(json!({ "topic": "plant/new", "payload": "in a topic that Kafka creates" })).await?;
         // Kafka treats `plant.hall.1` as colliding with `plant.hall_1`, so the link must escape the dot.
         stage.publish(json!({ "topic": "plant/hall.1", "payload": "" })).await?;
@@ -104,8 +104,8 @@ fn kafka_link_logs_in_maps_topics_keys_and_headers_and_rejects_oversized_records
             "--max-messages 2 --property print.key=true --property print.headers=true",
         )
         .await?;
-        let expected = "quartet.position:1,mqtt.topic:plant/hall 1,mqtt.qos:2,mqtt.content_type:application/json,unit:C,\
-                        mqtt.user.mqtt.topic:forged\tm7\t{\"id\":\"m7\"}\nquartet.position:3,mqtt.topic:plant/hall 1,mqtt.qos:0\t\tlast";
+        let expected = "quartet.position:1,mqtt.topic:plant/hall_1,mqtt.qos:2,mqtt.content_type:application/json,unit:C,\
+                        mqtt.user.mqtt.topic:forged\tm7\t{\"id\":\"m7\"}\nquartet.position:3,mqtt.topic:plant/hall_1,mqtt.qos:0\t\tlast";
         ensure!(found == expected, "{found}");
 
         stage.add("records", &right.replace("{json.id}", "{message_id}")).await?;

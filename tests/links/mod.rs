@@ -2,6 +2,7 @@
 
 mod api;
 mod faults;
+mod incoming;
 mod jq;
 mod kafka;
 mod kafka_names;
@@ -10,6 +11,7 @@ mod local;
 mod mqtt;
 mod network;
 mod odd_brokers;
+mod plain_text;
 mod postgresql;
 mod postgresql_tables;
 mod server;

@@ -260,46 +260,6 @@ fn retrying_a_message_rejected_by_a_quota_does_not_duplicate_other_messages() ->
     })
 }
 
-#[test]
-fn oversized_message_from_an_mqtt_3_broker_is_skipped() -> Result<()> {
-    on_stage(async |stage| {
-        let _server = mosquitto(&stage, "").await?;
-        stage
-            .add("hub", &format!("--remote-filter down --to mqtt://{}?version=3.1.1", stage.port(1883)))
-            .await?;
-        let (mut here, mut there) = (
-            stage.client().await?,
-            Client::connect(stage.port(1883), &Connect::clean(Version::V5, "there")).await?,
-        );
-        here.subscribe(1, &[("down", 2)]).await?;
-        for qos in 0..3 {
-            there.publish("down", vec![7; 11 << 20], qos, 1).await?;
-            there.publish("down", "small", 2, 2).await?;
-            ensure!(here.take().await?.payload == b"small");
-        }
-        stage.refused("hub", 3).await?;
-        Ok(())
-    })
-}
-
-#[test]
-fn incoming_message_with_too_many_topic_levels_is_skipped() -> Result<()> {
-    on_stage(async |stage| {
-        let _server = mosquitto(&stage, "").await?;
-        stage.add("hub", &format!("--remote-filter down/# --to mqtt://{}", stage.port(1883))).await?;
-        let mut here = stage.client().await?;
-        let mut there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "there")).await?;
-        here.subscribe(1, &[("down/#", 2)]).await?;
-        for qos in 0..3 {
-            there.publish(&format!("down{}", "/a".repeat(130)), "", qos, 1).await?;
-            there.publish("down/a", "small", 2, 2).await?;
-            ensure!(here.take().await?.payload == b"small");
-        }
-        stage.refused("hub", 3).await?;
-        Ok(())
-    })
-}
-
 /// Mosquitto sends one copy for each subscription that matches.
 #[test]
 fn overlapping_or_replaced_remote_filters_deliver_each_message_once() -> Result<()> {
@@ -311,7 +271,8 @@ fn overlapping_or_replaced_remote_filters_deliver_each_message_once() -> Result<
         );
         here.subscribe(1, &[("#", 2)]).await?;
         for filters in ["site/#", "site/orders/#", "site/+/1 --remote-filter site/orders/+"] {
-            stage.add("hub", &format!("--remote-filter {filters} --to mqtt://{}", stage.port(1883))).await?;
+            let to = stage.port(1883);
+            stage.add("hub", &format!("--force --remote-filter {filters} --to mqtt://{to}")).await?;
             there.publish("site/orders/1", filters, 2, 1).await?;
             there.publish("site/orders/1", "next", 2, 2).await?;
             let payloads = [here.take().await?.payload, here.take().await?.payload];
@@ -325,7 +286,7 @@ fn overlapping_or_replaced_remote_filters_deliver_each_message_once() -> Result<
 }
 
 #[test]
-fn link_rejects_an_incoming_message_with_a_control_character_in_a_property() -> Result<()> {
+fn link_keeps_an_incoming_message_with_a_control_character_in_a_property() -> Result<()> {
     on_stage(async |stage| {
         let other = Cluster::start().await?;
         quartet([
@@ -345,6 +306,12 @@ fn link_rejects_an_incoming_message_with_a_control_character_in_a_property() -> 
         quartet(publish.into_iter().chain(property)).await?.expect_code(0)?;
         let link = stage.link_where("hub", |link| link["refused"] == 1).await?;
         ensure!(link["last_error"].to_string().contains("character"), "{link}");
+        stage.link_where("hub", |link| link["set_aside"] == 1).await?;
+        let mut here = stage.client().await?;
+        here.subscribe(1, &[("down", 2)]).await?;
+        stage.run("settings set control_characters_in_properties=true").await?;
+        stage.run("link retry hub").await?;
+        ensure!(here.take().await?.payload == b"x");
         Ok(())
     })
 }

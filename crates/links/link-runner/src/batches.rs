@@ -1,6 +1,8 @@
 //! Writes a link's messages (records) in batches to its target, such as PostgreSQL, Kafka or an HTTP server. The state machine [`Batches`]
 //! decides each step, and this module performs the I/O.
 
+pub(crate) mod lines;
+
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -200,6 +202,7 @@ impl Carrier<'_> {
                 BatchStep::Stage(records) => {
                     (began, was_full) =
                         (Instant::now(), records.len() == usize::from(self.runner.plan.batch));
+                    lines::note_batch(self.runner, self.session, &records).await?;
                     self.stage(target, &records).await?;
                 }
                 BatchStep::Undo if self.is_broken => {}

@@ -3,14 +3,19 @@
 //! A runner that has lost its link without knowing it must not send an old PUBLISH. So it connects first, and sends nothing until it has
 //! taken the link again. Every later runner connects after that entry, and the broker closes this connection then [MQTT-3.1.4-3].
 
+mod freeing;
+mod incoming;
 mod login;
 mod packets;
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quartet_broker::{Capability, RelaySource};
-use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan};
+use bytes::Bytes;
+use quartet_broker::{Capability, LinkNote, RelaySource};
+use quartet_link::error::BridgeError;
+use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan, Unkept};
+use quartet_link::{note, read_note};
 use quartet_packet::Packet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
@@ -59,6 +64,8 @@ struct Connected<'a> {
     answers_unwritten: usize,
     has_closed: bool,
     is_silent: bool,
+    /// Whether the link has the note of an [`Unkept`] message.
+    has_unkept: bool,
 }
 
 /// Connects to the other broker and exchanges messages with it until an error occurs.
@@ -69,7 +76,11 @@ pub(crate) async fn carry(
     history: &mut BridgeHistory,
 ) -> Result<Infallible, Failure> {
     let connect = login::connect(runner, plan, history.asks_for_refusals())?;
-    let (reader, writer, connack) = login::login(runner, connect).await?;
+    let (mut reader, mut writer, mut connack) = login::login(runner, connect.clone()).await?;
+    if freeing::free_ids_if_restored(runner, session, &connack, (&mut reader, &mut writer)).await? {
+        drop((reader, writer));
+        (reader, writer, connack) = login::login(runner, connect).await?;
+    }
     let before = session.view()?;
     let window = runner.window(session, history.wants_later_messages())?;
     let unreleased = session.take(window).await?;
@@ -94,7 +105,7 @@ pub(crate) async fn carry(
     let ping_interval =
         asked.map_or(PING_INTERVAL, |seconds| PING_INTERVAL.min(Duration::from_secs(seconds.into())));
     history.set_time(runner.progress.age());
-    let bridge = Bridge::new(
+    let mut bridge = Bridge::new(
         plan.clone(),
         runner.plan.shape.clone(),
         connack,
@@ -104,6 +115,10 @@ pub(crate) async fn carry(
         std::mem::take(history),
         &session.held_account(),
     );
+    let unkept = read_note::<Unkept>(&session.note(Unkept::NOTE));
+    if let Some(unkept) = unkept {
+        bridge.skip(unkept);
+    }
     let (awaited, doubt, answers_unwritten, has_closed, is_silent) = Default::default();
     let mut connected = Connected {
         runner,
@@ -119,8 +134,12 @@ pub(crate) async fn carry(
         answers_unwritten,
         has_closed,
         is_silent,
+        has_unkept: unkept.is_some(),
     };
     let Err(failure) = connected.run(session, ping_interval, before.inflight + before.queued == 0).await;
+    if let Failure::Bridge(BridgeError::TooLargeToKeep { unkept }) = &failure {
+        losses::commit(runner, session, None, vec![RelaySource::Note(note(Unkept::NOTE, unkept))]).await?;
+    }
     let Connected { bridge, has_closed, is_silent, .. } = connected;
     runner.hosts.pass();
     let at = bridge.awaited().filter(|_| has_closed);
@@ -140,8 +159,11 @@ impl Connected<'_> {
     ) -> Result<Infallible, Failure> {
         let mut pings = interval(ping_interval);
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let began = Instant::now();
         loop {
             self.bridge.set_time(self.runner.progress.age());
+            // A link that has stopped at a message runs again only if that does not come back.
+            let is_idle = is_idle && (!self.has_unkept || began.elapsed() >= PING_INTERVAL);
             let decoded = self.decode(session);
             self.has_closed = decoded.is_err();
             let has_more = self.perform(session, is_idle).await?;
@@ -189,15 +211,13 @@ impl Connected<'_> {
         while let Some(packet) = self.reader.decode()? {
             self.answers_unwritten += 1;
             match packet {
-                Packet::Publish(publish) if self.reader.skipped > 0 => {
-                    self.bridge.receive(publish, Some(self.reader.why_skipped.clone()))
-                }
                 Packet::Publish(publish) => {
-                    let fault = publish
-                        .topic
-                        .as_ref()
-                        .and_then(|topic| session.check(topic, &publish.properties).err());
-                    self.bridge.receive(publish, fault)
+                    let mut findings = std::mem::take(&mut self.reader.findings);
+                    if let (None, Some(topic)) = (&findings.fault, &publish.topic) {
+                        let content = (topic, &publish.properties, publish.payload.len());
+                        findings.fault = self.runner.check_incoming(session, content).err();
+                    }
+                    self.bridge.receive(publish, findings)
                 }
                 other => self.bridge.packet(other),
             }?;
@@ -220,6 +240,10 @@ impl Connected<'_> {
             progress.carried(output.carried);
         }
         output.packets.iter().try_for_each(|packet| self.writer.put(packet))?;
+        if output.has_acknowledged && std::mem::take(&mut self.has_unkept) {
+            let deletion = LinkNote { key: Unkept::NOTE.to_owned(), value: Bytes::new() };
+            losses::commit(self.runner, session, None, vec![RelaySource::Note(deletion)]).await?;
+        }
         if !output.dead_letters.is_empty() {
             relay::dead_letter(session, progress, &output.dead_letters).await?;
             output.dead_letters.iter().for_each(|(record, _)| self.bridge.dead_letter(record));

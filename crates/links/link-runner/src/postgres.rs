@@ -8,6 +8,7 @@
 
 mod connection;
 mod deaths;
+mod guard;
 mod rows;
 mod statements;
 mod tables;

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quartet_broker::{Capability, Limit, Message, MessageOutline, RelaySource, RelayStep};
+use quartet_broker::{Capability, Limit, Message, MessageHandle, MessageOutline, RelaySource, RelayStep};
 use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
 
 use crate::room::{Blocked, Turns, no_room};
-use crate::{LinkLost, LinkProgress, LinkSession};
+use crate::{LinkLost, LinkProgress, LinkSession, Runner};
 
 /// No further step is added to a relay command that has this many messages, or `COMMAND_BYTES` bytes. A large log entry delays clients.
 const COMMAND_MESSAGES: usize = 256;
@@ -87,13 +87,16 @@ pub enum RetryError {
     NoRoom(Limit),
 }
 
-/// Gives up to `most` dead letters back to their link, the oldest first. `session` is the session of the dead letters. Returns how many
-/// were retried, and why the retry stopped early, if it did.
+/// Gives up to `most` dead letters back to their link, the oldest first, and publishes those that came from another broker. `session` is
+/// the session of the dead letters. Returns how many were retried, and why the retry stopped early, if it did.
+///
 /// A message that `is_outdated` loses its RETAIN flag, so that it replaces no newer value.
+/// An incoming one comes with its dead letter's handle.
 pub async fn retry(
+    runner: &Runner,
     session: &mut dyn LinkSession,
     most: u64,
-    is_outdated: impl Fn(&Message) -> bool,
+    is_outdated: impl Fn(&Message, Option<MessageHandle>) -> bool,
 ) -> (u64, Option<RetryError>) {
     let mut done = 0;
     let work = async {
@@ -104,14 +107,17 @@ pub async fn retry(
         while done < wanted {
             let events = tokio::time::timeout(RETRY_TIMEOUT, session.receive()).await;
             let events = events.map_err(|_| RetryError::DiskTimeout)?.map_err(lost)?;
-            let step = |event| {
-                if let SessionEvent::Record(stored) = event { DeadLetter::retry(&stored) } else { None }
+            let step = |stored: Record| {
+                let incoming = runner.retry_incoming(session, &stored);
+                let letter = incoming.as_ref().map(|_| stored.delivery.handle);
+                let mut step = incoming.or_else(|| DeadLetter::retry(&stored))?;
+                for message in &mut step.messages {
+                    message.retain = message.retain && !is_outdated(message, letter);
+                }
+                Some(step)
             };
-            let mut steps: VecDeque<_> =
-                events.into_iter().filter_map(step).take((wanted - done) as usize).collect();
-            for message in steps.iter_mut().flat_map(|step| &mut step.messages) {
-                message.retain = message.retain && !is_outdated(message);
-            }
+            let records = events.into_iter().filter_map(SessionEvent::into_record);
+            let mut steps: VecDeque<_> = records.filter_map(step).take((wanted - done) as usize).collect();
             while let before @ 1.. = steps.len() {
                 let blocked = relay_some(session, &mut steps, usize::MAX).await.map_err(lost)?;
                 done += (before - steps.len()) as u64;

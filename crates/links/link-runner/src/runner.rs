@@ -12,6 +12,7 @@ use quartet_egress::proxy::Proxies;
 use quartet_link::mqtt::BridgeHistory;
 use quartet_link::{BatchHistory, LinkPlan, TargetPlan, note, read_note};
 
+use crate::batches::lines;
 use crate::error::{Failure, SecretError};
 use crate::http::{HttpTarget, TakenRequests};
 use crate::kafka::{KafkaTarget, NotesAtOnce};
@@ -122,6 +123,10 @@ impl Runner {
         let mark = read_note(&session.note(SEARCH_NOTE)).unwrap_or_default();
         let mut batches = BatchHistory::new(self.plan.patience.unwrap_or(usual), mark);
         batches.has_only_batch_keys = self.plan.has_only_batch_keys();
+        batches.never_regroups = self.plan.patience.is_none();
+        if let Some(last) = lines::open_batch(self, session)? {
+            batches.repeat_until(last);
+        }
         let (mut wait, mut worked_at, mut history) =
             (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
         let mut of_others = None;

@@ -1,4 +1,5 @@
-//! A dead letter, as the cluster keeps it: the message itself, with a line of JSON before its payload.
+//! A dead letter, as the cluster keeps it: the message itself, with a line of JSON before its payload. A message that a bridge
+//! could not publish here has a head of the core instead.
 
 use std::fmt::Display;
 
@@ -7,6 +8,7 @@ use quartet_broker::{Message, RelaySink, RelaySource, RelayStep, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::kafka::Oversized;
+use crate::mqtt::incoming::refusal_of;
 use crate::{Record, sparkplug};
 
 /// Maximum number of characters in an error text, which may quote a message or the target's answer.
@@ -31,12 +33,14 @@ pub enum RefusalReason {
     Unreadable,
     /// An operator has skipped the message.
     Skipped,
+    /// The message has come from another broker, and could not be published here.
+    Incoming,
 }
 
 /// A message that a link could not deliver, and keeps for an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
-    /// The message's position (its sequence number in the link), or its offset in Kafka.
+    /// The message's position (its sequence number in the link), or its offset in Kafka. A message from another broker has 0.
     pub position: u64,
     /// When the message was published.
     pub time: Timestamp,
@@ -112,6 +116,9 @@ impl DeadLetter {
     /// Reads a message of the dead-letter queue.
     #[must_use]
     pub fn read(stored: &Message) -> Option<Self> {
+        if let Some((message, code, time)) = stored.read_incoming_letter() {
+            return Some(Self { position: 0, time, refusal: refusal_of(code), message });
+        }
         let end = stored.payload.iter().position(|byte| *byte == b'\n')?;
         let Note { position, time, refusal } = serde_json::from_slice(&stored.payload[..end]).ok()?;
         let payload: Bytes = stored.payload.slice(end + 1..);
@@ -123,10 +130,16 @@ impl DeadLetter {
         })
     }
 
-    /// Returns the step that moves a stored dead letter back into its link's queue. `None` if `stored` is not a valid dead letter.
+    /// Whether the message was on its way to the link's target.
+    #[must_use]
+    pub fn is_outgoing(&self) -> bool {
+        self.refusal.reason != RefusalReason::Incoming
+    }
+
+    /// Returns the step that moves a stored dead letter back into its link's queue. `None` unless `stored` is an outgoing dead letter.
     #[must_use]
     pub fn retry(stored: &Record) -> Option<RelayStep> {
-        let Self { time, message, refusal, .. } = Self::read(&stored.message)?;
+        let Self { time, message, refusal, .. } = Self::read(&stored.message).filter(Self::is_outgoing)?;
         Some(RelayStep {
             source: RelaySource::Message(stored.delivery.packet_id),
             sink: RelaySink::Link(time),

@@ -35,6 +35,8 @@ pub struct KafkaPlan {
     pub compression: &'static str,
     has_tombstones: bool,
     always_escapes: bool,
+    /// Whether a value is escaped if Kafka forbids one of its characters. Otherwise that becomes `_`, as in links from before 0.9.0.
+    pub(crate) escapes_forbidden: bool,
 }
 
 /// The validated settings of a link that reads from Kafka.
@@ -95,6 +97,7 @@ impl KafkaPlan {
             )?,
             has_tombstones: definition.kafka_tombstones,
             always_escapes: definition.kafka_escape,
+            escapes_forbidden: true,
         })
     }
 
@@ -108,8 +111,13 @@ impl KafkaPlan {
     /// A jq expression in the template of the topic or the key fails on the message, or the topic is that of a successor.
     pub fn record(&self, part: &Part<'_>) -> Result<(KafkaRecord, usize), ContentError> {
         self.topic.spare_successor(part)?;
-        let plain =
-            self.topic.fill(part, |value| value.replace(|letter| !is_topic_character(letter), "_"))?;
+        let plain = self.topic.fill(part, |value| {
+            if self.escapes_forbidden && !value.chars().all(is_topic_character) {
+                escaped(value)
+            } else {
+                value.replace(|letter| !is_topic_character(letter), "_")
+            }
+        })?;
         let (topic, escaped_topic) = match self.topic.constant() {
             Some(_) => (plain, None),
             None => match shortened(self.topic.fill(part, escaped)?) {

@@ -2,6 +2,7 @@
 
 mod awaited;
 mod bridge;
+pub(crate) mod incoming;
 mod line;
 mod outgoing;
 mod remote_filters;
@@ -15,6 +16,7 @@ use crate::plan::filters;
 use crate::{LinkDefinition, Record, Shape, TargetUrl};
 pub use awaited::Awaited;
 pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
+pub use incoming::{Findings, Unkept};
 pub use line::Incoming;
 pub use outgoing::BridgeHistory;
 pub use quartet_connection::HeldAccount;
@@ -98,7 +100,7 @@ impl MqttPlan {
         let Some(message) = shape.apply(record, |part| Ok((with_body(part, part.body()), 0)))?.0.pop() else {
             return Ok(None);
         };
-        let topic = with_prefix(&message.topic, &self.local_prefix, &self.remote_prefix)
+        let topic = with_prefix(message.topic.as_str(), &self.local_prefix, &self.remote_prefix)
             .ok_or(ContentError::InvalidRemoteTopic)?;
         Ok(Some(Message {
             topic,
@@ -110,16 +112,16 @@ impl MqttPlan {
 }
 
 /// The topic with the prefix `to` in place of `from`.
-fn with_prefix(topic: &Topic, from: &str, to: &str) -> Option<Topic> {
+fn with_prefix(topic: &str, from: &str, to: &str) -> Option<Topic> {
     if from == to {
-        return Some(topic.clone());
+        return Topic::try_from(topic).ok();
     }
-    let text = match topic.as_str().strip_prefix(from) {
+    let text = match topic.strip_prefix(from) {
         Some(rest) => format!("{to}{rest}"),
         // The topic is the prefix without its slash. That happens because `a/#` also matches `a`.
-        None if from.strip_suffix('/') == Some(topic.as_str()) => to.strip_suffix('/')?.to_owned(),
+        None if from.strip_suffix('/') == Some(topic) => to.strip_suffix('/')?.to_owned(),
         // The topic lacks the prefix, because the message was queued under an earlier definition of the link.
-        None => format!("{to}{}", topic.as_str()),
+        None => format!("{to}{topic}"),
     };
     Topic::try_from(text.as_str()).ok()
 }

@@ -146,6 +146,12 @@ impl LinkPlan {
         self.shape.keys.link = format!("{first_name}/{}", entry.0);
         self.isolates_tenants |=
             self.definition.order.is_none() && Capability::TenantIsolation.is_in(cluster_version);
+        if let TargetPlan::Postgres(plan) = &mut self.target {
+            plan.connection.withholds_password &= Capability::SafeDefaults.is_in(cluster_version);
+        }
+        if let TargetPlan::Kafka(plan) = &mut self.target {
+            plan.escapes_forbidden = Capability::SafeDefaults.is_in(cluster_version);
+        }
         if let TargetPlan::Mqtt(plan) = &mut self.target {
             plan.isolates_tenants = self.isolates_tenants;
             if Capability::KeysAcrossLinks.is_in(cluster_version) {

@@ -1,6 +1,7 @@
 //! The URL of a target: `scheme://[user@]host[:port][,host…][/path][?query]`. Libraries for URLs do not read lists of hosts.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use percent_encoding::percent_decode_str;
 
@@ -137,6 +138,12 @@ pub(crate) fn decoded(text: &str) -> String {
 }
 
 impl Host {
+    /// Whether the name alone shows that the host is the node's own machine.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.name.eq_ignore_ascii_case("localhost")
+            || self.name.parse::<IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback())
+    }
+
     fn parse(text: &str, default_port: u16) -> Option<Self> {
         let (name, port) = match text.strip_prefix('[') {
             Some(rest) => rest.split_once(']')?,

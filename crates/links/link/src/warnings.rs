@@ -10,6 +10,7 @@ use crate::mqtt::MqttPlan;
 use crate::postgres::zone::is_read_as_west;
 use crate::{LinkPlan, TargetPlan};
 pub use dropped::{dropped_filters, dropped_in_words};
+pub use left_behind::abandoned_messages;
 
 /// A link as it runs before a change, or as it will run afterwards.
 #[derive(Clone, Debug)]

@@ -69,6 +69,13 @@ impl Publish {
         };
         // Only now, since a resend is recognised by the message as its client has sent it.
         self.message.retain &= !self.marks.is_outdated;
+        if let Some(reason) = self.reason_for_link_to_keep(broker) {
+            let kept = broker.keep_refused_message(self.session, self.message, reason, effects);
+            if kept.is_ok() {
+                answer.hold_packet_id(broker, memory);
+            }
+            return answer.send(kept.err().unwrap_or(reason), effects);
+        }
         match self.check_key_and_pass_gate(keyed, room, broker, effects) {
             Decision::Accept(accepted) => {
                 answer.hold_packet_id(broker, memory);
@@ -86,6 +93,15 @@ impl Publish {
                 }
             }
         }
+    }
+
+    /// The reason code, if this is a bridge's message that becomes one of the link's dead letters.
+    #[inline]
+    fn reason_for_link_to_keep(&self, broker: &Broker) -> Option<ReasonCode> {
+        if self.packet_id.is_none() || !broker.keeps_refused_messages(self.session) {
+            return None;
+        }
+        self.reason_to_refuse(broker).filter(|reason| *reason != PublishVerdict::UNWANTED_CODE)
     }
 
     /// Remembers that this client resends with the Topic Aliases of an earlier connection.

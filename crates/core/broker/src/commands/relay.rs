@@ -4,12 +4,14 @@
 //! | task | source | sink |
 //! | --- | --- | --- |
 //! | dead-letter a message, before the target commits a later position | the message's position | the dead letters |
-//! | retry a dead letter | the dead letter | the link |
+//! | retry a dead letter | the dead letter | the link; subscribers, if it came from another broker |
 //! | let a tenant's message wait | the message's position | that tenant's side queue |
 //! | republish | the message | subscribers |
 //! | read Kafka | the offset | subscribers |
 //!
 //! If subscribers have no room, the answer names the message, and the runner waits in line with it (`commands/link/room.rs`).
+
+mod incoming;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -140,6 +142,7 @@ impl Relay {
                 if sink == RelaySink::Subscribers
                     && !messages.is_empty()
                     && broker.cluster.has(Capability::WaitingLine)
+                    && broker.link_of_retried_letters(slot).is_none()
                 {
                     standing = broker.take_step_of_turn(slot, &messages, &mut turn);
                     if let Some((limit, blocked)) =
@@ -246,6 +249,9 @@ impl RelaySink {
         effects: &mut Effects,
     ) -> Result<(), Limit> {
         let outcome = match self {
+            Self::Subscribers if let Some(link) = broker.link_of_retried_letters(slot) => {
+                broker.publish_retried_letters(link, messages, effects)
+            }
             Self::Subscribers => broker.publish_from_link(slot, messages, source, standing, effects),
             Self::DeadLetters => broker.store_dead_letters(slot, messages, source, effects),
             Self::Link(date) => {

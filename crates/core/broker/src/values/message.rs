@@ -4,6 +4,7 @@
 //! copy, and a message for a thousand sessions is stored once.
 
 pub(crate) mod id;
+mod incoming_letter;
 pub(crate) mod key;
 pub(crate) mod stored;
 

@@ -25,6 +25,10 @@ pub enum PublishVerdict {
 impl PublishVerdict {
     /// At any other error in PUBREC, Paho for Java closes its connection and resends the message for ever.
     pub const STALE_ALIAS_CODE: ReasonCode = ReasonCode::UnspecifiedError;
+
+    /// A bridge refuses a message of the other broker with this code if nobody wants it. With any other code, the message becomes one of
+    /// the link's dead letters.
+    pub const UNWANTED_CODE: ReasonCode = ReasonCode::UnspecifiedError;
 }
 
 /// The command for a client's PUBLISH: any message at QoS 1 or 2, or a QoS 0 message that must go through the log.

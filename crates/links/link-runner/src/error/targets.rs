@@ -26,6 +26,8 @@ pub enum PostgresError {
     NoPayloadColumn { table: String },
     #[error("the column {name:?} of {table} needs a value; give it one with --column, or a default")]
     RequiredColumn { table: String, name: String },
+    #[error("database does not allow writes")]
+    ReadOnly,
     #[error("the link's row in quartet_links was changed by another node or by hand")]
     Fenced,
     /// The server has answered with this SQLSTATE.
@@ -97,6 +99,10 @@ pub enum KafkaFailure {
 #[expect(missing_docs, reason = "the texts say it")]
 #[derive(Debug, thiserror::Error)]
 pub enum MqttError {
+    #[error(
+        "after the restore, the link cannot end the handshakes of its old session: {why}; delete that session at the other broker"
+    )]
+    NotFreed { why: Box<super::Failure> },
     #[error("no WebSocket at the path {path}: {error}; check the port and the path")]
     NoWebSocket { path: String, error: Box<dyn Error + Send + Sync> },
     #[error("its answer is no CONNACK; check the port, and try mqtts:// or ?version=3.1.1")]

@@ -1,6 +1,6 @@
 //! Connects to another broker, up to its CONNACK.
 
-use std::num::{NonZeroU16, NonZeroU32};
+use std::num::NonZeroU16;
 
 use quartet_broker::MESSAGE_ID;
 use quartet_egress::websocket;
@@ -96,7 +96,7 @@ pub(super) fn connect(runner: &Runner, plan: &MqttPlan, asks_for_refusals: bool)
         connect.user_properties = UserProperties::new(properties).unwrap_or_default();
         connect.session_expiry = Some(u32::MAX);
         connect.receive_maximum = NonZeroU16::new(UNANSWERED);
-        connect.maximum_packet_size = NonZeroU32::new(runner.maximum_packet_size);
+        // The link names no Maximum Packet Size, because the other broker would discard a larger message [MQTT-3.1.2-25].
     }
     Ok(connect)
 }

@@ -5,9 +5,10 @@ use std::convert::Infallible;
 use bytes::{Buf, Bytes, BytesMut};
 use quartet_egress::websocket::WebSocket;
 use quartet_link::error::ForbiddenMessage;
+use quartet_link::mqtt::Findings;
 use quartet_packet::{
     DecodeError, Decoder, DecoderRole, MAX_LEVELS, Packet, PacketId, PacketProblem, PacketType, PubAck,
-    PubRec, Publish, QoS, ReasonCode, Topic, Version, encode, read_remaining_length,
+    PubRec, Publish, QoS, ReasonCode, Topic, Utf8String, Version, encode, read_remaining_length,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::either::Either;
@@ -17,8 +18,12 @@ use crate::socket::Socket;
 
 const READ_SIZE: usize = 16 << 10;
 
-/// A topic with too many levels is cut to this many for its refusal, which leaves room for a link's prefix.
+/// A topic with too many levels keeps this many for its dead letter. Its further slashes become underscores.
 const CUT_LEVELS: usize = MAX_LEVELS / 2;
+
+/// A packet above `limits.maximum_packet_size` is still read, for its dead letter: up to twice that limit, and at least this many bytes.
+/// The whole packet is in memory meanwhile.
+const LARGEST_KEPT: usize = 16 << 20;
 
 pub(super) type Stream = Either<Socket, Box<WebSocket<Socket>>>;
 
@@ -29,13 +34,13 @@ pub(super) fn split(
 ) -> (PacketReader, PacketWriter) {
     let ((read, write), mut decoder) = (tokio::io::split(stream), Decoder::new(DecoderRole::Client));
     decoder.set_version(version);
-    decoder.set_maximum_packet_size(maximum_packet_size as usize);
+    decoder.set_maximum_packet_size(LARGEST_KEPT.max(2 * maximum_packet_size as usize));
     let reader = PacketReader {
         socket: read,
         input: BytesMut::new(),
         decoder,
         skipped: 0,
-        why_skipped: ForbiddenMessage::TooLarge,
+        findings: Findings::default(),
     };
     (reader, PacketWriter { socket: write, output: BytesMut::new(), version, is_due: false })
 }
@@ -61,8 +66,9 @@ pub(super) struct PacketReader {
     input: BytesMut,
     decoder: Decoder,
     /// Bytes of a PUBLISH that cannot be decoded, and that are still to be dropped.
-    pub(super) skipped: usize,
-    pub(super) why_skipped: ForbiddenMessage,
+    skipped: usize,
+    /// What is odd about the next PUBLISH that `decode` returns. The caller takes it.
+    pub(super) findings: Findings,
 }
 
 impl PacketReader {
@@ -88,19 +94,16 @@ impl PacketReader {
             }
             _ => false,
         };
-        if let Some(head) = PublishHead::of(&self.input).filter(PublishHead::has_too_many_levels) {
-            return self.skip(head.size, ForbiddenMessage::TooManyLevels);
-        }
+        self.shorten_deep_topic()?;
         let before = self.decoder.clone();
         match self.decoder.decode(&mut self.input) {
-            // Before MQTT 5.0 the broker does not know our size limit.
             Err(DecodeError {
                 problem: PacketProblem::TooLarge { size, .. },
                 packet_type: Some(PacketType::Publish),
                 ..
             }) => {
                 self.decoder = before;
-                self.skip(size, ForbiddenMessage::TooLarge)
+                self.skip(size)
             }
             Ok(Some(Packet::PubAck(ack))) if is_too_large => {
                 Ok(Some(Packet::PubAck(PubAck { reason: ReasonCode::PacketTooLarge, ..ack })))
@@ -112,11 +115,27 @@ impl PacketReader {
         }
     }
 
-    /// Returns the next PUBLISH without its content, and drops its `size` bytes. After a failure the broker would resend it for ever.
-    fn skip(&mut self, size: usize, why: ForbiddenMessage) -> Result<Option<Packet>, Failure> {
+    /// Rewrites the topic of the next PUBLISH if it has too many levels, since the decoder would refuse the packet.
+    fn shorten_deep_topic(&mut self) -> Result<(), Failure> {
+        let Some(head) = PublishHead::of(&self.input).filter(PublishHead::has_too_many_levels) else {
+            return Ok(());
+        };
+        let whole = str::from_utf8(head.topic).ok().and_then(|text| Utf8String::try_from(text).ok());
+        self.findings.whole_topic = Some(whole.ok_or(MqttError::MalformedPublish)?);
+        let place = head.topic_start..head.topic_start + head.topic.len();
+        for slash in self.input[place].iter_mut().filter(|byte| **byte == b'/').skip(CUT_LEVELS) {
+            *slash = b'_';
+        }
+        Ok(())
+    }
+
+    /// Returns the next PUBLISH without its content, and drops its `size` bytes.
+    fn skip(&mut self, size: usize) -> Result<Option<Packet>, Failure> {
         let Some(head) = PublishHead::of(&self.input) else { return Ok(None) };
         let publish = head.to_publish().ok_or(MqttError::MalformedPublish)?;
-        (self.skipped, self.why_skipped) = (size, why);
+        self.skipped = size;
+        self.findings.unread_bytes = Some(size);
+        self.findings.fault = Some(ForbiddenMessage::TooLarge);
         Ok(Some(Packet::Publish(publish)))
     }
 }
@@ -124,8 +143,8 @@ impl PacketReader {
 /// The fields of a PUBLISH before its properties and payload, unchecked.
 struct PublishHead<'a> {
     flags: u8,
-    /// The bytes of the whole packet.
-    size: usize,
+    /// The place of the topic in the packet.
+    topic_start: usize,
     topic: &'a [u8],
     packet_id: Option<PacketId>,
 }
@@ -134,12 +153,12 @@ impl<'a> PublishHead<'a> {
     /// `None` until these fields have arrived, and for other packets.
     fn of(packet: &'a [u8]) -> Option<Self> {
         let (flags, rest) = packet.split_first().filter(|(first, _)| **first >> 4 == 3)?;
-        let (remaining, digits) = read_remaining_length(packet).ok()??;
+        let (_, digits) = read_remaining_length(packet).ok()??;
         let (length, rest) = rest.get(digits..)?.split_first_chunk()?;
         let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
         let is_qos0 = (flags >> 1) & 3 == 0;
         let packet_id = if is_qos0 { None } else { PacketId::new(u16::from_be_bytes(*rest.first_chunk()?)) };
-        Some(Self { flags: *flags, size: 1 + digits + remaining, topic, packet_id })
+        Some(Self { flags: *flags, topic_start: 1 + digits + length.len(), topic, packet_id })
     }
 
     fn has_too_many_levels(&self) -> bool {
@@ -148,12 +167,7 @@ impl<'a> PublishHead<'a> {
 
     /// `None` if the fields are malformed.
     fn to_publish(&self) -> Option<Publish> {
-        let text = str::from_utf8(self.topic).ok()?;
-        let topic = if self.has_too_many_levels() {
-            Topic::try_from(Vec::from_iter(text.split('/').take(CUT_LEVELS)).join("/").as_str()).ok()?
-        } else {
-            Topic::try_from(text).ok()?
-        };
+        let topic = Topic::try_from(str::from_utf8(self.topic).ok()?).ok()?;
         let qos = QoS::from_u8((self.flags >> 1) & 3)?;
         if qos != QoS::AtMostOnce && self.packet_id.is_none() {
             return None;

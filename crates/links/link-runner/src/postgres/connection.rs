@@ -6,14 +6,18 @@ use std::time::Duration;
 
 use quartet_link::Host;
 use quartet_link::postgres::{ChannelBinding, PostgresPlan, SslMode};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio_postgres::config::{self, TargetSessionAttrs};
-use tokio_postgres::{Client, Config, Error};
+use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::{Client, Config, Error, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::guard::Guarded;
 use super::statements::literal;
 use crate::Runner;
-use crate::error::{Failure, SecretError};
+use crate::error::{Failure, PostgresError, SecretError, explained};
 use crate::timeouts::{CONNECT_TIMEOUT, step};
 use crate::tls::{self, Check};
 
@@ -34,7 +38,22 @@ pub(super) struct Connection {
     /// Whether the database's encoding is UTF-8, and so can store every character.
     pub(super) has_utf8: bool,
     begin: String,
+    server: Server,
+}
+
+/// Where a connection goes, and how it starts TLS.
+#[derive(Clone)]
+struct Server {
+    name: String,
+    address: SocketAddr,
     tls: MakeRustlsConnect,
+}
+
+/// A connection whose login has succeeded.
+struct LoggedIn {
+    client: Client,
+    task: AbortOnDropHandle<Result<(), Error>>,
+    has_utf8: bool,
 }
 
 impl Connection {
@@ -58,44 +77,50 @@ impl Connection {
             SslMode::VerifyCa => (Check::Authority, Require, None),
             SslMode::VerifyFull => (Check::AuthorityAndHost, Require, None),
         };
-        let (tls, mut settings) =
-            (MakeRustlsConnect::new(tls::config(runner, check)?), settings(runner, plan)?);
+        let tls = MakeRustlsConnect::new(tls::config(runner, check)?);
+        let server = Server { name: host.name.clone(), address, tls };
+        let mut settings = settings(runner, plan)?;
         settings.host(&host.name).hostaddr(address.ip()).port(host.port);
+        let is_guarded = plan.connection.withholds_password && !address.ip().to_canonical().is_loopback();
         // As in psql, switch between TLS and plain text if TLS fails, or if pg_hba.conf has no line for the mode that was tried first.
         let is_way = |error: &Error| {
             error.code().map_or_else(|| is_of_tls(error), |code| matches!(code.code(), "28000" | "08P01"))
         };
         let connect = async {
-            match (settings.ssl_mode(first).connect(tls.clone()).await, second) {
+            let logged_in = match (server.log_in(settings.ssl_mode(first), is_guarded).await?, second) {
                 (Err(error), Some(second)) if is_way(&error) => {
-                    Ok(settings.ssl_mode(second).connect(tls.clone()).await.map_err(|_| error)?)
+                    server.log_in(settings.ssl_mode(second), is_guarded).await?.map_err(|_| error)?
                 }
-                (connected, _) => Ok(connected?),
+                (logged_in, _) => logged_in?,
+            };
+            if is_guarded {
+                check_writable(&logged_in.client).await?;
             }
+            Ok(logged_in)
         };
-        let (client, connection) = step(
+        let LoggedIn { client, task, has_utf8 } = step(
             "connecting and logging in",
             plan.connection.connect_timeout.unwrap_or(CONNECT_TIMEOUT),
             connect,
         )
         .await?;
-        let has_utf8 = connection.parameter("server_encoding").is_none_or(|encoding| encoding == "UTF8");
         let zone = plan.time_zone.as_deref().map(|zone| format!("; SET LOCAL TIME ZONE {}", literal(zone)));
         let begin = format!("{BEGIN}{}", zone.unwrap_or_default());
-        Ok(Self {
-            client,
-            task: AbortOnDropHandle::new(tokio::spawn(connection)),
-            is_open: false,
-            has_utf8,
-            begin,
-            tls,
-        })
+        Ok(Self { client, task, is_open: false, has_utf8, begin, server })
     }
 
     /// Ends the running statement. PostgreSQL would finish it even on a closed connection, and keep its locks until then.
     pub(super) async fn cancel(&self) {
         let token = self.client.cancel_token();
-        tokio::time::timeout(CANCEL_TIMEOUT, token.cancel_query(self.tls.clone())).await.ok();
+        let cancel = async {
+            let socket = TcpStream::connect(self.server.address).await.ok()?;
+            let Ok(tls) = MakeTlsConnect::<TcpStream>::make_tls_connect(
+                &mut self.server.tls.clone(),
+                &self.server.name,
+            );
+            token.cancel_query_raw(socket, tls).await.ok()
+        };
+        tokio::time::timeout(CANCEL_TIMEOUT, cancel).await.ok();
     }
 
     /// The statements that begin a transaction. The caller sends them.
@@ -112,6 +137,43 @@ impl Connection {
             self.client.batch_execute(&self.begin).await
         }
     }
+}
+
+impl Server {
+    /// Connects and logs in. The outer error is that of a socket that the link has opened itself.
+    async fn log_in(&self, settings: &Config, is_guarded: bool) -> Result<Result<LoggedIn, Error>, Failure> {
+        let mut tls = self.tls.clone();
+        if !is_guarded {
+            return Ok(settings.connect(tls).await.map(LoggedIn::new));
+        }
+        let socket = TcpStream::connect(self.address).await.map_err(|error| explained(&error))?;
+        socket.set_nodelay(true).map_err(|error| explained(&error))?;
+        let password = settings.get_password().unwrap_or_default();
+        let Ok(tls) = MakeTlsConnect::<Guarded<TcpStream>>::make_tls_connect(&mut tls, &self.name);
+        let connected = settings.connect_raw(Guarded::new(socket, password), Guarded::new(tls, password));
+        Ok(connected.await.map(LoggedIn::new))
+    }
+}
+
+impl LoggedIn {
+    fn new<S, T>((client, connection): (Client, tokio_postgres::Connection<S, T>)) -> Self
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let has_utf8 = connection.parameter("server_encoding").is_none_or(|encoding| encoding == "UTF8");
+        Self { client, task: AbortOnDropHandle::new(tokio::spawn(connection)), has_utf8 }
+    }
+}
+
+/// Passes over a standby. The library does that only where it has opened the socket.
+async fn check_writable(client: &Client) -> Result<(), Failure> {
+    let answer = client.simple_query("SHOW transaction_read_only").await?;
+    let says_on = |message: &SimpleQueryMessage| match message {
+        SimpleQueryMessage::Row(row) => row.try_get(0).is_ok_and(|value| value == Some("on")),
+        _ => false,
+    };
+    if answer.iter().any(says_on) { Err(PostgresError::ReadOnly.into()) } else { Ok(()) }
 }
 
 /// Whether the TLS handshake may have failed. Old servers and proxies close the connection without an alert.

@@ -18,6 +18,9 @@ const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 /// The pause before a batch that has timed out is sent once more.
 const LATE_BATCH_PAUSE: Duration = Duration::from_secs(1);
 
+/// The pause before lines are sent again that may have arrived, once the patience is over.
+const UNDIVIDED_PAUSE: Duration = Duration::from_secs(30);
+
 /// Only this many failing records in a row get all their tries, with pauses. The target has then had that time to recover.
 const PAUSED_RECORDS: usize = 8;
 
@@ -136,6 +139,20 @@ impl Batches {
             return self.history.next_batch();
         }
         let verdict = self.history.patience.rejected(positions, &topics, &rejection);
+        let verdict = match verdict {
+            Verdict::Search | Verdict::SearchNow | Verdict::SearchQuickly
+                if may_finish && self.history.never_regroups =>
+            {
+                self.history.patience.postponements += 1;
+                let why = format!(
+                    "{} (positions {first} to {last}); the server may have these lines, and would store smaller batches again; fix it, \
+                     pass them with quartet link skip, or let the link divide them by giving it a --patience",
+                    rejection.answer
+                );
+                Verdict::Wait(UNDIVIDED_PAUSE, why)
+            }
+            verdict => verdict,
+        };
         let stays_whole = may_finish && matches!(verdict, Verdict::Wait(..));
         let has_shrunk = rejection.is_timeout && self.timed_out(count, took, stays_whole);
         let history = &mut self.history;

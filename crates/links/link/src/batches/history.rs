@@ -25,6 +25,8 @@ pub struct BatchHistory {
     pub(super) timeouts: u32,
     /// Whether the target would store the parts of a divided batch again. A batch that may have arrived then stays whole for the patience.
     pub has_only_batch_keys: bool,
+    /// Whether such a batch stays whole beyond the patience too, until the target takes it or an operator skips it.
+    pub never_regroups: bool,
     /// For a side queue: whether the link has carried a message of another tenant since the last attempt has failed.
     pub has_seen_success: bool,
     /// The last position of the batch that is being divided. Its parts are not repeated.
@@ -56,6 +58,11 @@ impl BatchHistory {
         let mut history = Self { taken_ahead, ..Self::default() };
         (history.patience.limit, history.search.mark) = (patience, mark);
         history
+    }
+
+    /// Makes the first batch end at the position at which the last one of an earlier runner has ended, so that it keeps its key.
+    pub fn repeat_until(&mut self, position: u64) {
+        self.until = position;
     }
 
     /// How far the search for a good message has come.

@@ -2,6 +2,8 @@
 
 use quartet_packet::{PacketType, ReasonCode};
 
+use crate::mqtt::Unkept;
+
 const REMEDY: &str = "fix the target, or pass the message with quartet link skip";
 
 /// Why the connection to another broker must end.
@@ -16,8 +18,16 @@ pub enum BridgeError {
     UnexpectedPacket { packet_type: PacketType },
     #[error("it has sent a topic alias, which the link has not allowed")]
     TopicAlias,
-    #[error("this cluster cannot take its message now: a queue, the retained messages or a disk is full")]
+    #[error(
+        "this cluster cannot take its message now: a queue, the retained messages, the link's dead letters or a disk is full"
+    )]
     ClusterFull,
+    #[error(
+        "its next message has {} bytes, too many even for a dead letter, and stays there; raise limits.maximum_packet_size or the \
+         backlog budget, or give it up with quartet link skip --force",
+        .unkept.bytes
+    )]
+    TooLargeToKeep { unkept: Unkept },
     #[error("it does not take a message now: {reason:?}")]
     RemoteFull { reason: ReasonCode },
     #[error(

@@ -7,10 +7,11 @@
 //! ```
 //! A side without room leaves the PUBLISH unanswered, and the connection stays. `line.rs` holds what this cluster has no room for.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quartet_broker::{
     Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, MESSAGE_ID, Message, MessageOutline, PublishMarks,
     PublishVerdict, ServerPacket, Undelivered,
@@ -21,10 +22,11 @@ use quartet_packet::{
     matches,
 };
 
+use super::incoming::{Findings, UNWANTED, Unkept, refusal_of};
 use super::line::{Incoming, Line};
 use super::outgoing::Outgoing;
-use super::{Awaited, BridgeHistory, HeldAccount, MqttPlan, with_prefix};
-use crate::error::{BridgeError, ForbiddenMessage, Stall};
+use super::{Awaited, BridgeHistory, HeldAccount, MqttPlan};
+use crate::error::{BridgeError, Stall};
 use crate::plan::BRIDGED;
 use crate::{Record, Refusal, SessionEvent, Shape};
 
@@ -65,8 +67,10 @@ pub struct BridgeOutput {
     pub carried: u64,
     /// The number of messages that `--where` has left out.
     pub filtered: u64,
-    /// One error text for each incoming message that was refused permanently.
+    /// One error text for each incoming message that is not published here.
     pub refused: Vec<String>,
+    /// Whether an incoming message was acknowledged. The note of an [`Unkept`] message is then outdated.
+    pub has_acknowledged: bool,
     /// Records for the link's dead letters. Report each to [`Bridge::dead_letter`] once the log has it.
     pub dead_letters: Vec<(Record, Refusal)>,
     bytes: usize,
@@ -109,8 +113,12 @@ pub struct Bridge {
     /// QoS 2 identifiers from an earlier connection that the other broker has forgotten. They are released locally, and the broker gets no
     /// PUBCOMP.
     forgotten: BTreeSet<PacketId>,
-    /// The identifiers of this connection's incoming messages, until their PUBACK or PUBREL.
-    received: BTreeSet<PacketId>,
+    /// The identifiers of this connection's incoming messages, until their PUBACK or PUBREL, each with the message's size.
+    received: BTreeMap<PacketId, usize>,
+    /// Why those of them are refused that the session has not answered yet. They count only once they are kept.
+    refusals: BTreeMap<PacketId, String>,
+    /// The message that an operator has given up.
+    skipped: Option<Unkept>,
     line: Line,
     /// The number of the other broker's PUBRELs and QoS 0 messages that the link's session has not answered yet.
     unanswered: usize,
@@ -145,7 +153,9 @@ impl Bridge {
             confirmed: 0,
             inherited: BTreeSet::new(),
             forgotten: BTreeSet::new(),
-            received: BTreeSet::new(),
+            received: BTreeMap::new(),
+            refusals: BTreeMap::new(),
+            skipped: None,
             line: Line::new(account),
             unanswered: 0,
             full: None,
@@ -161,6 +171,11 @@ impl Bridge {
         // Subscribe even if the session is present: the runner that created it may have died before its SUBSCRIBE.
         bridge.change_subscriptions(free);
         bridge
+    }
+
+    /// Lets the bridge acknowledge and drop this message when it comes again, if an operator has skipped it.
+    pub fn skip(&mut self, noted: Unkept) {
+        self.skipped = Some(noted).filter(|noted| noted.is_skipped);
     }
 
     /// Takes the output that has accumulated since the last call.
@@ -259,7 +274,7 @@ impl Bridge {
     /// Why the connection must end.
     pub fn packet(&mut self, packet: Packet) -> Result<(), BridgeError> {
         match packet {
-            Packet::Publish(publish) => self.receive(publish, None)?,
+            Packet::Publish(publish) => self.receive(publish, Findings::default())?,
             Packet::PubRel(pubrel) => self.release(pubrel.packet_id),
             Packet::PubAck(ack) => self.answered(AckKind::PubAck, ack.packet_id, ack.reason),
             Packet::PubRec(ack) => self.answered(AckKind::PubRec, ack.packet_id, ack.reason),
@@ -349,11 +364,11 @@ impl Bridge {
         self.full = self.outgoing.answered(kind, packet_id, reason, &mut self.output).or(self.full.take());
     }
 
-    /// Handles a PUBLISH from the other broker. If `fault` is set, the message breaks a rule of this cluster and is refused.
+    /// Handles a PUBLISH from the other broker. What cannot be published here becomes a dead letter.
     ///
     /// # Errors
     /// Why the connection must end.
-    pub fn receive(&mut self, publish: Publish, fault: Option<ForbiddenMessage>) -> Result<(), BridgeError> {
+    pub fn receive(&mut self, publish: Publish, findings: Findings) -> Result<(), BridgeError> {
         let Publish { topic, packet_id, dup, qos, retain, message_expiry, properties, payload, .. } = publish;
         let remote = topic.ok_or(BridgeError::TopicAlias)?;
         // A repeated PUBLISH has DUP [MQTT-3.3.1-1]. Without it, the broker has lost its state and uses the identifier anew.
@@ -367,30 +382,22 @@ impl Bridge {
             return Ok(());
         }
         // Before MQTT 5.0, some brokers resend on a timer. The answer to the original is also the answer to the resend.
-        if packet_id.is_some_and(|packet_id| !self.received.insert(packet_id)) && dup {
+        let bytes = findings.unread_bytes.unwrap_or(payload.len());
+        if packet_id.is_some_and(|packet_id| self.received.insert(packet_id, bytes).is_some()) && dup {
             return Ok(());
         }
-        let plan = &self.outgoing.plan;
-        // Check the topic again: a subscription may be wider than the configured filters, or left over from an earlier definition.
-        let is_wanted = plan.remote_filters.iter().any(|filter| matches(filter, &remote));
-        let local = with_prefix(&remote, &plan.remote_prefix, &plan.local_prefix);
-        let (topic, verdict) = match local.filter(|topic| is_wanted && !topic.is_reserved()) {
-            Some(topic) if let Some(fault) = fault => {
-                self.output.refused.push(format!("{:?}: {fault}", remote.as_str()));
-                (topic, PublishVerdict::Refuse(ReasonCode::ImplementationSpecificError))
-            }
-            Some(topic) => (topic, PublishVerdict::Admit),
-            None => {
-                let why = || {
-                    format!("{:?} cannot be published here; give the link a local prefix", remote.as_str())
-                };
-                self.output.refused.extend(is_wanted.then(why));
-                (remote, PublishVerdict::Refuse(ReasonCode::TopicNameInvalid))
-            }
-        };
         let (properties, key) = self.take_key(properties, packet_id.filter(|_| qos == QoS::AtLeastOnce));
-        let message =
-            Message { topic, qos, retain, message_expiry, properties, payload, published_by: None, id: None };
+        let message = Message {
+            topic: remote,
+            qos,
+            retain,
+            message_expiry,
+            properties,
+            payload,
+            published_by: None,
+            id: None,
+        };
+        let Some((message, verdict)) = self.judge(message, packet_id, bytes, findings) else { return Ok(()) };
         let incoming = Incoming { packet_id, dup, message, verdict, key, marks: PublishMarks::default() };
         if let Some(packet_id) = packet_id {
             if !self.line.propose_or_hold(incoming, &mut self.output.commands) {
@@ -404,6 +411,40 @@ impl Bridge {
         self.unanswered += 1;
         self.output.commands.push(BridgeCommand::Publish(incoming));
         Ok(())
+    }
+
+    /// Returns the message for the log, with its verdict. `None` if it has to stay at the other broker, which ends the connection.
+    fn judge(
+        &mut self,
+        message: Message,
+        packet_id: Option<PacketId>,
+        bytes: usize,
+        findings: Findings,
+    ) -> Option<(Message, PublishVerdict)> {
+        let plan = &self.outgoing.plan;
+        let dropped = |message| Some((Message { payload: Bytes::new(), ..message }, UNWANTED));
+        // Check the topic again: a subscription may be wider than the configured filters, or left over from an earlier definition.
+        if !plan.remote_filters.iter().any(|filter| matches(filter, &message.topic)) {
+            return dropped(message);
+        }
+        let unkept = packet_id.map(|packet_id| Unkept::new(packet_id, bytes));
+        if self.skipped.take_if(|skipped| Some(*skipped) == unkept.map(Unkept::skipped)).is_some() {
+            self.output.refused.push(format!("{:?}: an operator has skipped it", message.topic.as_str()));
+            return dropped(message);
+        }
+        if let Some(unkept) = unkept.filter(|_| findings.unread_bytes.is_some()) {
+            self.full = Some(BridgeError::TooLargeToKeep { unkept });
+            return None;
+        }
+        let (message, refused) = plan.judge(message, findings);
+        let Some((code, why)) = refused else { return Some((message, PublishVerdict::Admit)) };
+        let Some(packet_id) = packet_id else {
+            // Nobody acknowledges QoS 0, and a flood of it must not fill the dead letters.
+            self.output.refused.push(why);
+            return dropped(message);
+        };
+        self.refusals.insert(packet_id, why);
+        Some((message, PublishVerdict::Refuse(code)))
     }
 
     /// Returns the properties without the id that the link has asked for, and the key for a resend under `packet_id`. The packet
@@ -433,7 +474,13 @@ impl Bridge {
         let (packet, has_arrived) = match *answer {
             ServerPacket::PubAck(_, ReasonCode::QuotaExceeded)
             | ServerPacket::PubRec(_, ReasonCode::QuotaExceeded) => {
-                self.full = Some(BridgeError::ClusterFull);
+                self.full.get_or_insert(BridgeError::ClusterFull);
+                (None, false)
+            }
+            ServerPacket::PubAck(id, ReasonCode::PacketTooLarge)
+            | ServerPacket::PubRec(id, ReasonCode::PacketTooLarge) => {
+                let unkept = Unkept::new(id, self.received.get(&id).copied().unwrap_or(0));
+                self.full.get_or_insert(BridgeError::TooLargeToKeep { unkept });
                 (None, false)
             }
             ServerPacket::PubAck(id, reason) => (Some(Packet::PubAck(PubAck::new(id))), !reason.is_error()),
@@ -465,7 +512,11 @@ impl Bridge {
         if let ServerPacket::PubAck(id, _) = answer {
             self.received.remove(id);
         }
-        if let ServerPacket::PubAck(..) | ServerPacket::PubRec(..) = answer {
+        if let ServerPacket::PubAck(id, reason) | ServerPacket::PubRec(id, reason) = *answer {
+            let denied = (reason == ReasonCode::NotAuthorized).then(|| refusal_of(reason).answer);
+            let why = self.refusals.remove(&id).or(denied);
+            self.output.refused.extend(why.filter(|_| packet.is_some()));
+            self.output.has_acknowledged |= packet.is_some();
             self.line.note_answer();
         } else {
             self.unanswered -= 1;

@@ -26,6 +26,9 @@ pub struct ConnectionPlan {
     pub database: String,
     /// Whether TLS is used, and how the server's certificate is checked.
     pub ssl_mode: SslMode,
+    /// Whether a server on another machine is refused the plain password. That holds unless the URL names an `sslmode`, or the server's
+    /// certificate is checked.
+    pub withholds_password: bool,
     /// Whether the login is tied to the TLS connection.
     pub channel_binding: ChannelBinding,
     /// The URL's `options` parameter, which is passed to the server at login.
@@ -73,6 +76,7 @@ impl ConnectionPlan {
             user: url.user.clone().unwrap_or_default(),
             database: decoded(&url.path),
             ssl_mode: Prefer,
+            withholds_password: false,
             channel_binding: ChannelBinding::Prefer,
             options: None,
             application_name: None,
@@ -130,6 +134,8 @@ impl ConnectionPlan {
         if plan.user.is_empty() || plan.database.is_empty() {
             return Err(UrlError::NoUserOrDatabase);
         }
+        plan.withholds_password =
+            !checks && !url.parameters().any(|(name, _)| ["sslmode", "ssl"].contains(&name.as_str()));
         plan.ssl_mode = match plan.ssl_mode {
             Disable if checks => return Err(UrlError::AuthorityWithoutTls),
             Allow | Prefer | Require if checks => VerifyFull,

@@ -1,8 +1,8 @@
 //! Says what a link leaves behind at the other side: its session at a broker, or records in Kafka that it has not read.
 
 use super::NamedPlan;
-use super::dropped::remote_filters;
-use crate::TargetPlan;
+use super::dropped::{dropped_filters, remote_filters};
+use crate::{LinkPlan, TargetPlan};
 
 pub(super) fn warning(
     before: &NamedPlan,
@@ -13,6 +13,35 @@ pub(super) fn warning(
         TargetPlan::Mqtt(_) => of_session(before, after, others),
         TargetPlan::FromKafka(_) => of_records(before, after),
         TargetPlan::Postgres(_) | TargetPlan::Kafka(_) | TargetPlan::Http(_) | TargetPlan::Local(_) => None,
+    }
+}
+
+/// Says which messages at the other broker a bridge may never get after a change, if there are any. Only that broker knows their number.
+#[must_use]
+pub fn abandoned_messages(
+    before: &NamedPlan,
+    after: Option<&NamedPlan>,
+    others: &[&NamedPlan],
+) -> Option<String> {
+    let heirs = after.iter().chain(others).filter(|link| link.shares_session_with(before));
+    let kept = Vec::from_iter(heirs.flat_map(|link| remote_filters(&link.plan)).cloned());
+    before.plan.abandoned_in_words(&dropped_filters(remote_filters(&before.plan), &kept))
+}
+
+impl LinkPlan {
+    /// The same for the subscriptions that the link ends when it connects.
+    #[must_use]
+    pub fn retired_messages(&self) -> Option<String> {
+        let TargetPlan::Mqtt(plan) = &self.target else { return None };
+        self.abandoned_in_words(&dropped_filters(&plan.retired, &plan.remote_filters))
+    }
+
+    fn abandoned_in_words(&self, filters: &[String]) -> Option<String> {
+        if filters.is_empty() {
+            return None;
+        }
+        let quoted = Vec::from_iter(filters.iter().map(|filter| format!("{filter:?}")));
+        Some(format!("may never get what waits at {} for {}", self.url.host_list(), quoted.join(", ")))
     }
 }
 

@@ -7,6 +7,7 @@ mod changes;
 mod content;
 mod definitions;
 mod errors;
+mod exposure;
 mod jq_memory;
 mod keys;
 mod outputs;

@@ -89,8 +89,19 @@ fn escaped_kafka_topics_never_collide() {
     });
     assert_eq!(std::collections::BTreeSet::from(names.clone()).len(), levels.len(), "{names:?}");
     assert!(names.iter().all(|name| name.len() <= 249));
-    let usual = kafka(json!({}), "a/hall 1", "");
-    assert_eq!((usual.topic.as_str(), usual.escaped_topic.as_deref()), ("p.hall_1", Some("p.hall-201")));
+    let usual = ["hall 1", "hall_1", "hall-1"].map(|level| kafka(json!({}), &format!("a/{level}"), ""));
+    assert_eq!(usual.each_ref().map(|record| &*record.topic), ["p.hall-201", "p.hall_1", "p.hall-1"]);
+    assert_eq!(usual[1].escaped_topic.as_deref(), Some("p.hall-5F1"));
+}
+
+#[test]
+fn kafka_link_from_before_0_9_keeps_its_topic_names() -> Outcome {
+    let mut plan = plan("kafka://a", json!({ "kafka_topic": "p.{topic.2}" }))?;
+    plan.added_as("test", quartet_broker::LogIndex(1), 8);
+    let TargetPlan::Kafka(kafka) = &plan.target else { panic!("Kafka") };
+    let (records, _) = plan.shape.apply(&record_on("a/hall 1", 1, ""), |part| kafka.record(part))?;
+    assert_eq!(records[0].topic, "p.hall_1");
+    Ok(())
 }
 
 #[test]

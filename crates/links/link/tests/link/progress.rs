@@ -373,6 +373,23 @@ fn lines_that_always_time_out_are_divided_when_the_patience_is_over() {
 }
 
 #[test]
+fn lines_that_may_have_arrived_are_never_regrouped_without_a_patience_of_their_own() {
+    let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());
+    history.has_only_batch_keys = true;
+    history.never_regroups = true;
+    history.repeat_until(7);
+    let mut batches = Batches::new(None, Default::default(), history, 20);
+    (1..=30).for_each(|position| batches.push(record_on("a/b", position, "good")));
+    for minute in 0..120 {
+        let BatchStep::Stage(records) = batches.next_step() else { panic!("no try in minute {minute}") };
+        assert!(records.iter().map(Record::position).eq(1..=7), "minute {minute}");
+        batches.set_time(Duration::from_mins(minute));
+        batches.staged(Answer::Whole(7, rejection(504)), Duration::from_secs(30));
+        assert!(matches!(batches.next_step(), BatchStep::Postpone(..)), "minute {minute}");
+    }
+}
+
+#[test]
 fn lines_keep_their_batch_after_a_time_out_if_they_are_alone_or_other_errors_follow() {
     for (count, later_status) in [(1, NO_ANSWER), (20, 500), (20, 400)] {
         let mut history = BatchHistory::new(Duration::from_mins(15), Default::default());

@@ -45,6 +45,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "USER", requires = "message_topic")]
     message_user: Option<String>,
 
+    /// Log in even if that sends a secret to another machine without TLS
+    #[arg(long)]
+    force: bool,
+
     #[command(flatten)]
     definition: DefinitionFlags,
 
@@ -75,8 +79,13 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<(String, ExitCod
         .message_topic
         .map(|topic| json!({ "topic": topic, "payload": payload, "properties": { "user": properties } }));
     let has_message = message.is_some();
-    let body =
-        LinkTest { definition, message, client_id: arguments.message_client, user: arguments.message_user };
+    let body = LinkTest {
+        definition,
+        message,
+        client_id: arguments.message_client,
+        user: arguments.message_user,
+        force: arguments.force,
+    };
     let tested = named.ask(TestLink { name: named.name.clone(), body }).await?;
     let code =
         if tested.target_works && tested.refused.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE };

@@ -276,7 +276,7 @@ pub struct RefusedMessage {
     pub position: u64,
     /// When the message was published, in milliseconds since 1970
     pub time: u64,
-    /// `refused` by the target, `unreadable` for the link's definition, or `skipped` by an operator
+    /// `refused` by the target, `unreadable` for the link's definition, `skipped` by an operator, or `incoming` from another broker
     pub reason: String,
     /// The answer of the target, or the link's own words
     pub answer: String,
@@ -369,6 +369,9 @@ pub struct LinkTest {
     /// The client id of the message's publisher
     pub client_id: Option<String>,
     pub user: Option<String>,
+    /// Log in even if that sends a secret to another machine without TLS
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// The result

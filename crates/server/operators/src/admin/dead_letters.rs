@@ -15,7 +15,9 @@ use quartet_broker::{
 use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::message_json::MessageJson;
-use quartet_link::{LinkDefinition, LinkPlan, note};
+use quartet_link::mqtt::Unkept;
+use quartet_link::{LinkDefinition, LinkPlan, note, read_note};
+use quartet_link_runner::LinkProgress;
 use quartet_replica::Replica;
 use serde_json::json;
 use tonic::Status;
@@ -44,6 +46,17 @@ impl Service {
             link.ok_or_else(|| no_such_link(name))?,
             self.replica().read(|broker| broker.inspect().link(&dead_letter_queue_name(name))),
         ))
+    }
+
+    fn changed_link(&self, name: &str) -> ChangedLink {
+        ChangedLink { link: find(&self.handle, name).unwrap_or_default(), added: false }
+    }
+
+    /// The message of the other broker at which a bridge stands, since it is too large even for a dead letter.
+    fn unkept_message(&self, link: &LinkView) -> Option<Unkept> {
+        let noted =
+            self.replica().read(|broker| broker.receivers().notes().get(link.slot, Unkept::NOTE).cloned());
+        read_note::<Unkept>(&noted?).filter(|unkept| !unkept.is_skipped)
     }
 
     fn side_queue_to_skip(&self, link: &LinkView, tenant: &str) -> Result<LinkView, Status> {
@@ -129,6 +142,13 @@ fn is_replaced(replica: &Replica, message: &Message) -> bool {
         != message.payload
 }
 
+/// Whether the topic of an incoming message has got a retained value since that message became this dead letter.
+fn has_newer_value(replica: &Replica, message: &Message, letter: MessageHandle) -> bool {
+    replica.read(|broker| {
+        broker.retained(&message.topic).is_some_and(|retained| retained.handle.number() > letter.number())
+    })
+}
+
 impl Prepare<RetryRefused> for Service {
     async fn prepare(&self, RetryRefused { name, count }: RetryRefused) -> Prepared<'_, Retried> {
         self.draft_retry(name, count.unwrap_or(u64::MAX).min(RETRIED_AT_ONCE))
@@ -163,9 +183,15 @@ impl Service {
         let taken = TakenLink::hold(Arc::clone(&self.handle.context), queue).await;
         let mut session =
             taken.map_err(|_| refused("another operator retries or clears them at the same time"))?;
-        let retains = plan(&link).is_some_and(|plan| plan.retains());
-        let is_outdated = |message: &Message| retains && is_replaced(self.replica(), message);
-        let (retried, stopped) = quartet_link_runner::retry(&mut session, count, is_outdated).await;
+        let plan = plan(&link).ok_or_else(|| refused("this node cannot read the link's definition"))?;
+        let retains = plan.retains();
+        let is_outdated = |message: &Message, incoming| match incoming {
+            Some(letter) => has_newer_value(self.replica(), message, letter),
+            None => retains && is_replaced(self.replica(), message),
+        };
+        let progress = Arc::new(LinkProgress::new(name));
+        let runner = self.handle.links.runner(name.to_owned(), String::new(), plan, progress);
+        let (retried, stopped) = quartet_link_runner::retry(&runner, &mut session, count, is_outdated).await;
         tracing::info!(link = name, retried, "an operator has retried dead letters");
         Ok(Retried { retried, stopped: stopped.map(|why| why.to_string()) })
     }
@@ -209,6 +235,17 @@ impl Prepare<SkipMessages> for Service {
         }
         check_cluster_version(self.replica(), Capability::Relay.first_version(), "skipped messages")?;
         let (count, mut here) = (count.unwrap_or(1), link.queued + link.inflight);
+        if let Some(unkept) = self.unkept_message(&link) {
+            if count != 1 {
+                return Err(refused(
+                    "the link stands at one message of the other broker; skip that one first",
+                ));
+            }
+            let line = format!("~ link {name}: it skips 1 of the other broker");
+            let change = LinkChange::Note(note(Unkept::NOTE, &unkept.skipped()));
+            let draft = draft(self.replica(), vec![line], name.clone(), (read_at, Some(link)), change);
+            return Ok(draft.map(move |()| self.changed_link(&name)));
+        }
         let in_kafka =
             if here == 0 { self.perform(GetLink { name: name.clone() }).await?.stands_at } else { None };
         let (waiting, change) = match in_kafka {
@@ -253,7 +290,6 @@ impl Prepare<SkipMessages> for Service {
             (read_at, Some(link)),
             change,
         );
-        Ok(draft
-            .map(move |()| ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false }))
+        Ok(draft.map(move |()| self.changed_link(&name)))
     }
 }

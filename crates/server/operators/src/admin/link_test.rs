@@ -13,6 +13,7 @@ use quartet_packet::{Utf8String, matches};
 use serde_json::Value;
 use tonic::Status;
 
+use super::links::definition::stored_plan;
 use super::links::{look_up, no_such_link};
 use super::service::{Service, refused};
 use quartet_clients::links::stream_name;
@@ -31,11 +32,22 @@ impl Perform<TestLink> for Service {
                 |plan| if body.definition.is_some() { plan.check_new().map(|()| plan) } else { Ok(plan) },
             )
             .map_err(|why| Status::invalid_argument(why.to_string()))?;
-        plan.added_as(
-            &first_name,
-            link.as_ref().map_or(LogIndex(0), |link| link.link.added_at),
-            link.as_ref().map_or(self.replica().cluster_version(), |link| link.added_in),
-        );
+        let added_at = link.as_ref().map_or(LogIndex(0), |link| link.link.added_at);
+        let added_in = link.as_ref().map_or(self.replica().cluster_version(), |link| link.added_in);
+        plan.added_as(&first_name, added_at, added_in);
+        let mut running = link.as_ref().and_then(|link| stored_plan(&name, &link.link.definition));
+        if let Some(running) = &mut running {
+            running.added_as(&first_name, added_at, added_in);
+        }
+        // The test of a webhook sends no request.
+        if !body.force
+            && !matches!(plan.target, TargetPlan::Http(_))
+            && let Some(exposure) = plan.new_exposure(running.as_ref())
+        {
+            return Err(refused(format!(
+                r#"nothing is tested, since the link {exposure}. To accept that, add --force (over HTTP: "force": true)"#
+            )));
+        }
         let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;
         let mut record = message(body)
             .map_err(Status::invalid_argument)?

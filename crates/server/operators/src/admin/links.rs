@@ -2,6 +2,7 @@
 
 pub(super) mod definition;
 mod edits;
+pub(super) mod risks;
 
 use quartet_admin::links::{
     ChangeLink, ChangedLink, DismissLosses, GetLink, KafkaPlace, Link, LinkAction, LinkState, Links,
