@@ -79,6 +79,8 @@ impl ReloadableConfig {
         let [certified, anonymous, others] = &self.connection;
         let admitted = match (&listener.tls, listener.anonymous) {
             (Some(tls), _) if tls.asks_clients() => certified,
+            // Here too the node decides about each client, also about one without credentials.
+            _ if listener.closes_with_first_user => certified,
             (_, true) => anonymous,
             (_, false) => others,
         };
