@@ -15,7 +15,10 @@ use crate::commands::table::escaped;
 use crate::input_file::SizeLimit;
 
 /// Maximum size of a cluster file in bytes: a few hundred for each of a million users.
-const LARGEST: SizeLimit = SizeLimit { largest: 256 << 20, memory_per_byte: 32 };
+const LARGEST: SizeLimit = SizeLimit { largest: 256 << 20, memory_per_byte: 16 };
+
+/// The memory that each table takes while the file is parsed.
+const BYTES_OF_A_TABLE: u64 = 3 << 10;
 
 /// Maximum number of errors that are printed. A longer list usually has a single cause.
 const SHOWN: usize = 20;
@@ -48,10 +51,19 @@ struct FieldPlace {
 /// An error in a cluster file: its line number (0 if it has none) and its text.
 pub(crate) type Mistake = (usize, String);
 
+/// About how many tables a TOML text has: by headers, by dotted keys, and inline.
+fn count_tables(text: &str) -> usize {
+    let begins_table = |line: &&str| {
+        line.trim_start().starts_with('[') || line.split_once('=').is_some_and(|(key, _)| key.contains('.'))
+    };
+    text.lines().filter(begins_table).count() + text.matches('{').count()
+}
+
 impl ClusterFile {
     /// Reads and parses a cluster file. The path `-` means standard input.
     pub(crate) fn load(path: &Path) -> anyhow::Result<Self> {
         let text = crate::input_file::read(path, LARGEST)?;
+        crate::input_file::check_entries(path, count_tables(&text), BYTES_OF_A_TABLE, "table")?;
         read::parse(path, &text, &|source| source.fetch(path)).map_err(|mistakes| report(path, mistakes))
     }
 

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use nix::sys::resource::{Resource, getrlimit};
 use quartet_text_file as text_file;
 use quartet_units::words;
@@ -21,10 +21,7 @@ pub(crate) struct SizeLimit {
 impl SizeLimit {
     /// The most bytes that this process can take.
     pub(crate) fn here(self) -> u64 {
-        let of_shell = [Resource::RLIMIT_AS, Resource::RLIMIT_DATA]
-            .map(|limit| getrlimit(limit).ok().map(|(soft, _)| soft));
-        let memory = of_shell.into_iter().chain([quartet_edge::system::allowed_memory()]).flatten().min();
-        self.largest.min(memory.unwrap_or(u64::MAX) / self.memory_per_byte)
+        self.largest.min(memory() / self.memory_per_byte)
     }
 
     /// Says that an input has more than [`here`](Self::here) bytes.
@@ -49,6 +46,26 @@ impl SizeLimit {
         source.take(most + 1).read_to_end(&mut bytes)?;
         Ok((bytes.len() as u64 <= most).then_some(bytes))
     }
+}
+
+/// The bytes that this process may use, by its container, its machine and `ulimit`.
+fn memory() -> u64 {
+    let of_shell =
+        [Resource::RLIMIT_AS, Resource::RLIMIT_DATA].map(|limit| getrlimit(limit).ok().map(|(soft, _)| soft));
+    of_shell.into_iter().chain([quartet_edge::system::allowed_memory()]).flatten().min().unwrap_or(u64::MAX)
+}
+
+/// Fails if this process lacks the memory to parse `count` entries of a text, which take `bytes_each` however short they are. They may
+/// have half of it: the text and the program need the rest.
+pub(crate) fn check_entries(path: &Path, count: usize, bytes_each: u64, what: &str) -> anyhow::Result<()> {
+    let most = memory() / 2 / bytes_each;
+    ensure!(
+        count as u64 <= most,
+        "{}: it has more than the {} for which this process has memory; give the command more memory, or give the file in parts",
+        path.display(),
+        words::count(most, what)
+    );
+    Ok(())
 }
 
 /// Reads the text at `path`, or standard input for `-`.

@@ -18,6 +18,9 @@ fn endless_file_ends_at_its_limit_and_not_out_of_memory() -> Result<()> {
             "cert show /dev/zero",
             "bench compare /dev/zero /dev/zero",
             "pub -t t -m x --cafile /dev/zero",
+            "pub -t t -f /dev/zero",
+            "site publish /dev/zero",
+            "import /dev/zero",
         ] {
             let script = format!("ulimit -d {}; exec \"$0\" {words}", 512 << 10);
             let ended = finish(Command::new("sh").args(["-c", &script]).arg(quartet_binary()?)).await?;
@@ -25,6 +28,24 @@ fn endless_file_ends_at_its_limit_and_not_out_of_memory() -> Result<()> {
                 matches!(ended.code, Some(1 | 2)) && ended.stderr.contains("has more than the"),
                 "{words}: {ended:?}"
             );
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn small_file_with_more_entries_than_memory_is_refused() -> Result<()> {
+    story(LIMIT, async {
+        let file = tempfile::NamedTempFile::new()?;
+        for (words, text) in
+            [("apply", "[tenants.a]\n".repeat(100_000)), ("user import", "a:b\n".repeat(1_900_000))]
+        {
+            std::fs::write(&file, text)?;
+            let script = format!("ulimit -d {}; exec \"$0\" {words} \"$1\"", 512 << 10);
+            let ended =
+                finish(Command::new("sh").args(["-c", &script]).arg(quartet_binary()?).arg(file.path()))
+                    .await?;
+            ended.expect_code(1)?.says(&["for which this process has memory"])?;
         }
         Ok(())
     })

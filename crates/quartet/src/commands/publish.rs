@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::connect_flags::{ConnectFlags, parse_qos, parse_topic, reporter};
 use super::dialect::{Dialect, wrong_usage};
+use crate::input_file::SizeLimit;
 
 /// Publish messages, and wait until the broker has acknowledged them
 ///
@@ -94,7 +95,7 @@ pub(crate) struct Arguments {
 const READ_AHEAD: usize = 64;
 
 /// Largest line or file, in bytes. MQTT packets cannot be larger.
-const LONGEST: u64 = 256 << 20;
+const LONGEST: SizeLimit = SizeLimit { largest: 256 << 20, memory_per_byte: 4 };
 
 /// The default for messages in flight (`-M`) in `mosquitto_pub`. The Mosquitto broker accepts no more, and cannot announce that before MQTT
 /// 5.0.
@@ -203,10 +204,14 @@ fn parse_delay(text: &str) -> Result<Duration, &'static str> {
 
 fn read_lines(sender: &mpsc::Sender<std::io::Result<Bytes>>) {
     let mut input = BufReader::new(stdin());
+    let longest = LONGEST.here();
     loop {
         let mut line = Vec::new();
-        let item = match (&mut input).take(LONGEST).read_until(b'\n', &mut line) {
+        let item = match (&mut input).take(longest + 1).read_until(b'\n', &mut line) {
             Ok(0) => return,
+            Ok(length) if length as u64 > longest => {
+                Err(std::io::Error::other(format!("a line is too long: {}", LONGEST.excess())))
+            }
             Ok(_) => {
                 if line.last() == Some(&b'\n') {
                     line.pop();
@@ -223,22 +228,17 @@ fn read_lines(sender: &mpsc::Sender<std::io::Result<Bytes>>) {
 }
 
 fn read_file(path: &Path) -> anyhow::Result<Bytes> {
-    let too_large = || {
-        anyhow!("{}: it is larger than an MQTT packet may be (256 MiB); publish it in parts", path.display())
+    let payload = if path.as_os_str() == "-" {
+        LONGEST.read(stdin(), 0)
+    } else {
+        File::open(path).and_then(|file| LONGEST.read(&file, file.metadata()?.len()))
     };
-    if path.as_os_str() != "-" && path.metadata().is_ok_and(|about| about.len() > LONGEST) {
-        return Err(too_large());
-    }
-    let mut payload = Vec::new();
-    let source: anyhow::Result<Box<dyn Read>> = match path.as_os_str() == "-" {
-        true => Ok(Box::new(stdin())),
-        false => File::open(path).map(|file| Box::new(file) as Box<dyn Read>).map_err(Into::into),
+    let Some(payload) = payload.with_context(|| format!("{}: it cannot be read", path.display()))? else {
+        let why = match LONGEST.here() == LONGEST.largest {
+            true => "it is larger than an MQTT packet may be (256 MiB)".to_owned(),
+            false => LONGEST.excess(),
+        };
+        return Err(anyhow!("{}: {why}; publish it in parts", path.display()));
     };
-    source
-        .and_then(|source| Ok(source.take(LONGEST + 1).read_to_end(&mut payload)?))
-        .with_context(|| format!("{}: it cannot be read", path.display()))?;
-    if payload.len() as u64 > LONGEST {
-        return Err(too_large());
-    }
     Ok(Bytes::from(payload))
 }

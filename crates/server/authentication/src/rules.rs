@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quartet_admin::alarms::LoginFile;
 use quartet_connection::ClientIdentity;
 use quartet_edge::file_watch::FileStamps;
+use quartet_edge::limits::memory::mark_or_usual;
 use quartet_packet::ReasonCode;
 use quartet_replica::Replica;
 
@@ -19,6 +20,31 @@ use super::scram::ScramFile;
 use super::{AuthFileError, CheckResult, Config, IdentitySource, LoginRequest};
 use quartet_metrics::authentication::DecidedBy;
 use quartet_units::words;
+
+/// The files of users may have `1 / SHARE_OF_FILES` of the memory mark. Parsed they take six times their size, and twice that while a
+/// changed one is read.
+const SHARE_OF_FILES: u64 = 16;
+
+/// Refuses files of users that this node has no memory for. Whoever reads a file reports its other faults.
+fn check_room(config: &Config) -> Result<(), AuthFileError> {
+    let most = mark_or_usual(config.memory_mark) / SHARE_OF_FILES;
+    let mut all = 0;
+    for (setting, path) in
+        [(password_file::SETTING, &config.password_file), (password_file::SCRAM_SETTING, &config.scram)]
+    {
+        let Some(path) = path else { continue };
+        all += path.metadata().map_or(0, |about| about.len()).min(password_file::LARGEST);
+        if all > most {
+            let wrong = format!(
+                "files of users may have {}, a sixteenth of limits.memory_mark; give the node more memory, or move the users into the \
+                 cluster with `quartet user import`",
+                words::bytes(most)
+            );
+            return Err(AuthFileError::of_file(setting, path, &wrong));
+        }
+    }
+    Ok(())
+}
 
 /// The checks and mechanisms in force.
 pub struct AuthenticationRules {
@@ -59,6 +85,7 @@ impl AuthenticationRules {
     /// Returns all errors found in the authentication files.
     pub(super) fn load(config: &Config) -> Result<Self, Vec<AuthFileError>> {
         let stamps = config.stamps();
+        check_room(config).map_err(|fault| vec![fault])?;
         let (mut checks, mut faults) = (Vec::new(), Vec::new());
         for asked in &config.order {
             match Check::load(*asked, config) {

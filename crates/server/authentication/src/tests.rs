@@ -195,3 +195,17 @@ fn password_file_digest_depends_on_users_and_hashes_not_order_or_comments() {
     assert_ne!(version(&[&ann, &bob]), version(&[&ann]));
     assert_ne!(version(&[&ann, &bob]), version(&[&ann, &line("bob", "other")]));
 }
+
+#[test]
+fn password_file_that_would_fill_the_memory_is_refused() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let users = String::from_iter((0..100).map(|number| line(&number.to_string(), "secret") + "\n"));
+    fs::write(&file, &users).expect("written");
+    let with_mark = |mark: usize| {
+        let (order, password_file) = (vec![IdentitySource::PasswordFile], Some(file.path().to_owned()));
+        check(&Config { order, password_file, memory_mark: Some(mark as u64), ..Config::default() })
+    };
+    with_mark(16 * users.len()).expect("it fits");
+    let faults = with_mark(15 * users.len()).expect_err("too large");
+    assert!(faults[0].to_string().contains("limits.memory_mark"), "{faults:?}");
+}

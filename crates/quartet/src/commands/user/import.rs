@@ -33,6 +33,9 @@ use crate::input_file::SizeLimit;
 /// sent.
 const LARGEST: SizeLimit = SizeLimit { largest: 1 << 30, memory_per_byte: 4 };
 
+/// The memory that checking takes for each user.
+const BYTES_OF_A_USER: u64 = 160;
+
 /// Maximum bytes of user data (names, notes and so on) in one request, to keep its log entry small.
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -98,6 +101,8 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     let file = UserFile::open(&text, arguments.generated, &arguments.ignored_columns)
         .map_err(|fault| refused(vec![fault]))?;
+    let most_users = text.lines().count().max(text.matches('{').count());
+    crate::input_file::check_entries(&arguments.file, most_users, BYTES_OF_A_USER, "user")?;
     let names = file.check().map_err(refused)?;
     ensure!(!names.is_empty(), "{path}: there is no user in it");
     if !file.passed_over().is_empty() {
