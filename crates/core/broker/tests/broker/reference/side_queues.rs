@@ -40,7 +40,8 @@ struct World {
 
 impl World {
     fn new(seed: u64, direction: Direction, queued_in_memory: u32) -> Self {
-        let settings = Settings { queued_in_memory, ..Settings::of_new_clusters() };
+        // One publisher without a tenant stands for the clients of both.
+        let settings = Settings { queued_in_memory, open_tenants: true, ..Settings::of_new_clusters() };
         let (peers, inboxes, serial, accepted, arrived) = Default::default();
         let subject = Subject::new(Broker::of_new_cluster(seed, settings));
         let mut world = World { subject, direction, peers, inboxes, serial, accepted, arrived };

@@ -42,6 +42,8 @@ impl World {
         let settings = Settings {
             queued_in_memory: [0, 8, 65_536][dice.below(3)],
             backlog_budget: budget,
+            // One publisher without a tenant stands for the clients of both.
+            open_tenants: true,
             ..Settings::defaults_at(cluster_version)
         };
         let direction = [Direction::Out, Direction::Out, Direction::Within][dice.below(3)];
@@ -211,6 +213,9 @@ impl World {
 
     pub(super) fn upgrade(&mut self) -> Outcome {
         self.run(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }))?;
+        // The upgrade does that by itself, unless both tenants are just removed.
+        let settings = Settings { open_tenants: true, ..self.subject.broker.settings().clone() };
+        self.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)))?;
         self.model.meet(Event::Upgrade);
         Ok(())
     }
