@@ -160,14 +160,15 @@ const steps = {
     await eventually(async () => (await entry()).retained && (await entry()).last === null);
   },
 
-  async "the ACL hides who has set a retained message, but not what earlier releases show"() {
+  async "the ACL hides the payload of a retained message and who has set it, but not its topic"() {
     assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
     await guest.go("retained");
     await guest.row("by-http", "UTC", "by operator");
-    await guest.row("secret/orders", "recipe");
+    await guest.row("secret/orders");
+    assert.doesNotMatch(await guest.text(), /recipe/);
     for (const path of ["retained?values=true&filter=", "retained/message?topic="]) {
       assert.match(await asGuest(`${path}open/orders`), /set_at.*set_by/s);
-      assert.doesNotMatch(await asGuest(`${path}secret/orders`), /set_at|set_by/);
+      assert.doesNotMatch(await asGuest(`${path}secret/orders`), /set_at|set_by|recipe|cmVjaXBl/);
     }
   },
 
