@@ -44,7 +44,11 @@ def store_and_read(cluster: Cluster) -> None:
     cluster.add_absent(streams.DEVICES, "notices")
     subscribe = f"sub -p {cluster.nodes.ports[0]} -V 311 -c -i away-0 -q 1 -t plant/# -E"
     subprocess.run([cluster.nodes.program, *subscribe.split()], check=True)
-    for words in "settings set queued_in_memory=8000", "stream add all --filter # --keep 7d", "queue add jobs --filter plant/# --key topic.2":
+    for words in (
+        "settings set queued_in_memory=8000",
+        "stream add all --filter # --keep 7d",
+        "queue add jobs --filter plant/# --key topic.2",
+    ):
         cluster.run(words)
     streams.publish(cluster, MESSAGES)
     cluster.read(MESSAGES)
