@@ -176,5 +176,8 @@ fn check(
     if record.delivery.time.0 > 0 && session.is_for_removed_tenant(&message.topic, record.delivery.time) {
         return Err(ContentError::Successor);
     }
+    if !session.may_reach(&message.topic) {
+        return Err(ForbiddenMessage::TopicOfTenant.into());
+    }
     Ok(session.check(&message.topic, &message.properties)?)
 }

@@ -45,6 +45,9 @@ pub trait LinkSession: Send {
     /// The rule that the message breaks.
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage>;
 
+    /// False if this topic of the cluster belongs to a tenant that the link may not reach.
+    fn may_reach(&self, topic: &Topic) -> bool;
+
     /// Whether a message of this date was meant for a removed tenant, while `topic` now belongs to a new tenant of that name.
     fn is_for_removed_tenant(&self, topic: &Topic, date: Timestamp) -> bool;
 

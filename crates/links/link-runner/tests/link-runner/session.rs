@@ -97,6 +97,10 @@ impl LinkSession for Session {
         Box::pin(async { Vec::new() })
     }
 
+    fn may_reach(&self, _: &Topic) -> bool {
+        true
+    }
+
     fn check(&self, _: &Topic, _: &PublishProperties) -> Result<(), ForbiddenMessage> {
         Ok(())
     }

@@ -59,8 +59,6 @@ pub struct TakenLink {
     moved_from: Option<SessionSlot>,
     /// Whether the target may have a place for each tenant, which a successor takes over.
     spares_successors: bool,
-    /// Whether the runner checks the topics that messages get in this cluster. A bridge checks those of the other broker.
-    has_local_topics: bool,
     /// The tenants that the link may reach, and the ACL, which knows the rest. A new definition gets a new runner.
     tenants: LinkTenants,
     access: watch::Receiver<AccessState>,
@@ -78,7 +76,6 @@ impl TakenLink {
         let read_at = link.taken_at.max(link.link.changed_at);
         let mut taken = Self {
             connection: InternalConnection::new(&context),
-            has_local_topics: true,
             tenants: context
                 .replica
                 .read(|broker| broker.tenants_of_link(link.slot).cloned())
@@ -103,7 +100,6 @@ impl TakenLink {
     /// Chooses what the records need for this plan. For a side queue, `link` is the session from which its messages have come.
     pub(super) fn prepare_for(&mut self, plan: &LinkPlan, link: Option<SessionSlot>) {
         self.moved_from = link;
-        self.has_local_topics = !matches!(plan.target, TargetPlan::Mqtt(_));
         self.spares_successors = matches!(plan.target, TargetPlan::Http(_) | TargetPlan::Kafka(_));
         let epochs = self
             .context
@@ -113,10 +109,6 @@ impl TakenLink {
         self.masks_ids = plan.definition.derive_keys;
         self.finds_tenants = plan.shape.decodes || plan.reads_tenant() || self.masks_ids;
         self.isolates_tenants = plan.isolates_tenants || !self.side_queues().is_empty();
-    }
-
-    fn may_reach(&self, topic: &Topic) -> bool {
-        self.tenants.may_reach(&self.access.borrow().list, topic.as_str())
     }
 
     async fn attach(&mut self, read_at: LogIndex, window: u16) -> Result<Vec<PacketId>, LinkLost> {
@@ -379,10 +371,11 @@ impl LinkSession for TakenLink {
         })
     }
 
+    fn may_reach(&self, topic: &Topic) -> bool {
+        self.tenants.may_reach(&self.access.borrow().list, topic.as_str())
+    }
+
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage> {
-        if self.has_local_topics && !self.may_reach(topic) {
-            return Err(ForbiddenMessage::TopicOfTenant);
-        }
         check_message(&self.context, topic, properties)
     }
 
