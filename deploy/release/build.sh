@@ -22,7 +22,8 @@ mv lib/systemd "$name/lib"
 sed -i 's#=/usr/bin/quartet #=/usr/local/bin/quartet #' "$name"/lib/systemd/system/*.service
 mv "$name"/share/zsh/{vendor-completions,site-functions}
 mv "$name"/share/doc/quartet/{copyright,LICENSE}
-sed 's#/usr/share/#/usr/local/share/#' etc/quartet/quartet.toml >"$name/share/doc/quartet/one-node.toml"
+sed 's#/usr/share/#/usr/local/share/#' "$name/share/quartet/quartet.toml" >"$name/share/doc/quartet/one-node.toml"
+rm -r "$name/share/quartet"
 tar --create --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" "$name" | gzip --no-name >"$target/$name.tar.gz"
 cp "$name/share/doc/quartet/sbom.cdx.json" "$target/$name.cdx.json"
 
