@@ -33,6 +33,8 @@ pub enum MigrationChange {
     StoresWait,
     /// Clients without a tenant, and links, go on reaching the cluster's tenants without that right.
     TenantsStayOpen,
+    /// Nodes begin to close the connections whose credentials are revoked.
+    RevokedAreClosed,
     /// A Clean Start no longer ends the session of another user.
     SessionsAreProtected,
     /// A user, session, link or work queue gets a rule of its own.
@@ -83,6 +85,10 @@ impl fmt::Display for MigrationChange {
             Self::TenantsStayOpen => out.write_str(
                 "open_tenants is true, so that clients without a tenant and links go on reaching all tenants; give that right to those \
                  that quartet status names, then run quartet settings set open_tenants=false",
+            ),
+            Self::RevokedAreClosed => out.write_str(
+                "close_revoked_connections is true, so a client is disconnected when its certificate is revoked or its user leaves the \
+                 password file",
             ),
             Self::SessionsAreProtected => out.write_str(
                 "a client is refused if another user has a session with its client id; to hand an id over, run quartet user change \

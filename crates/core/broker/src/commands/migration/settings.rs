@@ -17,19 +17,24 @@ const QUEUE_LIMITS: [(&str, &str); 4] = [
 
 const BUDGET: &str = "backlog_disk_percent";
 const RULE: &str = "when_queue_full";
+const REVOKED: &str = "close_revoked_connections";
 
 /// The other settings whose default 0.4.0 changed.
 const OTHERS_OF_0_4: [&str; 5] = [
     "maximum_user_connections",
     "return_shared_messages_after",
     "when_link_queue_full",
-    "close_revoked_connections",
+    REVOKED,
     "limits_follow_machine",
 ];
 
 impl Setting {
     fn is_queue_limit(&self) -> bool {
         QUEUE_LIMITS.iter().any(|(key, _)| *key == self.key)
+    }
+
+    fn is_limit(&self) -> bool {
+        self.is_queue_limit() || self.key == BUDGET
     }
 
     fn has_old_value(&self, settings: &Settings) -> bool {
@@ -39,28 +44,26 @@ impl Setting {
 
 impl Settings {
     /// The queue limits, and the missing disk budget, that these settings have merely inherited from before 0.4.0.
-    ///
-    /// The state does not say which release formed a cluster. But 0.4.0 changed ten defaults, and nobody types half of the old values by
-    /// chance. So a lone `maximum_queued_messages = 100000` is an operator's choice.
     #[must_use]
     pub fn inherited_limits(&self) -> Vec<&'static Setting> {
-        let is_limit = |setting: &Setting| setting.is_queue_limit() || setting.key == BUDGET;
+        Vec::from_iter(self.inherited().into_iter().filter(|setting| setting.is_limit()))
+    }
+
+    /// The state does not say which release formed a cluster. But 0.4.0 changed ten defaults, and nobody types half of the old values by
+    /// chance. So a lone `maximum_queued_messages = 100000` is an operator's choice.
+    fn inherited(&self) -> Vec<&'static Setting> {
         let mut old = Vec::from_iter(
-            SETTINGS.iter().filter(|setting| is_limit(setting) || OTHERS_OF_0_4.contains(&setting.key)),
+            SETTINGS.iter().filter(|setting| setting.is_limit() || OTHERS_OF_0_4.contains(&setting.key)),
         );
         let changed_in_0_4 = old.len();
         old.retain(|setting| setting.has_old_value(self));
-        if 2 * old.len() < changed_in_0_4 {
-            return Vec::new();
-        }
-        old.retain(|setting| is_limit(setting));
-        old
+        if 2 * old.len() < changed_in_0_4 { Vec::new() } else { old }
     }
 }
 
 /// The old default of a setting that the migration may change, as the annotations of `quartet apply` spell it.
 pub(super) fn old_value_in_files(setting: &Setting) -> &'static str {
-    let mut all = QUEUE_LIMITS.into_iter().chain([(BUDGET, "0"), (RULE, "drop")]);
+    let mut all = QUEUE_LIMITS.into_iter().chain([(BUDGET, "0"), (RULE, "drop"), (REVOKED, "false")]);
     all.find(|(key, _)| *key == setting.key).map_or("", |(_, value)| value)
 }
 
@@ -101,6 +104,10 @@ pub(super) fn migrate(before: &Settings, is_declared: impl Fn(&Setting) -> bool)
     }
     if !before.wait_for_room {
         changes.push(MigrationChange::StoresWait);
+    }
+    if before.inherited().into_iter().any(|setting| setting.key == REVOKED && !is_declared(setting)) {
+        settings.close_revoked_connections = true;
+        changes.push(MigrationChange::RevokedAreClosed);
     }
     if before.clean_start_across_users {
         changes.push(MigrationChange::SessionsAreProtected);
