@@ -162,7 +162,7 @@ def a_link_is_added(_):
     threading.Thread(target=http.server.HTTPServer(("10.0.1.100", 8080), Hook).serve_forever, daemon=True).start()
     run("for node in quartet-cluster/node-*; do mkdir -p $node/link-secrets; echo sesame >$node/link-secrets/hook; done")
     install_all()
-    run(f"quartet link add hook --filter 'plant/#' --to http://10.0.1.100:8080 --password-secret hook {OPERATOR}")
+    run(f"quartet link add hook --filter 'plant/#' --to http://10.0.1.100:8080 --password-secret hook --force {OPERATOR}")
     probe()
     until("the link delivers", lambda: "Bearer sesame" in logins)
 

@@ -121,6 +121,7 @@ async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Resu
         if source.begins_to_await_acl(&intent) {
             losses.push(summary::awaited_acl());
         }
+        losses.extend(super::links::risks::losses(&source.replica, &intent));
         losses.extend(outdated);
         let question = if may_hold_up { publishers::question(&intent, &source) } else { None };
         (losses, question)

@@ -137,7 +137,8 @@ impl ForecastSource for NodeSource {
         let view = self.read(|broker| broker.inspect().link(link))?;
         let plan = stored_plan(link, &view.link.definition).filter(LinkPlan::selects)?;
         Some(move |unread: Unread<'_>| {
-            let DeadLetter { time, message, refusal, .. } = DeadLetter::read(unread.message)?;
+            let DeadLetter { time, message, refusal, .. } =
+                DeadLetter::read(unread.message).filter(DeadLetter::is_outgoing)?;
             // Kafka has the content of this one.
             if refusal == Oversized::refusal() {
                 return Some(Cause::Unchecked);
