@@ -26,13 +26,13 @@ fn a_release_holds_what_runs() -> Result<()> {
         content("dpkg-deb", &["--extract", file(".deb")?, "root"], at).await?;
         content("dpkg-deb", &["--control", file(".deb")?, "control"], at).await?;
         content("md5sum", &["--check", "--quiet", "../control/md5sums"], &at.join("root")).await?;
-        for script in ["postinst", "prerm"] {
+        for script in ["postinst", "prerm", "postrm"] {
             content("sh", &["-n", script], &at.join("control")).await?;
         }
 
         let root = at.join("root");
         let program = root.join("usr/bin/quartet");
-        content(&program, &["config", "check", "--config", "etc/quartet/quartet.toml"], &root).await?;
+        content(&program, &["config", "check", "--config", "usr/share/quartet/quartet.toml"], &root).await?;
         let unit = std::fs::read_to_string(root.join("lib/systemd/system/quartet.service"))?;
         let start = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).context("no ExecStart")?;
         ensure!(start == "/usr/bin/quartet server --config /etc/quartet/quartet.toml", "{start}");
@@ -100,6 +100,10 @@ fn package_upgrade_does_not_reset_group_and_mode_of_the_config_directory() -> Re
             for line in ["chgrp quartet /etc/quartet", "chmod 0750 /etc/quartet"] {
                 ensure!(said.contains(line) == is_set, "after {before:?}: {said}");
             }
+            ensure!(
+                before.is_empty() || !said.contains("/usr/share/quartet/quartet.toml"),
+                "an upgrade copies it: {said}"
+            );
         }
         Ok(())
     })

@@ -28,7 +28,9 @@ impl Runner {
         let is_allowed = |message: &Message| match self
             .check_incoming(session, (&message.topic, &message.properties, message.payload.len()))
         {
-            Ok(()) => !session.is_for_removed_tenant(&message.topic, date),
+            Ok(()) => {
+                session.may_reach(&message.topic) && !session.is_for_removed_tenant(&message.topic, date)
+            }
             Err(_) => false,
         };
         let (sink, message) = match plan.retried_message(message, reason).filter(is_allowed) {
