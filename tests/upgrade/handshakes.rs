@@ -116,7 +116,7 @@ impl Handshakes {
         for id in [12, 13, 14, 18] {
             from.send(&frame::pubrel(id)).await?;
             let code = from.receive_ack(AckKind::PubComp, id).await?;
-            // Identifier 12 was already released, so in 5.0 its second PUBREL gets 0x92, unless `confirm_repeated_pubrel` is on.
+            // Identifier 12 was already released, so in 5.0 its second PUBREL gets 0x92, unless that release recorded its outcome.
             let expected = if id == 12 && self.version.is_v5() && formed_at < 6 { 0x92 } else { 0 };
             ensure!(code == expected, "PUBREL {id} of {} is answered with {code:#04x}", self.name);
         }

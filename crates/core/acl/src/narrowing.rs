@@ -30,13 +30,13 @@ impl Narrowing {
     }
 
     fn of_changed_rules(old: &AccessList, new: &AccessList, counts_denials: bool) -> Self {
-        let mut all = Self::default();
-        all.everyone = old.format() != new.format()
+        let everyone = old.format() != new.format()
             || old.default_allows() && !new.default_allows()
             || old
                 .changes_to(new)
                 .keys()
                 .any(|line| !line.starts_with("allow ") && !line.starts_with("deny "));
+        let mut all = Self { everyone, ..Self::default() };
         for (list, other, narrows_if_allows) in [(old, new, true), (new, old, false)] {
             let meaning = |rule: &Rule| (rule.rank, rule.substitutes, rule.to_string());
             let common = BTreeSet::from_iter(other.rules().iter().map(meaning));

@@ -51,6 +51,7 @@ impl LinkSession for Session {
                 added_at: at,
                 changed_at: at,
                 marks: Arc::default(),
+                tenants: Default::default(),
             },
             slot: SessionSlot(0),
             runner: None,

@@ -9,6 +9,7 @@ use super::arrival::Arrival;
 
 impl Task {
     /// Assigns the client to its tenant, and checks that it may connect. The error is the connection input that rejects the client.
+    #[expect(clippy::result_large_err, reason = "it is returned once for a connection")]
     pub(super) fn assign_tenant_and_check_bans(
         &mut self,
         connect: &mut Connect,

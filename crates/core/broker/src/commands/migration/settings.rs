@@ -89,7 +89,7 @@ pub(super) fn migrate(before: &Settings, is_declared: impl Fn(&Setting) -> bool)
             MigrationChange::Lifted { key: setting.key }
         });
     }
-    if drops_by_default(before, is_declared) {
+    if drops_by_default(before, &is_declared) {
         let is_set = |setting: &&Setting| setting.is_queue_limit() && (setting.get)(&settings) != setting.max;
         let limits = Vec::from_iter(SETTINGS.iter().filter(is_set).map(|setting| setting.key));
         if limits.is_empty() {
