@@ -90,7 +90,7 @@ fn queue_that_a_new_acl_denies_is_in_a_backup_and_goes_back_to_its_receiver_alon
             .await?
             .expect_code(0)?
             .says(&["retried 1200 dead letters"])?;
-        ensure!(restored.session("erp").await?["queued_messages"] == MESSAGES);
+        ensure!(restored.session("erp").await?["queue"]["messages"] == MESSAGES);
         other.silence().await
     })
 }

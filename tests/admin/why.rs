@@ -162,11 +162,7 @@ fn why_command_explains_client_mistakes_while_cluster_status_stays_healthy() -> 
             says(cluster, question, &["\"random\"", "Its CONNECT"]).await?;
         }
         sender.publish("orders/1", "x", 1, 2).await?;
-        cluster
-            .run(0, &["status"])
-            .await?
-            .expect_code(0)?
-            .says(&["notice: messages acknowledged and dropped"])
+        cluster.run(0, &["status"]).await?.expect_code(0)?.says(&["notice: ", "dead letter", "\"orders/1\""])
     })
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct LinkDefinition {
     time_zone: Option<String>,
     kafka_compression: Option<String>,
     #[schemars(default)]
+    all_tenants: bool,
+    #[schemars(default)]
     kafka_tombstones: bool,
     #[schemars(default)]
     kafka_escape: bool,

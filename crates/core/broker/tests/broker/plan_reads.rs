@@ -12,7 +12,7 @@ use crate::reference::commands::{link, queue};
 use crate::tenancy::{put_tenant, request, translated};
 
 const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
-const ACL: &str = "allow everyone all #\nallow everyone all $queue/#\ndeny group guests all #\ndeny group guests all $queue/#\n";
+const ACL: &str = "allow everyone all #\nallow no-tenant all #\nallow everyone all $queue/#\ndeny group guests all #\ndeny group guests all $queue/#\n";
 const KEPT: u32 = 100_000;
 
 /// More than one look at the state covers.

@@ -170,7 +170,13 @@ impl Task {
         // Trace and log the denial here, because before MQTT 5.0 the acknowledgement cannot show it.
         self.trace(|| packet_text::DENIED.to_owned());
         let detail = RefusalDetail { topic: Some(publish.message.topic.as_str()), cause: None };
-        self.log_refused(RefusedRequest::Message(ReasonCode::NotAuthorized), detail);
+        let refused = RefusedRequest::Message(ReasonCode::NotAuthorized);
+        if publish.verdict == PublishVerdict::Admit {
+            // `remember_command` records only what this node has rejected.
+            self.report_refused(refused, detail.topic);
+        } else {
+            self.log_refused(refused, detail);
+        }
         if publish.packet_id.is_none() {
             // Denials are normally counted when the acknowledgement is sent, but QoS 0 has none.
             self.context.metrics.denied(DeniedAction::Publish, 1);
