@@ -50,7 +50,7 @@ fn new_user_inherits_a_removed_users_sessions_only_with_keep_sessions() -> Resul
         plant.connect(0, &Connect::clean(Version::V5, "sender")).await?.publish("full", "x", 1, 1).await?;
         ensure!(plant.tries("user add old").await?.expect_code(1)?.stderr.contains("--keep-sessions"));
 
-        let secret = plant.run("user add new --client-id empty --client-id full").await?;
+        let secret = plant.run("user add new --client-id empty --client-id full --force").await?;
         ensure!(!plant.connect(0, &login("empty", "new", &secret)).await?.session_present());
         plant.refuses(&login("full", "new", &secret), NOT_AUTHORIZED).await?;
         plant.run("user remove new").await?;

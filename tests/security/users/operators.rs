@@ -40,8 +40,10 @@ fn read_and_users_tokens_are_forbidden_on_every_route_outside_their_role() -> Re
             ] {
                 // `X-HTTP-Method-Override` exists so that a long query can be sent as a POST. It must not bypass the role check.
                 let overriding = format!("{}\r\nX-HTTP-Method-Override: {method}", bearer(token));
-                let direct =
-                    plant.ask_as(&bearer(token), 0, &format!("{method} {path}"), Value::Null).await?.status;
+                // A tenant's token may use these routes, so only a well-formed request shows whose token it is.
+                let is_of_letters = method == "POST" && path.starts_with("dead-letters/");
+                let body = if is_of_letters { serde_json::json!({}) } else { Value::Null };
+                let direct = plant.ask_as(&bearer(token), 0, &format!("{method} {path}"), body).await?.status;
                 let indirect =
                     plant.ask_as(&overriding, 0, &format!("POST {path}"), Value::Null).await?.status;
                 ensure!(

@@ -311,7 +311,7 @@ mod tests {
     use crate::values::connection_id::{Boot, CommandNumber, ConnectionId, NodeId, Origin};
 
     #[test]
-    fn imported_session_without_a_user_belongs_to_the_first_user_that_connects() {
+    fn imported_session_without_a_user_is_refused_to_every_user() {
         let text = |text: &str| Utf8String::try_from(text).expect("a string");
         let session = |client_id, user: Option<&str>| ImportedSession {
             client_id: text(client_id),
@@ -330,8 +330,8 @@ mod tests {
         let tries = [
             ("a", "bob", false),
             ("a", "ann", true),
-            ("b", "bob", true),
-            ("b", "", false),
+            ("b", "bob", false),
+            ("b", "", true),
             ("b", "ann", false),
         ];
         for (serial, (client_id, user, is_admitted)) in (1..).zip(tries) {
