@@ -54,9 +54,13 @@ impl Publish {
         if !broker.cluster.has(Capability::SafeDefaults) {
             return true;
         }
-        let is_of_version =
-            !is_v5(self.session, broker) || broker.cluster.settings.recognise_repetitions_without_dup;
-        if !is_of_version || self.verdict != PublishVerdict::Admit {
+        // A bridge speaks 5.0 for another broker, and Mosquitto resends released messages after it was killed.
+        let is_bridge =
+            broker.receivers.sessions.get(self.session).is_some_and(|session| session.link.is_some());
+        let is_guessed = is_bridge
+            || !is_v5(self.session, broker)
+            || broker.cluster.settings.recognise_repetitions_without_dup;
+        if !is_guessed || self.verdict != PublishVerdict::Admit {
             return false;
         }
         let message = StoredMessage::new(MessageHandle::default(), &self.message);
