@@ -7,14 +7,21 @@ use quartet_acl::AccessList;
 use crate::broker::Broker;
 use crate::stores::registry::RegistryHead;
 use crate::values::capability::Capability;
-use crate::values::receiver::SessionSlot;
+use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::tenant::link_tenants::LinkTenants;
 
 impl Broker {
-    /// The tenants that the link with this session may reach. For a side queue, those of its link. `None` for a client.
+    /// The tenants that the link with this session may reach. For its side queues and dead letters, those of the link. `None`
+    /// for a client.
     #[must_use]
     pub fn tenants_of_link(&self, slot: SessionSlot) -> Option<&LinkTenants> {
-        self.receivers.sessions.get(self.receivers.link_of(slot))?.link_tenants()
+        let session = self.receivers.sessions.get(slot)?;
+        let link = if session.kind() == ReceiverKind::DeadLetters {
+            *self.receivers.links.get(session.name())?
+        } else {
+            self.receivers.link_of(slot)
+        };
+        self.receivers.sessions.get(link)?.link_tenants()
     }
 
     /// Gives the ACL the names of all tenants, in a state that was loaded or has just been upgraded.
