@@ -77,7 +77,8 @@ fn node_red_reads_streams_and_queues_as_shared_subscriptions() -> Result<()> {
         let (plant, home) = (crate::security::users::Plant::start().await?, tempfile::tempdir()?);
         let mut publisher = plant.connect(0, &Connect::kept(Version::V5, "publisher")).await?;
         for (kind, name) in [("stream", "a"), ("queue", "b"), ("stream", "c"), ("queue", "d")] {
-            plant.run(&format!("{kind} add {name} --filter {name}/#")).await?;
+            let keep = if kind == "stream" { " --keep 7d" } else { "" };
+            plant.run(&format!("{kind} add {name} --filter {name}/#{keep}")).await?;
             publisher.publish(&format!("{name}/1"), "from the past", 2, 1).await?;
         }
         let filters = ["$stream/a@earliest/a/#", "$queue/b", "$share/$stream:c@earliest/c/#", "$share/d/d/#"]

@@ -131,6 +131,19 @@ tests:
               summary: The cluster q has dropped messages that it had accepted, for the reason session_expired.
               description: The log of each node names the receivers, and says what to do.
 
+  - name: a publisher is denied
+    interval: 15s
+    input_series:
+      - {series: 'quartet_publishes_denied_total{job="q", instance="a"}', values: "0x40 5x40"}
+    alert_rule_test:
+      - alertname: QuartetPublishersDenied
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: q}
+            exp_annotations:
+              summary: The cluster q has acknowledged messages that their publishers may not publish.
+              description: See `quartet dead-letters list`. If the denial is a mistake, correct it and run `quartet dead-letters retry`.
+
   - name: a changed ACL denies stored messages
     interval: 15s
     input_series:

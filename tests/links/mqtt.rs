@@ -307,9 +307,9 @@ fn link_keeps_an_incoming_message_with_a_control_character_in_a_property() -> Re
         let link = stage.link_where("hub", |link| link["refused"] == 1).await?;
         ensure!(link["last_error"].to_string().contains("character"), "{link}");
         stage.link_where("hub", |link| link["set_aside"] == 1).await?;
+        stage.run("settings set control_characters_in_properties=true").await?;
         let mut here = stage.client().await?;
         here.subscribe(1, &[("down", 2)]).await?;
-        stage.run("settings set control_characters_in_properties=true").await?;
         stage.run("link retry hub").await?;
         ensure!(here.take().await?.payload == b"x");
         Ok(())

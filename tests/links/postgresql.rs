@@ -219,7 +219,7 @@ fn misconfigured_link_explains_the_error_and_loses_no_message() -> Result<()> {
             (later, "set QUARTET_SECRET_LATER or write"),
         ];
         for (flags, words) in &mistakes {
-            stage.add_failing("rows", flags, words).await?;
+            stage.add_failing("rows", &format!("{flags} --force"), words).await?;
             stage.publish(json!({ "topic": "plant/a", "payload": "" })).await?;
         }
         fs::write(stage.file("later"), format!("\u{feff}{PASSWORD}\r\n"))?;

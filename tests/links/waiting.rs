@@ -160,6 +160,7 @@ fn value_above_a_tenants_retained_quota_waits_aside_and_is_retained_later() -> R
     on_stage(async |stage| {
         stage.run("tenant add acme --retained-messages 1").await?;
         stage.run("tenant add bolt").await?;
+        stage.run("settings set open_tenants=true --force").await?;
         stage.add("copy", "--filter in/# --to local:// --topic {topic.2}/{topic.3}").await?;
         let mut client = stage.client().await?;
         client.subscribe(1, &[("bolt/#", 1)]).await?;

@@ -59,7 +59,7 @@ fn files_go_on_and_clients_from_before_can_be_withdrawn() -> Result<()> {
         )
         .await?;
         ensure!(
-            settings.stdout.matches(" false ").count() == 2 && settings.stdout.contains("10000"),
+            settings.stdout.matches(" false ").count() == 1 && settings.stdout.contains("10000"),
             "{settings:?}"
         );
 

@@ -634,6 +634,13 @@ spec:
       annotations:
         summary: The cluster {{ $labels.job }} has dropped messages that it had accepted, for the reason {{ $labels.reason }}.
         description: The log of each node names the receivers, and says what to do.
+    - alert: QuartetPublishersDenied
+      expr: increase(max by (job) (quartet_publishes_denied_total)[10m:30s]) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: The cluster {{ $labels.job }} has acknowledged messages that their publishers may not publish.
+        description: See `quartet dead-letters list`. If the denial is a mistake, correct it and run `quartet dead-letters retry`.
     - alert: QuartetChangeDropsMessages
       expr: increase(quartet_stored_messages_denied_total[10m]) > 0 or increase(quartet_stored_messages_filtered_total[10m]) > 0
       labels:

@@ -113,19 +113,7 @@ fn imported_session_belongs_to_its_stored_user_or_else_to_the_one_that_gets_its_
         // The stored user of `e` may be that of the client before it, so it does not count.
         ensure!(Client::connect_once(stage.node(1), &login("e", "ann")).await.is_err());
         let config = stage.path("new/node-1/quartet.toml");
-        quartet([
-            "user",
-            "add",
-            "ann",
-            "--no-secret",
-            "--keep-sessions",
-            "--client-id",
-            "e",
-            "--config",
-            &config,
-        ])
-        .await?
-        .expect_code(0)?;
+        quartet(["user", "change", "ann", "--client-id", "e", "--config", &config]).await?.expect_code(0)?;
         for (name, user) in clients {
             let mut client = Client::connect(stage.node(1), &login(name, user)).await?;
             client.publish(name, "to itself", 1, 1).await?;

@@ -29,9 +29,8 @@ const WAYS: [(&str, &str); 4] = [
 /// Adds a stream and a queue with one message. Returns their name.
 async fn prepared(plant: &Plant) -> Result<String> {
     let name = unique("n");
-    for kind in ["stream", "queue"] {
-        plant.run(&format!("{kind} add {name} --filter {name}")).await?;
-    }
+    plant.run(&format!("stream add {name} --filter {name} --keep 7d")).await?;
+    plant.run(&format!("queue add {name} --filter {name}")).await?;
     plant
         .connect(0, &Connect::clean(Version::V5, &name))
         .await?

@@ -29,6 +29,7 @@ fn read_and_users_tokens_are_forbidden_on_every_route_outside_their_role() -> Re
         ensure!(routes.len() > 50, "{routes:?}");
         for (method, route) in routes {
             let path = route
+                .replace("{number}", "1")
                 .split('/')
                 .map(|part| if part.starts_with('{') { "user" } else { part })
                 .collect::<Vec<_>>()
