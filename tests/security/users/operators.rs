@@ -61,10 +61,11 @@ fn read_and_users_tokens_are_forbidden_on_every_route_outside_their_role() -> Re
             );
         }
         let trail = plant.ask(0, "GET audit", Value::Null, 200).await?;
-        ensure!(
-            [0, 1, 2].map(|at| &trail["records"][at]["action"]) == ["forbidden", "forbidden", "token add"],
-            "something was changed"
-        );
+        // The routes of dead letters refuse such a token only after its attempt is recorded.
+        let records = trail["records"].as_array().into_iter().flatten();
+        let actions = records.filter_map(|record| record["action"].as_str());
+        let others = Vec::from_iter(actions.filter(|action| !action.starts_with("dead-letters ")).take(3));
+        ensure!(others == ["forbidden", "forbidden", "token add"], "something was changed: {others:?}");
         Ok(())
     })
 }

@@ -70,7 +70,7 @@ impl<'a> Pair<'a> {
         let tries: [(_, _, &'static [&'static str]); 4] = [
             ("a long keep alive", long, &["max_keepalive"]),
             ("another's session", stranger.clone(), &["belongs to its user"]),
-            ("another's client id", Connect { clean: true, ..stranger }, &[]),
+            ("another's client id", Connect { clean: true, ..stranger }, &["another user has a session"]),
             ("a wrong password", wrong, &["a wrong password", "here too"]),
         ];
         for (what, connect, words) in tries {
