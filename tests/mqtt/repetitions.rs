@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, BOTH, Client, Cluster, Connect, LIMIT, Version, frame, story, unique};
+use quartet_tests::{AckKind, Client, Cluster, Connect, LIMIT, Version, frame, story, unique};
 
 /// A QoS 2 publisher that always sends the same payload to the same topic.
 struct Publisher {
@@ -41,7 +41,8 @@ fn qos_2_publish_resent_after_pubrel_and_a_failover_is_delivered_once() -> Resul
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("watcher"))).await?;
         watcher.subscribe(1, &[("#", 2)]).await?;
         let mut publishers = Vec::new();
-        for version in BOTH {
+        // The guess is not made at MQTT 5.0.
+        for version in [Version::V311; 2] {
             let (counts, lowest) = (unique("counts"), unique("lowest"));
             let mut wrong = Publisher::new(&cluster, 0, version, &counts).await?;
             let mut right = Publisher::new(&cluster, 0, version, &lowest).await?;

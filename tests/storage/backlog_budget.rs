@@ -101,7 +101,7 @@ fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> R
         // budget that remains too low.
         run(&cluster, "backlog limit --session archive --when-full keep", 0).await?;
         run(&cluster, "settings set backlog_budget=512KiB", 0).await?;
-        run(&cluster, "backlog reset --session archive", 0).await?;
+        run(&cluster, "backlog reset --session archive --force", 0).await?;
         run(&cluster, "settings set backlog_budget=1MiB", 0).await?;
         run(&cluster, "settings set backlog_budget=8MiB", 0).await?;
 
