@@ -207,7 +207,7 @@ fn stream_retention_frees_disk_space_and_notifies_a_reader_of_missed_messages() 
         publish(&plant, readings(0..4000, 20_000)).await?;
         let on_disk = async || plant.cluster.metric(0, "quartet_backlog_file_bytes").await;
         until("the stream is on disk", || async { Ok(on_disk().await? > 30e6) }).await?;
-        plant.ask(0, "PATCH streams/plant", json!({ "maximum": "1 MiB" }), 200).await?;
+        plant.ask(0, "PATCH streams/plant?force=true", json!({ "maximum": "1 MiB" }), 200).await?;
         until("its disk is back", || async { Ok(on_disk().await? < 10e6) }).await?;
         let stream = &plant.ask(0, "GET streams", Value::Null, 200).await?["streams"][0];
         ensure!(
