@@ -91,6 +91,27 @@ fn qos_2_publish_resent_after_pubrel_and_a_failover_is_delivered_once() -> Resul
     })
 }
 
+/// A correct client can send the same bytes as a new message, and the library that repeats them does not speak MQTT 5.0.
+#[test]
+fn same_publish_after_pubrel_and_a_failover_is_a_new_message_at_mqtt_5() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::start().await?;
+        let mut watcher =
+            Client::connect(cluster.address(1), &Connect::clean(Version::V5, "watcher")).await?;
+        watcher.subscribe(1, &[("counts", 2)]).await?;
+        let mut publisher = Publisher::new(&cluster, 0, Version::V5, "counts").await?;
+        for id in 1..=3 {
+            publisher.publish(id, false).await?;
+        }
+        cluster.kill(0)?;
+        Publisher::new(&cluster, 1, Version::V5, "counts").await?.publish(3, true).await?;
+        for _ in 0..4 {
+            ensure!(watcher.take().await?.topic == "counts");
+        }
+        watcher.silence().await
+    })
+}
+
 /// The client has crashed and lost its state, so its new message reuses the packet identifier of an unfinished QoS 2 handshake.
 #[test]
 fn new_payload_under_an_unreleased_packet_id_is_published_counted_and_logged() -> Result<()> {

@@ -1,5 +1,5 @@
-//! Encodes a link's tenants, its Kafka partitions and its notes (key-value pairs that the link keeps in the replicated state), for log commands and
-//! stored rows.
+//! Encodes a link's tenants, its Kafka partitions and its notes (key-value pairs that the link keeps in the replicated state), for log
+//! commands and stored rows.
 
 use quartet_broker::{LinkNote, LinkTenants, Partition};
 
@@ -8,12 +8,11 @@ use crate::writer::Writer;
 
 pub(crate) fn put_link_tenants(out: &mut Writer<'_>, LinkTenants { all, named }: &LinkTenants) {
     out.bool(*all);
-    out.length(named.len());
-    named.iter().for_each(|name| out.bytes(name.as_bytes()));
+    out.texts(named);
 }
 
 pub(crate) fn link_tenants(reader: &mut Reader) -> Result<LinkTenants, Malformed> {
-    Ok(LinkTenants { all: reader.bool()?, named: reader.list(1, Reader::text)? })
+    Ok(LinkTenants { all: reader.bool()?, named: reader.texts()? })
 }
 
 pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &Partition) {

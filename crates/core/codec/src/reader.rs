@@ -1,5 +1,6 @@
 //! Decodes primitive values from the front of a buffer, and checks every length and range.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::{Buf, Bytes};
@@ -156,6 +157,10 @@ impl Reader {
     pub(crate) fn text<T: for<'a> From<&'a str>>(&mut self) -> Result<T, Malformed> {
         let bytes = self.bytes()?;
         str::from_utf8(&bytes).map(T::from).map_err(|_| self.malformed("a text is not UTF-8"))
+    }
+
+    pub(crate) fn texts(&mut self) -> Result<Vec<Box<str>>, Malformed> {
+        self.list(1, Self::text)
     }
 
     pub(crate) fn topic(&mut self) -> Result<Topic, Malformed> {

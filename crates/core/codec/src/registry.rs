@@ -12,7 +12,6 @@
 //! ```
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use quartet_broker::{
@@ -31,15 +30,6 @@ pub(crate) const EXPECTS: [Expects; 3] = [Expects::Either, Expects::Absent, Expe
 
 pub(crate) fn put_text(out: &mut Writer<'_>, text: &str) {
     out.bytes(text.as_bytes());
-}
-
-pub(crate) fn put_texts(out: &mut Writer<'_>, texts: &[Box<str>]) {
-    out.length(texts.len());
-    texts.iter().for_each(|text| put_text(out, text));
-}
-
-pub(crate) fn texts(reader: &mut Reader) -> Result<Vec<Box<str>>, Malformed> {
-    reader.list(1, Reader::text)
 }
 
 pub(crate) fn put_end(out: &mut Writer<'_>, end: Option<Timestamp>) {
@@ -156,7 +146,7 @@ pub(crate) fn put_token(
     out.u64(since.0);
     put_end(out, *until);
     if !groups.is_empty() || tenant.is_some() {
-        put_texts(out, groups);
+        out.texts(groups);
         if !prefix.is_empty() || tenant.is_some() {
             put_text(out, prefix);
         }
@@ -172,7 +162,7 @@ pub(crate) fn token(reader: &mut Reader) -> Result<Box<ApiToken>, Malformed> {
         cookie_digest: TokenDigest(array(reader)?),
         since: Timestamp(reader.u64()?),
         until: end(reader)?,
-        groups: reader.trailing(texts)?.unwrap_or_default(),
+        groups: reader.trailing(Reader::texts)?.unwrap_or_default(),
         prefix: reader.trailing(Reader::text)?.unwrap_or_default(),
         tenant: reader.trailing(Reader::tenant_id)?,
     }))
@@ -206,6 +196,8 @@ pub(crate) fn audit_action(reader: &mut Reader) -> Result<AuditAction, Malformed
 /// Sample values with their expected bytes, shared by the golden tests of registry commands and registry rows.
 #[cfg(test)]
 pub(crate) mod samples {
+    use alloc::vec::Vec;
+
     use super::*;
 
     pub(crate) const BAN: &[u8] = b"\x02\x04\x0a\0\0\0\x08\x01r\x01b\x05\x01\x06";

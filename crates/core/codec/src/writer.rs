@@ -1,5 +1,7 @@
 //! Appends values to a buffer; the counterpart of `Reader`.
 
+use alloc::boxed::Box;
+
 use bytes::{BufMut, BytesMut};
 use quartet_packet::{PacketId, ReasonCode};
 
@@ -83,6 +85,11 @@ impl<'a> Writer<'a> {
     #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
         self.out.extend_from_slice(bytes);
+    }
+
+    pub(crate) fn texts(&mut self, texts: &[Box<str>]) {
+        self.length(texts.len());
+        texts.iter().for_each(|text| self.bytes(text.as_bytes()));
     }
 
     pub(crate) fn option<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {

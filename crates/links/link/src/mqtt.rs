@@ -100,8 +100,13 @@ impl MqttPlan {
         let Some(message) = shape.apply(record, |part| Ok((with_body(part, part.body()), 0)))?.0.pop() else {
             return Ok(None);
         };
-        let topic = with_prefix(message.topic.as_str(), &self.local_prefix, &self.remote_prefix)
-            .ok_or(ContentError::InvalidRemoteTopic)?;
+        // Most bridges keep the topic, which then needs no copy and no new check.
+        let topic = if self.local_prefix == self.remote_prefix {
+            message.topic.clone()
+        } else {
+            with_prefix(message.topic.as_str(), &self.local_prefix, &self.remote_prefix)
+                .ok_or(ContentError::InvalidRemoteTopic)?
+        };
         Ok(Some(Message {
             topic,
             qos: message.qos.min(self.maximum_qos),

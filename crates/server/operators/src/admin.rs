@@ -19,7 +19,7 @@ mod delayed;
 mod grpc;
 mod jobs;
 mod link_test;
-mod links;
+pub(crate) mod links;
 mod members;
 mod plan;
 pub(super) mod publish;

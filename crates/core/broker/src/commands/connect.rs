@@ -86,15 +86,16 @@ impl Broker {
     /// Whether a client of this user may connect to the session. One that was imported without a known user goes only to the user to whom
     /// an operator has given its client id, since anybody can choose that id.
     pub(crate) fn may_resume(&self, session: &Session, principal: &Principal) -> bool {
-        let is_assigned = || {
-            let owner =
-                self.registry.users.owner_of(session.login.tenant, session.login.seen_id(&session.client_id));
-            owner.is_some_and(|owner| *owner.name == *principal.0.as_str())
-        };
         session.admits(principal)
             && (session.principal == *principal
                 || !self.cluster.has(Capability::SafeDefaults)
-                || is_assigned())
+                || self.is_id_assigned(&session.client_id, session.login, principal))
+    }
+
+    /// Whether an operator has given this client id to this user.
+    fn is_id_assigned(&self, client_id: &str, login: Login, principal: &Principal) -> bool {
+        let owner = self.registry.users.owner_of(login.tenant, login.seen_id(client_id));
+        owner.is_some_and(|owner| *owner.name == *principal.0.as_str())
     }
 }
 
@@ -256,11 +257,7 @@ impl Connect {
     /// asks for a Clean Start or the session has no messages. Before cluster version 9, a setting can make a Clean Start enough.
     fn may_replace_other_users_session(&self, broker: &Broker, session: &Session) -> bool {
         let is_assigned = broker.cluster.has(Capability::Scopes)
-            && broker
-                .registry
-                .users
-                .owner_of(self.login.tenant, self.login.seen_id(&self.client_id))
-                .is_some_and(|owner| *owner.name == *self.principal.0.as_str());
+            && broker.is_id_assigned(&self.client_id, self.login, &self.principal);
         self.clean_start && broker.cluster.settings.clean_start_across_users
             || is_assigned && (self.clean_start || session.waiting() == 0)
     }

@@ -1,6 +1,5 @@
 //! Makes a dead letter of a message that was acknowledged and cannot be delivered (`stores/dead_letters.rs`).
 
-use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use quartet_packet::{QoS, Topic, Utf8String};
@@ -136,7 +135,7 @@ impl Broker {
     /// Adds a letter, with a reference of its own to its stored message.
     pub(crate) fn keep_letter(&mut self, letter: DeadLetter, effects: &mut Effects) {
         self.store.messages.add_references(letter.delivery.handle, letter.delivery.size, 1);
-        for evicted in Vec::from_iter(self.store.dead_letters.add(letter)) {
+        for evicted in self.store.dead_letters.add(letter) {
             self.count_lost_letter(evicted.reason);
             self.store.messages.release(evicted.delivery.handle, effects);
         }

@@ -15,6 +15,7 @@ mod room;
 mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 use core::mem;
 use core::ops::Range;
 
@@ -182,20 +183,20 @@ impl DeadLetters {
 
     /// Adds a letter under the next number. Returns those that had to go for it, or the letter itself if it can never fit. The caller
     /// releases their messages.
-    pub(crate) fn add(&mut self, mut letter: DeadLetter) -> impl Iterator<Item = DeadLetter> {
+    pub(crate) fn add(&mut self, mut letter: DeadLetter) -> Vec<DeadLetter> {
         self.counts.made += 1;
         letter.number = self.counts.made;
-        let mut too_large = None;
+        let mut evicted = Vec::new();
         if self.room_of(&letter).could_ever_take(&letter) {
             self.insert(letter);
         } else {
-            too_large = Some(letter);
+            evicted.push(letter);
         }
-        core::iter::from_fn(move || {
-            let evicted = too_large.take().or_else(|| self.remove(self.denied.excess()?))?;
-            self.counts.evicted += 1;
-            Some(evicted)
-        })
+        while let Some(excess) = self.denied.excess().and_then(|number| self.remove(number)) {
+            evicted.push(excess);
+        }
+        self.counts.evicted += length(evicted.len());
+        evicted
     }
 
     fn insert(&mut self, letter: DeadLetter) {

@@ -14,8 +14,7 @@ use super::switch;
 use crate::reader::{Malformed, Reader};
 use crate::registry::{
     EXPECTS, TENANT_FOLLOWS, array, audit_action, ban, choice, end, put_audit_action, put_ban, put_choice,
-    put_end, put_secret, put_subject, put_target, put_text, put_texts, put_token, secret, subject, target,
-    texts, token,
+    put_end, put_secret, put_subject, put_target, put_text, put_token, secret, subject, target, token,
 };
 use crate::tenant::{put_tenant_edit, tenant_edit};
 use crate::writer::Writer;
@@ -58,7 +57,7 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
         }
         RegistryChange::RemoveUsers(names) => {
             out.u8(REMOVE_USERS);
-            put_texts(out, names);
+            out.texts(names);
         }
         RegistryChange::EditUsersInScope(tenant, edits) => {
             out.u8(EDIT_USERS_IN_SCOPE);
@@ -137,7 +136,7 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
         EDIT_USERS => RegistryChange::EditUsers(reader.list(9, edit)?),
         REMOVE_USER => RegistryChange::RemoveUser(reader.text()?),
         BAN => RegistryChange::Ban(ban(reader)?),
-        REMOVE_USERS => RegistryChange::RemoveUsers(texts(reader)?),
+        REMOVE_USERS => RegistryChange::RemoveUsers(reader.texts()?),
         UNBAN => RegistryChange::Unban(target(reader)?),
         ADD_TOKEN => RegistryChange::AddToken(token(reader)?),
         REMOVE_TOKEN => RegistryChange::RemoveToken(reader.text()?),
@@ -194,10 +193,10 @@ fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {
     if let Some(SecretEdit::Rotate(_, until) | SecretEdit::KeepOld(until)) = secret {
         put_end(out, *until);
     }
-    out.option(groups.as_ref(), |out, groups| put_texts(out, groups.names()));
+    out.option(groups.as_ref(), |out, groups| out.texts(groups.names()));
     out.option(*is_disabled, Writer::bool);
     out.option(*until, put_end);
-    out.option(client_ids.as_deref(), put_texts);
+    out.option(client_ids.as_deref(), Writer::texts);
     out.option(*only_own_client_ids, Writer::bool);
     out.option(note.as_deref(), put_text);
 }
@@ -217,10 +216,10 @@ fn edit(reader: &mut Reader) -> Result<UserEdit, Malformed> {
             6 => Some(SecretEdit::KeepOld(end(reader)?)),
             _ => return Err(reader.malformed("no such change of a secret")),
         },
-        groups: reader.option(texts)?.map(FromIterator::from_iter),
+        groups: reader.option(Reader::texts)?.map(FromIterator::from_iter),
         is_disabled: reader.option(Reader::bool)?,
         until: reader.option(end)?,
-        client_ids: reader.option(texts)?,
+        client_ids: reader.option(Reader::texts)?,
         only_own_client_ids: reader.option(Reader::bool)?,
         note: reader.option(Reader::text)?,
     })

@@ -13,9 +13,7 @@ use quartet_broker::{Bar, ChangeLink, LogIndex, StagedUser, Switch};
 use super::link;
 use crate::limits::{put_rule, rule};
 use crate::reader::{Malformed, Reader};
-use crate::registry::{
-    audit_action, choice, put_audit_action, put_choice, put_subject, put_text, put_texts, subject, texts,
-};
+use crate::registry::{audit_action, choice, put_audit_action, put_choice, put_subject, put_text, subject};
 use crate::settings::{numbered, put_numbered};
 use crate::tenant::{put_tenant_edit, tenant_edit};
 use crate::writer::Writer;
@@ -29,14 +27,14 @@ pub(super) fn put_staged(out: &mut Writer<'_>, users: &[(Box<str>, StagedUser)])
     put_list(out, users, |out, (name, StagedUser { groups, bar })| {
         put_text(out, name);
         put_choice(out, &Bar::ALL, bar);
-        put_texts(out, groups.names());
+        out.texts(groups.names());
     });
 }
 
 pub(super) fn staged(reader: &mut Reader) -> Result<(Box<str>, StagedUser), Malformed> {
     Ok((
         reader.text()?,
-        StagedUser { bar: choice(reader, &Bar::ALL)?, groups: texts(reader)?.into_iter().collect() },
+        StagedUser { bar: choice(reader, &Bar::ALL)?, groups: reader.texts()?.into_iter().collect() },
     ))
 }
 

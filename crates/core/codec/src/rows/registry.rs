@@ -30,7 +30,7 @@ use quartet_broker::{
 use crate::reader::{Malformed, Reader};
 use crate::registry::{
     array, audit_action, ban, choice, end, put_audit_action, put_ban, put_choice, put_end, put_secret,
-    put_subject, put_target, put_text, put_texts, put_token, secret, subject, texts, token,
+    put_subject, put_target, put_text, put_token, secret, subject, token,
 };
 use crate::tenant::{put_tenant, tenant};
 use crate::writer::Writer;
@@ -178,7 +178,7 @@ fn put_user(out: &mut Writer<'_>, user: &User) {
     } = user;
     put_text(out, name);
     out.option(secret.as_ref(), put_secret);
-    put_texts(out, groups.names());
+    out.texts(groups.names());
     [is_disabled, owns_its_name, only_own_client_ids].into_iter().for_each(|flag| out.bool(*flag));
     out.u32(*added);
     out.option(details.as_deref(), |out, details| {
@@ -189,7 +189,7 @@ fn put_user(out: &mut Writer<'_>, user: &User) {
             put_secret(out, secret);
             put_end(out, *until);
         });
-        put_texts(out, client_ids);
+        out.texts(client_ids);
         put_text(out, note);
     });
     if *added_milliseconds > 0 || tenant.is_some() {
@@ -202,7 +202,7 @@ fn user(reader: &mut Reader) -> Result<User, Malformed> {
     Ok(User {
         name: reader.text()?,
         secret: reader.option(secret)?,
-        groups: texts(reader)?.into_iter().collect(),
+        groups: reader.texts()?.into_iter().collect(),
         is_disabled: reader.bool()?,
         owns_its_name: reader.bool()?,
         only_own_client_ids: reader.bool()?,
@@ -212,7 +212,7 @@ fn user(reader: &mut Reader) -> Result<User, Malformed> {
                 until: end(reader)?,
                 has_ended: reader.bool()?,
                 old_secret: reader.option(|reader| Ok(Box::new((secret(reader)?, end(reader)?))))?,
-                client_ids: texts(reader)?.into(),
+                client_ids: reader.texts()?.into(),
                 note: reader.text()?,
             }))
         })?,

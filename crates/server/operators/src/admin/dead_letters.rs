@@ -16,12 +16,13 @@ use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::message_json::MessageJson;
 use quartet_link::mqtt::Unkept;
-use quartet_link::{LinkDefinition, LinkPlan, note, read_note};
+use quartet_link::{LinkPlan, note, read_note};
 use quartet_link_runner::LinkProgress;
 use quartet_replica::Replica;
 use serde_json::json;
 use tonic::Status;
 
+use super::links::definition::stored_plan;
 use super::links::{draft, find, look_up, no_such_link};
 use super::plan::Prepared;
 use super::retained::MAXIMUM_PAYLOAD;
@@ -71,7 +72,7 @@ impl Service {
 }
 
 fn plan(link: &LinkView) -> Option<LinkPlan> {
-    LinkPlan::new(&link.name, LinkDefinition::from_json(&link.link.definition).ok()?).ok()
+    stored_plan(&link.name, &link.link.definition)
 }
 
 impl Perform<ListRefused> for Service {

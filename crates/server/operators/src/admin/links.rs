@@ -1,6 +1,6 @@
 //! The admin operations that show and change links (bridges to other systems).
 
-pub(super) mod definition;
+pub(crate) mod definition;
 mod edits;
 pub(super) mod risks;
 

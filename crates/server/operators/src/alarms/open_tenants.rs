@@ -2,11 +2,11 @@
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_host::thread::spawn_blocking;
-use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_replica::{Replica, tick};
 use quartet_units::words;
 
 use super::LOOK;
+use crate::admin::links::definition::stored_plan;
 use crate::admin::tenants::links::beyond_its_right;
 use crate::handle::Handle;
 
@@ -99,10 +99,7 @@ pub(super) async fn watch(handle: &Handle) {
 fn search(replica: &Replica) -> (Dependants, u32) {
     let mut found = Dependants::default();
     for view in replica.links() {
-        let definition = LinkDefinition::from_json(&view.link.definition);
-        let Ok(plan) = definition.and_then(|definition| LinkPlan::new(&view.name, definition)) else {
-            continue;
-        };
+        let Some(plan) = stored_plan(&view.name, &view.link.definition) else { continue };
         let is_tenant = |name: &str| replica.read(|broker| broker.registry().tenants().named(name).is_some());
         if beyond_its_right(&plan, &view.link.tenants, is_tenant).is_some() {
             found.add(format!("the link {}", view.name));

@@ -37,7 +37,7 @@ fn letter(reason: DeadReason, user: &str, client_id: &str) -> DeadLetter {
 
 /// Adds a denied message, and returns the numbers of the letters that had to go.
 fn deny(letters: &mut DeadLetters, user: &str, client_id: &str) -> Vec<u64> {
-    letters.add(letter(DeadReason::PublishDenied, user, client_id)).map(|gone| gone.number).collect()
+    letters.add(letter(DeadReason::PublishDenied, user, client_id)).iter().map(|gone| gone.number).collect()
 }
 
 fn numbers(letters: &DeadLetters) -> Vec<u64> {
@@ -75,7 +75,7 @@ fn users_of_one_tenant_share_its_part() {
     for user in ["a", "b", "c"] {
         let mut letter = letter(DeadReason::PublishDenied, user, user);
         letter.client.tenant = Some(tenant);
-        letters.add(letter).for_each(drop);
+        letters.add(letter);
     }
     assert_eq!((numbers(&letters), letters.count_of(tenant)), ([2, 3].into(), 2));
     while let Some(number) = letters.any_of(tenant) {
@@ -90,7 +90,7 @@ fn letter_that_can_never_fit_evicts_no_other() {
     deny(&mut letters, "ann", "meter");
     let mut large = letter(DeadReason::PublishDenied, "ann", "meter");
     large.delivery.size *= 4;
-    assert_eq!(letters.add(large).count(), 1);
+    assert_eq!(letters.add(large).len(), 1);
     assert_eq!(numbers(&letters), [1]);
 }
 
@@ -98,12 +98,12 @@ fn letter_that_can_never_fit_evicts_no_other() {
 fn denied_messages_neither_evict_repetitions_nor_take_their_room() {
     let mut letters = DeadLetters::with_rooms(4 * WEIGHT, 4 * WEIGHT);
     let repetition = letter(DeadReason::Repetition, "ann", "till");
-    assert_eq!(letters.add(repetition.clone()).count(), 0);
+    assert_eq!(letters.add(repetition.clone()).len(), 0);
     for _ in 0..10 {
         deny(&mut letters, "ann", "till");
     }
     assert!(letters.get(1).is_some() && letters.has_room_for(&repetition));
-    assert_eq!(letters.add(repetition.clone()).count(), 0);
+    assert_eq!(letters.add(repetition.clone()).len(), 0);
     assert!(!letters.has_room_for(&repetition), "ann has her half");
     assert!(letters.has_room_for(&letter(DeadReason::Repetition, "bob", "till")));
 }

@@ -77,7 +77,7 @@ pub(in crate::admin) fn checked_plan(
 }
 
 /// The plan of a definition that has passed its checks before.
-pub(in crate::admin) fn stored_plan(name: &str, definition: &str) -> Option<LinkPlan> {
+pub(crate) fn stored_plan(name: &str, definition: &str) -> Option<LinkPlan> {
     LinkPlan::new(name, LinkDefinition::from_json(definition).ok()?).ok()
 }
 

@@ -36,16 +36,11 @@ pub(super) async fn find_warnings(replica: Replica, intent: Intent) -> Result<Ve
         all.extend(new_names::planned_warnings(&replica, &intent));
         all.extend(replica.read(|broker| warnings_for_users(broker, &intent)));
         if let Some(after) = &intent.settings {
-            all.extend(replica.read(|broker| warning_for_settings(broker, after)));
+            all.extend(replica.read(|broker| warning_for_newly_full_receiver(broker, after)));
         }
         all
     };
     spawn_blocking(find).await.map_err(|error| Status::internal(error.to_string()))
-}
-
-/// The most serious warning for a change of the settings.
-fn warning_for_settings(broker: &Broker, after: &Settings) -> Option<String> {
-    warning_for_newly_full_receiver(broker, after)
 }
 
 fn warning_for_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {

@@ -7,10 +7,11 @@ use quartet_broker::{
     Broker, Capability, Intent, LinkChange, LinkTenants, NameUse, Namespace, Receiver, ReceiverKind,
     filter_for_all_tenants,
 };
-use quartet_link::{LinkDefinition, LinkPlan};
+use quartet_link::LinkDefinition;
 use quartet_replica::Replica;
 
 use super::links::beyond_its_right;
+use crate::admin::links::definition::stored_plan;
 
 /// How many delayed messages are read from the state at a time, so that log entries can be applied in between.
 const STEP: usize = 8192;
@@ -196,7 +197,7 @@ fn of_link_without_right(
     tenants: &LinkTenants,
     is_tenant: impl Fn(&str) -> bool,
 ) -> Option<String> {
-    let plan = LinkPlan::new(link, LinkDefinition::from_json(definition).ok()?).ok()?;
+    let plan = stored_plan(link, definition)?;
     let pattern = beyond_its_right(&plan, tenants, is_tenant)?;
     Some(format!(
         "the link {link} leaves out the topics of tenants that match {pattern:?}; if it is meant for them, give it --all-tenants"
