@@ -11,6 +11,7 @@ pub mod caller;
 pub mod connector;
 mod frames;
 pub mod key_connector;
+mod key_pair;
 pub(crate) mod operator_dial;
 mod proof;
 mod refusal;

@@ -23,12 +23,6 @@ pub const BESIDE_CONFIGURATION: &str = "cluster-port.key";
 /// The name of the key's file in a home directory or a data directory. For a service these are often the same directory.
 pub const HIDDEN: &str = ".quartet.key";
 
-/// A number that is used once, and that nobody can predict.
-#[must_use]
-pub fn challenge() -> [u8; 32] {
-    rand::random()
-}
-
 /// Where a node looks for its key.
 #[derive(Clone, Debug)]
 pub struct KeyPlaces {

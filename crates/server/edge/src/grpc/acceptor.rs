@@ -154,10 +154,7 @@ impl Acceptor {
                     socket.write_all(NO_TLS).await.ok();
                     Err(Some(RefusedConnection::of(ClusterRefusal::Tls)))
                 }
-                Ok(_) => {
-                    let caller = self.ask_for_key(&mut socket, first[0]).await?;
-                    Ok((GrpcStream::Plain(socket), caller))
-                }
+                Ok(_) => self.ask_for_key(socket, first[0]).await,
             };
         };
         let stream = TlsAcceptor::from(identity.server()).accept(socket).await;
@@ -172,20 +169,24 @@ impl Acceptor {
     /// Identifies a caller on a plain port, whose first byte is `first`.
     async fn ask_for_key(
         &self,
-        socket: &mut TcpStream,
+        socket: TcpStream,
         first: u8,
-    ) -> Result<Caller, Option<RefusedConnection>> {
+    ) -> Result<(GrpcStream, Caller), Option<RefusedConnection>> {
         let refusal = || RefusedConnection::of(ClusterRefusal::Key);
         let key = self.shared_key.as_ref().ok_or_else(refusal)?;
         let admits_unproved = key.admits_unproved();
         if first != proof::MARK[0] {
-            return if admits_unproved { Ok(Caller::Unauthenticated) } else { Err(Some(refusal())) };
+            return if admits_unproved {
+                Ok((GrpcStream::Plain(socket), Caller::Unauthenticated))
+            } else {
+                Err(Some(refusal()))
+            };
         }
         match proof::answer(socket, &key.key(), admits_unproved).await {
-            Ok(true) => Ok(Caller::KeyHolder),
+            Ok(stream) => Ok((GrpcStream::Tls(Box::new(stream)), Caller::KeyHolder)),
             // A caller with another key hangs up, and calls again without proof.
             Err(_) if admits_unproved => Err(None),
-            Ok(false) | Err(_) => Err(Some(refusal())),
+            Err(_) => Err(Some(refusal())),
         }
     }
 }

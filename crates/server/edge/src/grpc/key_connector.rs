@@ -15,12 +15,17 @@ use nix::unistd::{Uid, User};
 use quartet_admin::Error;
 use quartet_host::net::TcpStream;
 use quartet_replica::shared_key::{HIDDEN, NodeKey, SharedKey};
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 use tonic::codegen::Service;
 use tonic::codegen::http::uri::{Authority, Uri};
 use tonic::transport::{self, Channel, Endpoint};
 
 use super::proof::{self, Found};
 use super::refusal::LogThrottle;
+
+/// A connection on which both sides have proved the key, or one on which neither has.
+type Stream = Either<Box<TlsStream<TcpStream>>, TcpStream>;
 
 /// Opens connections with a shared key.
 #[derive(Clone, Debug)]
@@ -70,19 +75,18 @@ impl KeyConnector {
         Self { keys, has_met_closed_port: Arc::default(), callee: None, log: Arc::default() }
     }
 
-    async fn open(&self, address: &str) -> io::Result<TcpStream> {
-        let mut socket = TcpStream::connect_to_node(address).await?;
-        let found = proof::call(&mut socket, &self.keys.read()).await?;
+    async fn open(&self, address: &str) -> io::Result<Stream> {
+        let socket = TcpStream::connect_to_node(address).await?;
+        let found = proof::call(socket, &self.keys.read()).await?;
         let mismatch = match found {
-            Found::SameKey { admits_unproved } => {
+            Found::SameKey { stream, admits_unproved } => {
                 self.has_met_closed_port.fetch_or(!admits_unproved, Ordering::Relaxed);
-                return Ok(socket);
+                return Ok(Either::Left(stream));
             }
             Found::NoProof | Found::Nothing | Found::OtherKey { admits_unproved: true }
                 if self.may_prove_nothing() =>
             {
-                drop(socket);
-                return TcpStream::connect_to_node(address).await;
+                return TcpStream::connect_to_node(address).await.map(Either::Right);
             }
             Found::OtherKey { .. } => Mismatch::OtherKey(self.keys.advice()),
             // A node that is down is reported elsewhere.
@@ -137,7 +141,7 @@ impl Keys {
 }
 
 impl Service<Uri> for KeyConnector {
-    type Response = TokioIo<TcpStream>;
+    type Response = TokioIo<Stream>;
     type Error = io::Error;
     type Future = BoxFuture<'static, io::Result<Self::Response>>;
 

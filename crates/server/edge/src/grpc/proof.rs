@@ -1,19 +1,21 @@
-//! The handshake of a cluster port without TLS: both sides prove that they have the shared key, and neither sends it.
+//! The handshake of a cluster port without certificates: both sides prove that they have the shared key, and neither sends it.
 //!
 //! ```text
-//!   caller ── MARK, its challenge ───────────────────────────────────────────► node
-//!          ◄─ MARK, its challenge, whether it admits the unproved, its proof ──
-//!          ── its proof, then HTTP/2 ────────────────────────────────────────►
+//!   caller ── MARK ──────────────────────────────────────────────────► node
+//!          ◄─ MARK, whether it admits the unproved, its public key ───
+//!          ◄─ TLS 1.3, in which both sign with that key; then HTTP/2 ─►
 //! ```
-//! A proof is an HMAC-SHA-256 of the prover's role and of both challenges. Each side draws a new challenge for each connection, so a recorded
-//! proof is worthless, and the role keeps a node's proof from being handed back to it. What follows is neither encrypted nor signed: against
-//! somebody who can stand between the two sides, only TLS helps.
+//! The greeting lets a caller choose among its keys, and tell a node with another key from one of an earlier release. It proves nothing.
+//! A proof alone would not be enough either: another account can listen at the address of a stopped node, pass a caller's proof on to a
+//! running one, and then use that connection. So the proof is that of TLS, which also covers all that follows.
 
 use std::io;
 
-use aws_lc_rs::hmac;
 use quartet_replica::shared_key::SharedKey;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio_rustls::{client, server};
+
+use super::key_pair::{KeyPair, PublicKey};
 
 /// The first bytes of both sides. The first of them begins neither HTTP/2 nor TLS.
 pub(super) const MARK: [u8; 8] = *b"quartet1";
@@ -24,17 +26,14 @@ const ALERT: u8 = 0x15;
 /// A server of HTTP/2 begins with a SETTINGS frame, whose length of three bytes is small (RFC 9113, 3.4).
 const SETTINGS: u8 = 0;
 
-type Challenge = [u8; 32];
-type Proof = [u8; 32];
-
 /// What a caller finds at a port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum Found<S> {
     /// The node has proved one of the caller's keys, and the caller has proved it too.
     SameKey {
+        stream: Box<client::TlsStream<S>>,
         admits_unproved: bool,
     },
-    /// The node has proved none of the caller's keys.
+    /// The node has none of the caller's keys.
     OtherKey {
         admits_unproved: bool,
     },
@@ -47,42 +46,12 @@ pub(super) enum Found {
     Foreign,
 }
 
-/// What both proofs of one connection cover.
-struct Exchange {
-    of_caller: Challenge,
-    of_node: Challenge,
-    admits_unproved: bool,
-}
-
-#[derive(Clone, Copy)]
-enum Role {
-    Caller = 1,
-    Node = 2,
-}
-
-impl Exchange {
-    fn signed_bytes(&self, role: Role) -> Vec<u8> {
-        let Self { of_caller, of_node, admits_unproved } = self;
-        [&MARK[..], &[role as u8, u8::from(*admits_unproved)], of_caller, of_node].concat()
-    }
-
-    fn prove(&self, role: Role, key: &SharedKey) -> hmac::Tag {
-        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key.secret()), &self.signed_bytes(role))
-    }
-
-    fn is_proved(&self, role: Role, key: &SharedKey, proof: &Proof) -> bool {
-        hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, key.secret()), &self.signed_bytes(role), proof)
-            .is_ok()
-    }
-}
-
 /// The caller's side. It proves nothing to a node that has not proved one of `keys` first.
-pub(super) async fn call(
-    socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
+pub(super) async fn call<S: AsyncRead + AsyncWrite + Unpin>(
+    mut socket: S,
     keys: &[SharedKey],
-) -> io::Result<Found> {
-    let of_caller = quartet_replica::shared_key::challenge();
-    socket.write_all(&[&MARK[..], &of_caller].concat()).await?;
+) -> io::Result<Found<S>> {
+    socket.write_all(&MARK).await?;
     match socket.read_u8().await {
         Ok(first) if first == MARK[0] => {}
         Ok(SETTINGS) => return Ok(Found::NoProof),
@@ -90,35 +59,32 @@ pub(super) async fn call(
         Ok(ALERT) => return Ok(Found::Tls),
         Ok(_) => return Ok(Found::Foreign),
     }
-    if read::<{ MARK.len() - 1 }>(socket).await? != MARK[1..] {
+    if read::<{ MARK.len() - 1 }>(&mut socket).await? != MARK[1..] {
         return Ok(Found::Foreign);
     }
-    let of_node = read(socket).await?;
     let admits_unproved = socket.read_u8().await? == 1;
-    let proof = read(socket).await?;
-    let exchange = Exchange { of_caller, of_node, admits_unproved };
-    let Some(key) = keys.iter().find(|key| exchange.is_proved(Role::Node, key, &proof)) else {
-        return Ok(Found::OtherKey { admits_unproved });
-    };
-    socket.write_all(exchange.prove(Role::Caller, key).as_ref()).await?;
-    Ok(Found::SameKey { admits_unproved })
+    let of_node: PublicKey = read(&mut socket).await?;
+    for key in keys {
+        let pair = KeyPair::of(key)?;
+        if pair.public() == of_node {
+            return Ok(Found::SameKey { stream: Box::new(pair.connect(socket).await?), admits_unproved });
+        }
+    }
+    Ok(Found::OtherKey { admits_unproved })
 }
 
-/// The node's side. Returns whether the caller has proved `key`.
-pub(super) async fn answer(
-    socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
+/// The node's side. It fails unless the caller proves `key`.
+pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
+    mut socket: S,
     key: &SharedKey,
     admits_unproved: bool,
-) -> io::Result<bool> {
-    if read(socket).await? != MARK {
-        return Ok(false);
+) -> io::Result<server::TlsStream<S>> {
+    if read(&mut socket).await? != MARK {
+        return Err(io::ErrorKind::InvalidData.into());
     }
-    let of_caller = read(socket).await?;
-    let exchange = Exchange { of_caller, of_node: quartet_replica::shared_key::challenge(), admits_unproved };
-    let proof = exchange.prove(Role::Node, key);
-    let reply = [&MARK[..], &exchange.of_node, &[u8::from(admits_unproved)], proof.as_ref()].concat();
-    socket.write_all(&reply).await?;
-    Ok(exchange.is_proved(Role::Caller, key, &read(socket).await?))
+    let pair = KeyPair::of(key)?;
+    socket.write_all(&[&MARK[..], &[u8::from(admits_unproved)], &pair.public()].concat()).await?;
+    pair.accept(socket).await
 }
 
 async fn read<const BYTES: usize>(socket: &mut (impl AsyncRead + Unpin)) -> io::Result<[u8; BYTES]> {
@@ -129,62 +95,99 @@ async fn read<const BYTES: usize>(socket: &mut (impl AsyncRead + Unpin)) -> io::
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::duplex;
+    use tokio::io::{DuplexStream, duplex, split};
 
     use super::*;
 
-    const HELLO: usize = 40;
-    const REPLY: usize = 73;
+    const GREETING: usize = 41;
+    const ROOM: usize = 1 << 16;
+    const ORDER: &[u8] = b"add the user ann";
 
-    /// Runs a handshake, and returns the bytes of the caller and of the node.
-    async fn record(key: &SharedKey) -> (Vec<u8>, Vec<u8>) {
-        let ((mut caller, mut near), (mut far, mut node)) = (duplex(256), duplex(256));
-        let wire = async {
-            let hello = read::<HELLO>(&mut near).await.expect("a challenge");
-            far.write_all(&hello).await.expect("passed on");
-            let reply = read::<REPLY>(&mut far).await.expect("a reply");
-            near.write_all(&reply).await.expect("passed on");
-            let proof = read::<32>(&mut near).await.expect("a proof");
-            far.write_all(&proof).await.expect("passed on");
-            ([&hello[..], &proof].concat(), reply.to_vec())
-        };
-        let keys = [SharedKey::random(), key.clone()];
-        let (found, is_proved, bytes) =
-            tokio::join!(call(&mut caller, &keys), answer(&mut node, key, false), wire);
-        assert_eq!(found.expect("an answer"), Found::SameKey { admits_unproved: false });
-        assert!(is_proved.expect("a proof"));
-        bytes
-    }
-
-    #[tokio::test]
-    async fn the_key_does_not_cross_the_wire_and_a_recording_proves_nothing() {
-        let key = SharedKey::random();
-        let (of_caller, of_node) = record(&key).await;
-        for bytes in [&of_caller, &of_node] {
-            assert!(!bytes.windows(8).any(|part| key.secret().windows(8).any(|secret| secret == part)));
+    /// Copies bytes until their end, and returns them.
+    async fn pass_on(mut from: impl AsyncRead + Unpin, to: &mut (impl AsyncWrite + Unpin)) -> Vec<u8> {
+        let mut seen = Vec::new();
+        loop {
+            let before = seen.len();
+            if from.read_buf(&mut seen).await.expect("read") == 0
+                || to.write_all(&seen[before..]).await.is_err()
+            {
+                return seen;
+            }
         }
+    }
 
-        let (mut replaying, mut node) = duplex(256);
-        replaying.write_all(&of_caller).await.expect("sent");
-        assert!(!answer(&mut node, &key, false).await.expect("whole"));
+    async fn send_order(socket: DuplexStream, key: &SharedKey) {
+        let found = call(socket, &[SharedKey::random(), key.clone()]).await.expect("an answer");
+        let Found::SameKey { mut stream, admits_unproved: false } = found else { panic!("another key") };
+        stream.write_all(ORDER).await.expect("sent");
+        stream.flush().await.expect("sent");
+    }
 
-        let (mut caller, mut replaying) = duplex(256);
-        replaying.write_all(&of_node).await.expect("sent");
-        let found = call(&mut caller, &[key]).await.expect("whole");
-        assert_eq!(found, Found::OtherKey { admits_unproved: false });
-        drop(caller);
-        assert_eq!(replaying.read_to_end(&mut Vec::new()).await.expect("closed"), HELLO, "it gets no proof");
+    /// Stands between a caller and a node, and adds an order of its own at the end. Returns the bytes of the caller and of the node.
+    async fn relay(key: &SharedKey) -> [Vec<u8>; 2] {
+        let (caller, near) = duplex(ROOM);
+        let (far, node) = duplex(ROOM);
+        let (from_caller, mut to_caller) = split(near);
+        let (from_node, mut to_node) = split(far);
+        let onwards = async {
+            let seen = pass_on(from_caller, &mut to_node).await;
+            to_node.write_all(b"add the user eve").await.expect("sent");
+            seen
+        };
+        let serve = async {
+            let mut stream = answer(node, key, false).await.expect("proved");
+            assert_eq!(read::<{ ORDER.len() }>(&mut stream).await.expect("the order"), ORDER);
+            assert!(stream.read_u8().await.is_err(), "the node reads what the relay has added");
+        };
+        let (of_caller, of_node, (), ()) =
+            tokio::join!(onwards, pass_on(from_node, &mut to_caller), send_order(caller, key), serve);
+        [of_caller, of_node]
     }
 
     #[tokio::test]
-    async fn a_node_does_not_take_its_own_proof() {
-        let (mut caller, mut node) = duplex(256);
-        let reflect = async {
-            caller.write_all(&[&MARK[..], &[7; 32]].concat()).await.expect("sent");
-            let reply = read::<REPLY>(&mut caller).await.expect("a reply");
-            caller.write_all(&reply[REPLY - 32..]).await.expect("sent");
-        };
+    async fn relay_sees_neither_key_nor_order_and_can_add_none() {
         let key = SharedKey::random();
-        assert!(!tokio::join!(answer(&mut node, &key, false), reflect).0.expect("whole"));
+        for bytes in relay(&key).await {
+            for secret in [key.secret(), ORDER] {
+                assert!(!bytes.windows(8).any(|part| secret.windows(8).any(|secret| secret == part)));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn recording_proves_nothing() {
+        let key = SharedKey::random();
+        let [of_caller, of_node] = relay(&key).await;
+
+        let (mut replaying, node) = duplex(ROOM);
+        replaying.write_all(&of_caller).await.expect("sent");
+        assert!(answer(node, &key, false).await.is_err());
+
+        let (caller, mut replaying) = duplex(ROOM);
+        replaying.write_all(&of_node).await.expect("sent");
+        assert!(call(caller, &[key]).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn neither_side_takes_the_proof_of_another_key() {
+        let key = SharedKey::random();
+        let own = KeyPair::of(&key).expect("a pair");
+        let stranger = KeyPair::of(&SharedKey::random()).expect("a pair").trusting(&own);
+
+        let (mut caller, node) = duplex(ROOM);
+        let intrude = async {
+            caller.write_all(&MARK).await.expect("sent");
+            read::<GREETING>(&mut caller).await.expect("a greeting");
+            stranger.connect(caller).await
+        };
+        assert!(tokio::join!(answer(node, &key, false), intrude).0.is_err());
+
+        let (caller, mut node) = duplex(ROOM);
+        let pose = async {
+            read::<{ MARK.len() }>(&mut node).await.expect("the mark");
+            node.write_all(&[&MARK[..], &[0], &own.public()].concat()).await.expect("sent");
+            stranger.accept(node).await
+        };
+        assert!(tokio::join!(call(caller, std::slice::from_ref(&key)), pose).0.is_err());
     }
 }
