@@ -48,6 +48,29 @@ fn acl_that_withdraws_the_topic_of_a_publisher_on_another_node_needs_force() -> 
 }
 
 #[test]
+fn acl_that_withdraws_the_right_to_tenants_needs_force_whatever_else_allows_the_topic() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        plant.run("tenant add acme").await?;
+        for general in ["default allow", "allow everyone all #"] {
+            let rules = |read: &str, written: &str| {
+                format!(
+                    "{general}\nallow no-tenant client erp receive {read}\nallow no-tenant client desk publish {written}"
+                )
+            };
+            load(&plant, &rules("+/hall/#", "+/hall/#"), " --force", 0).await?;
+            leave(&plant.cluster, &Connect::kept(Version::V5, "erp"), "+/hall/#").await?;
+            let mut desk = plant.connect(0, &Connect::clean(Version::V5, "desk")).await?;
+            desk.publish("acme/hall/heat", "1", 1, 1).await?;
+            load(&plant, &rules("+/hal/#", "+/hall/#"), "", 1).await?.says(&["erp", "--force"])?;
+            load(&plant, &rules("+/hall/#", "+/hal/#"), "", 1).await?.says(&["desk", "--force"])?;
+            load(&plant, &(rules("+/hall/#", "+/hall/#") + "\ndeny client erp all #"), "", 0).await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
 fn user_keeps_the_group_by_which_it_publishes_unless_it_is_locked_out() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;

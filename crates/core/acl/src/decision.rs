@@ -15,6 +15,12 @@ pub struct Decision {
 impl Decision {
     /// A client without a tenant is denied a topic of a tenant, for want of a rule that gives it that right. No list has this line.
     pub const NO_RIGHT_TO_TENANTS: Self = Self { allowed: false, rule: Some(LineNumber(NonZeroU32::MAX)) };
+
+    /// Whether this is a denial for want of an `allow`, and not by a `deny` rule.
+    #[must_use]
+    pub fn lacks_allow(self) -> bool {
+        !self.allowed && self.rule.is_none() || self == Self::NO_RIGHT_TO_TENANTS
+    }
 }
 
 /// The number of a line, from 1.

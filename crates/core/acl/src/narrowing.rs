@@ -26,7 +26,11 @@ impl Narrowing {
     /// Like [`Self::between`], without the clients that only get a new `deny` rule.
     #[must_use]
     pub fn by_withdrawal(old: &AccessList, new: &AccessList) -> Self {
-        if new.default_allows() { Self::default() } else { Self::of_changed_rules(old, new, false) }
+        // The default stands in for every `allow`, except for one that gives the right to tenants.
+        if new.default_allows() && !old.gives_right_to_tenants() {
+            return Self::default();
+        }
+        Self::of_changed_rules(old, new, false)
     }
 
     fn of_changed_rules(old: &AccessList, new: &AccessList, counts_denials: bool) -> Self {

@@ -139,6 +139,11 @@ impl AccessList {
         }
     }
 
+    /// Whether any rule lets clients without a tenant into the topics of tenants.
+    pub(crate) fn gives_right_to_tenants(&self) -> bool {
+        self.tenant_rules().is_some()
+    }
+
     fn tenant_rules(&self) -> Option<&Self> {
         self.rules.as_ref()?.tenant_rules.as_ref()
     }

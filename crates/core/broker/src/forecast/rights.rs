@@ -130,6 +130,6 @@ impl<'a> NewRights<'a> {
     /// Whether the change takes away what `decide` tests, and no `deny` rule is the reason.
     pub(super) fn withdraws(&self, client: &Client, decide: impl Fn(StoredRights<'_>) -> Decision) -> bool {
         let [before, after] = self.of(client);
-        matches!(decide(after), Decision { allowed: false, rule: None }) && decide(before).allowed
+        decide(after).lacks_allow() && decide(before).allowed
     }
 }
