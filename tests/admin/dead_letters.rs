@@ -96,6 +96,37 @@ fn queue_that_a_new_acl_denies_is_in_a_backup_and_goes_back_to_its_receiver_alon
 }
 
 #[test]
+fn retry_keeps_what_a_denied_subscriber_or_a_queue_that_drops_would_lose() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        let erp = Connect::kept(Version::V5, "erp");
+        leave(&plant.cluster, &erp, "meters/#").await?;
+        plant.run("backlog limit --session erp --messages 10 --when-full drop-newest --force").await?;
+        load_acl(&plant.cluster, 0, "deny everyone all meters/#").await?;
+        let mut meter = plant.connect(0, &Connect::clean(Version::V311, "meter")).await?;
+        for number in 1..=50 {
+            meter.publish("meters/7", number.to_string(), 1, number).await?;
+        }
+
+        load_acl(&plant.cluster, 0, "deny client erp all meters/#").await?;
+        plant.tries("dead-letters retry").await?.expect_code(1)?.says(&["retried 0", "50 still denied"])?;
+        load_acl(&plant.cluster, 0, "").await?;
+        plant.tries("dead-letters retry").await?.expect_code(1)?.says(&["retried 10", "finds no room"])?;
+        let mut erp = plant.connect(0, &erp).await?;
+        let read = async {
+            for number in 1..=50 {
+                ensure!(erp.take().await?.payload == number.to_string().as_bytes());
+            }
+            Ok(())
+        };
+        let retry =
+            until("all are retried", async || Ok(plant.tries("dead-letters retry").await?.code == Some(0)));
+        tokio::try_join!(read, retry)?;
+        erp.silence().await
+    })
+}
+
+#[test]
 fn retry_of_all_leaves_a_guessed_repetition_out() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;

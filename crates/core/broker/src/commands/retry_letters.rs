@@ -132,12 +132,17 @@ impl Broker {
         message: Message,
         effects: &mut Effects,
     ) -> RetryOutcome {
-        match self.publish(publisher, Content::New(message), effects) {
-            Ok(_) => RetryOutcome::Sent,
-            Err(refusal) => {
-                refusal.limit().map_or(RetryOutcome::Denied, |limit| RetryOutcome::NoRoom(Some(limit)))
+        let refusal = match self.admit_message(publisher, Content::New(message), effects) {
+            Ok(accepted) => {
+                let Some(refusal) = accepted.reason_to_keep_letter(self) else {
+                    accepted.publish(self, effects);
+                    return RetryOutcome::Sent;
+                };
+                refusal
             }
-        }
+            Err(refusal) => refusal,
+        };
+        refusal.limit().map_or(RetryOutcome::Denied, |limit| RetryOutcome::NoRoom(Some(limit)))
     }
 
     /// The receiver from which a letter was taken, if it still subscribes to the topic.

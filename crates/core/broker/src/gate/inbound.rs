@@ -150,6 +150,15 @@ impl Accepted {
         self.fan_out.as_deref().is_none_or(FanOut::has_receivers)
     }
 
+    /// Why a dead letter had better stay one: its subscribers are denied it, or a full queue would drop a message for it.
+    pub(crate) fn reason_to_keep_letter(&self, broker: &Broker) -> Option<Refusal> {
+        let fan_out = self.fan_out.as_deref()?;
+        if fan_out.is_denied_to_all() {
+            return Some(Refusal::Denied);
+        }
+        fan_out.limit_that_would_drop(broker).map(Refusal::QueueFull)
+    }
+
     /// The number of copies to deliver, which is the cost of publishing in work units.
     pub(crate) fn copy_count(&self) -> u32 {
         self.fan_out.as_deref().map_or(0, FanOut::copy_count)

@@ -161,7 +161,7 @@ pub enum RetryOutcome {
     Obsolete,
     /// There is no such letter any more.
     Gone,
-    /// It stays, since its client is still denied.
+    /// It stays, since its client is still denied, or all its subscribers are.
     Denied,
     /// It stays, since the receiver from which it was taken has ended or unsubscribed.
     NoReceiver,

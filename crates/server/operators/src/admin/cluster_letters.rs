@@ -2,6 +2,8 @@
 
 mod search;
 
+use std::time::Duration;
+
 use quartet_admin::Perform;
 use quartet_admin::dead_letters::{
     AT_ONCE, ClearDeadLetters, ClearedLetters, DeadLetter, DeadLetterPage, DeadReason, GetDeadLetter,
@@ -25,6 +27,10 @@ use super::viewer::Viewer;
 use search::{Found, Search};
 
 const NOT_CONFIRMED: &str = "the change is not committed yet, and may still come; see quartet cluster status";
+
+/// A retry that finds a full queue gives its subscriber this long to read, and so many times in one request.
+const PAUSE: Duration = Duration::from_millis(100);
+const MOST_PAUSES: u32 = 20;
 
 impl Perform<ListDeadLetters> for Service {
     async fn perform(&self, request: ListDeadLetters) -> Result<DeadLetterPage, Status> {
@@ -67,15 +73,24 @@ impl Perform<RetryDeadLetters> for Service {
                 letters.push((letter.number, Message::clone(&message)));
             }
         }
-        while !letters.is_empty() {
-            let outcomes = self.retry_letters(letters.clone()).await.ok_or_else(|| refused(NOT_CONFIRMED))?;
+        let mut pauses = 0;
+        let mut is_waiting = false;
+        while !letters.is_empty() && retried.stopped.is_none() {
+            // Each try passes the log with its payloads.
+            let tried = letters[..if is_waiting { 1 } else { letters.len() }].to_vec();
+            let mut outcomes = self.retry_letters(tried).await.ok_or_else(|| refused(NOT_CONFIRMED))?;
+            is_waiting = pauses < MOST_PAUSES
+                && outcomes.pop_if(|last| matches!(last, RetryOutcome::NoRoom(_))).is_some();
             for ((number, _), outcome) in letters.drain(..outcomes.len()).zip(outcomes) {
                 count_outcome(number, outcome, &mut retried);
             }
-            if retried.stopped.is_some() {
-                retried.next = None;
-                break;
+            if is_waiting {
+                pauses += 1;
+                tokio::time::sleep(PAUSE).await;
             }
+        }
+        if retried.stopped.is_some() {
+            retried.next = None;
         }
         Ok(retried)
     }

@@ -1,17 +1,56 @@
 //! The fan-outs of the cluster's dead letters.
 
+use quartet_packet::QoS;
+
 use crate::broker::Broker;
 use crate::gate::fan_out::collecting::CopyKind;
 use crate::gate::fan_out::matching::Matched;
 use crate::gate::fan_out::{FanOut, Retention};
+use crate::receivers::ledger::limits::QueueLoad;
 use crate::receivers::routes::MessageCopy;
+use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::receiver::QueueName;
+use crate::values::settings::WhenQueueFull;
 
 impl FanOut {
     /// Marks the message as the dead letter with this number, which is older than the letters behind it.
     pub(crate) fn of_retried_letter(self, number: u64) -> Self {
         Self { retried_letter: Some(number), ..self }
+    }
+
+    /// Whether the message would be gone afterwards, although somebody subscribes who is denied it.
+    pub(crate) fn is_denied_to_all(&self) -> bool {
+        !self.has_receivers()
+            && !self.matched.denied.is_empty()
+            && !matches!(self.retention, Retention::Set { .. })
+    }
+
+    /// The limit at which a queue would drop a message for this one. A retry comes faster than the publishers for which that rule was
+    /// written, so it waits. An absent client is passed over if others get the message, or an abandoned session would stop every retry.
+    pub(crate) fn limit_that_would_drop(&self, broker: &Broker) -> Option<Limit> {
+        let is_passed_over = |slot| {
+            let session = broker.receivers.sessions.get(slot);
+            self.copy_count() > 1
+                && session
+                    .is_some_and(|session| session.link.is_none() && broker.cluster.live(session).is_none())
+        };
+        let sessions = self
+            .matched
+            .sessions
+            .iter()
+            .filter(|(slot, copy, _)| copy.qos > QoS::AtMostOnce && !is_passed_over(*slot));
+        let groups = self.matched.groups.iter().map(|id| QueueName::Group(*id));
+        let ledger = broker.ledger();
+        sessions
+            .map(|(slot, ..)| QueueName::Session(*slot))
+            .chain(groups)
+            // A queue that is empty and still has no room would never take the message.
+            .filter(|name| {
+                ledger.limits(*name).when_full != WhenQueueFull::Keep
+                    && ledger.size_charged_to(*name).messages > 0
+            })
+            .find_map(|name| Some(ledger.excess(name, QueueLoad::new(1, self.size), 0)?.limit))
     }
 
     /// Creates a fan-out to the one receiver from which the dead letter with this number was taken.
