@@ -41,10 +41,8 @@ fn read_and_users_tokens_are_forbidden_on_every_route_outside_their_role() -> Re
             ] {
                 // `X-HTTP-Method-Override` exists so that a long query can be sent as a POST. It must not bypass the role check.
                 let overriding = format!("{}\r\nX-HTTP-Method-Override: {method}", bearer(token));
-                // A tenant's token may use these routes, so only a well-formed request shows whose token it is.
-                let is_of_letters = method == "POST" && path.starts_with("dead-letters/");
-                let body = if is_of_letters { serde_json::json!({}) } else { Value::Null };
-                let direct = plant.ask_as(&bearer(token), 0, &format!("{method} {path}"), body).await?.status;
+                let direct =
+                    plant.ask_as(&bearer(token), 0, &format!("{method} {path}"), Value::Null).await?.status;
                 let indirect =
                     plant.ask_as(&overriding, 0, &format!("POST {path}"), Value::Null).await?.status;
                 ensure!(
@@ -61,11 +59,10 @@ fn read_and_users_tokens_are_forbidden_on_every_route_outside_their_role() -> Re
             );
         }
         let trail = plant.ask(0, "GET audit", Value::Null, 200).await?;
-        // The routes of dead letters refuse such a token only after its attempt is recorded.
-        let records = trail["records"].as_array().into_iter().flatten();
-        let actions = records.filter_map(|record| record["action"].as_str());
-        let others = Vec::from_iter(actions.filter(|action| !action.starts_with("dead-letters ")).take(3));
-        ensure!(others == ["forbidden", "forbidden", "token add"], "something was changed: {others:?}");
+        ensure!(
+            [0, 1, 2].map(|at| &trail["records"][at]["action"]) == ["forbidden", "forbidden", "token add"],
+            "something was changed"
+        );
         Ok(())
     })
 }

@@ -75,6 +75,8 @@ pub struct About {
     pub has_plan: bool,
     /// Whether tokens with the role `users` may also use the operation.
     pub is_for_users: bool,
+    /// Whether such a token may use it only if it is that of a whole tenant.
+    pub needs_whole_tenant: bool,
     /// Whether the node writes a log message for each use of the operation.
     pub logged: bool,
     pub(crate) within: Duration,
@@ -154,6 +156,7 @@ impl<Q, A> Row<Q, A> {
             effect,
             has_plan: false,
             is_for_users: false,
+            needs_whole_tenant: false,
             logged,
             within,
             at_leader: false,
@@ -205,6 +208,12 @@ impl<Q, A> Row<Q, A> {
     pub(crate) fn for_users(mut self) -> Self {
         self.about.is_for_users = true;
         self
+    }
+
+    /// Allows the token of a whole tenant to use the operation, and no other token with the role `users`.
+    pub(crate) fn for_tenants(mut self) -> Self {
+        self.about.needs_whole_tenant = true;
+        self.for_users()
     }
 
     /// Sets the function that builds the operation's audit record, which must contain no secret. Changes of users, bans and tokens do not

@@ -5,13 +5,13 @@ use crate::described::Message as MessageJson;
 use crate::grammar;
 
 operations! {
-    ListDeadLetters => DeadLetterPage: route(GET, "/dead-letters", Reads).within(ALL_TIMEOUT).for_users();
-    GetDeadLetter => DeadLetter: route(GET, "/dead-letters/{number}", Reads).within(ALL_TIMEOUT).for_users().refuses(404);
-    RetryDeadLetters => RetriedLetters: route(POST, "/dead-letters/retry", Harmless).for_users().refuses(409)
+    ListDeadLetters => DeadLetterPage: route(GET, "/dead-letters", Reads).within(ALL_TIMEOUT).for_tenants();
+    GetDeadLetter => DeadLetter: route(GET, "/dead-letters/{number}", Reads).within(ALL_TIMEOUT).for_tenants().refuses(404);
+    RetryDeadLetters => RetriedLetters: route(POST, "/dead-letters/retry", Harmless).for_tenants().refuses(409)
         .audited(|it: &Self| it.body.audited("dead-letters retry"));
 
     @planned
-    ClearDeadLetters => ClearedLetters: route(POST, "/dead-letters/clear", Costly).for_users().refuses(409)
+    ClearDeadLetters => ClearedLetters: route(POST, "/dead-letters/clear", Costly).for_tenants().refuses(409)
         .audited(|it: &Self| it.body.audited("dead-letters clear"));
 }
 
@@ -124,7 +124,7 @@ pub struct RetriedLetters {
     pub retried: u64,
     /// Deleted: they have expired, were published with the same idempotency key, or were replaced by a newer delayed message
     pub obsolete: u64,
-    /// Still dead letters, since their client is still denied
+    /// Still dead letters, since their client is still denied, or all their subscribers are
     pub denied: u64,
     /// Still dead letters, since their receiver has ended or unsubscribed
     pub without_receiver: u64,

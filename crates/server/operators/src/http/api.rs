@@ -135,7 +135,7 @@ impl Api {
         let (Entry { about, work }, mut parameters) = TABLE.route(&method, request.uri()).map_err(missed)?;
         let (actor, asked) =
             (requester.actor(request.headers()), format!("{method} {}", request.uri().path()));
-        if !allows(requester.operator.role, about) {
+        if !allows(&requester.operator, about) {
             self.forbid(actor, asked).await;
             return Err(Answer::error(StatusCode::FORBIDDEN, only_for(&requester.operator)));
         }
@@ -253,9 +253,12 @@ impl Api {
     }
 }
 
-fn allows(role: TokenRole, about: &About) -> bool {
-    match role {
+fn allows(operator: &Operator, about: &About) -> bool {
+    match operator.role {
         TokenRole::Read => about.who == Who::Reader,
+        TokenRole::Users if about.needs_whole_tenant => {
+            operator.tenant.is_some() && operator.groups.is_empty()
+        }
         TokenRole::Users => about.is_for_users,
         TokenRole::Write => true,
     }

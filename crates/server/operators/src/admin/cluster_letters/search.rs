@@ -162,18 +162,16 @@ impl Search {
     }
 }
 
-/// The tenant to which the caller is limited. Of the tokens for users, only that of a whole tenant may see dead letters.
+/// The tenant to which the caller is limited.
 fn tenant_of_caller(replica: &Replica) -> Result<Option<(TenantId, Box<str>)>, Status> {
     let operator = Actor::now().and_then(|actor| actor.operator);
     let Some(operator) = operator.filter(|operator| operator.role == TokenRole::Users) else {
         return Ok(None);
     };
-    let id = operator.tenant.filter(|_| operator.groups.is_empty());
+    let id = operator.tenant;
     let name = replica.read(|broker| broker.registry().tenants().name_of(id).map(Box::from));
     match id.zip(name) {
         Some(tenant) => Ok(Some(tenant)),
-        None => Err(Status::permission_denied(
-            "dead letters need a token with the role read or write, or that of a whole tenant",
-        )),
+        None => Err(Status::permission_denied("the tenant of this token is removed")),
     }
 }
