@@ -83,13 +83,20 @@ pub struct Will {
 }
 
 impl Broker {
-    /// Whether a client of this user may connect to the session. One that was imported without a known user goes only to the user to whom
-    /// an operator has given its client id, since anybody can choose that id.
+    /// Whether a client of this user may connect to the session. Anybody can choose a client id, so that alone gives no session whose user
+    /// an import has left in doubt. A user needs an operator to assign the id, and an anonymous client the right to all subscriptions.
     pub(crate) fn may_resume(&self, session: &Session, principal: &Principal) -> bool {
-        session.admits(principal)
-            && (session.principal == *principal
-                || !self.cluster.has(Capability::SafeDefaults)
-                || self.is_id_assigned(&session.client_id, session.login, principal))
+        if !session.admits(principal) {
+            return false;
+        }
+        if session.principal == *principal || !self.cluster.has(Capability::SafeDefaults) {
+            return true;
+        }
+        if principal.0.is_empty() {
+            let client = ClientIdentity { principal, ..session.client() };
+            return session.filters.iter().all(|(filter, _)| self.rights().may_receive_all(client, filter));
+        }
+        self.is_id_assigned(&session.client_id, session.login, principal)
     }
 
     /// Whether an operator has given this client id to this user.

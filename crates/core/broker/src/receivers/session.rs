@@ -56,7 +56,7 @@ use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 use crate::values::waiting::Wait;
 
-/// Marks a session that was imported from another broker without its user, so that a user may take it over. It is stored as `last_connect`,
+/// Marks a session that was imported from another broker without its user, or with one that is in doubt. It is stored as `last_connect`,
 /// and no real CONNECT can have this log index.
 pub(crate) const UNCLAIMED: LogIndex = LogIndex(0);
 
@@ -221,9 +221,10 @@ impl Session {
         Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None, key: None })
     }
 
-    /// Whether the session is this user's, or is an imported one whose user is unknown. See also `Broker::may_resume`.
+    /// Whether the session is this user's, or is an imported one whose user is in doubt. See also `Broker::may_resume`.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
-        let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
+        let is_unclaimed =
+            self.last_connect == UNCLAIMED && (self.user == ANONYMOUS || principal.0.is_empty());
         self.kind().is_created_by_clients() && (self.principal == *principal || is_unclaimed)
     }
 

@@ -65,6 +65,8 @@ pub struct ImportedSession {
     pub client_id: Utf8String,
     /// The session's user. Without one, the session is that of an anonymous client, until an operator gives its client id to a user.
     pub user: Option<Utf8String>,
+    /// Whether the other broker may have stored that user for an anonymous client.
+    pub may_be_anonymous: bool,
     /// Session Expiry Interval in seconds; not 0.
     pub session_expiry: u32,
     /// The session's subscriptions.
@@ -175,11 +177,12 @@ struct Import {
 
 impl Import {
     fn session(&mut self, imported: ImportedSession) {
-        let ImportedSession { client_id, user, session_expiry, subscriptions, traffic } = imported;
+        let ImportedSession { client_id, user, may_be_anonymous, session_expiry, subscriptions, traffic } =
+            imported;
         let broker = &mut self.broker;
         // The protocol version is a guess, which the next CONNECT corrects.
         let version = if session_expiry == NEVER { Version::V3_1_1 } else { Version::V5 };
-        let last_connect = if user.is_some() { broker.cluster.index } else { UNCLAIMED };
+        let last_connect = if user.is_some() && !may_be_anonymous { broker.cluster.index } else { UNCLAIMED };
         let principal = Principal(user.unwrap_or_default());
         let tenant = broker.registry.tenants.of_client(&client_id).map(|tenant| tenant.id);
         let mut session = Session::new(broker.cluster.seed, client_id, principal, version, 1);
@@ -314,6 +317,7 @@ mod tests {
     fn imported_session_without_a_user_is_refused_to_every_user() {
         let text = |text: &str| Utf8String::try_from(text).expect("a string");
         let session = |client_id, user: Option<&str>| ImportedSession {
+            may_be_anonymous: false,
             client_id: text(client_id),
             user: user.map(text),
             session_expiry: NEVER,

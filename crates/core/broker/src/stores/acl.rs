@@ -192,6 +192,13 @@ impl<'a> Rights<'a> {
         self.allow(client, |rights| rights.reads_stream(stream))
     }
 
+    /// Whether the client may receive every topic that the filter matches.
+    pub(crate) fn may_receive_all(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
+        self.allow(client, |rights| {
+            rights.with_seen_filter(filter, |seen| rights.0.receive_all(seen)).allowed
+        })
+    }
+
     /// Whether the client may be a consumer of this shared subscription.
     pub(crate) fn may_share(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
         self.allow(client, |rights| rights.share(filter).allowed) && self.reads_births(client, filter)

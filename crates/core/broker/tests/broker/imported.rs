@@ -1,7 +1,7 @@
 //! A session that was imported without a known user goes to no user who merely connects with its client id.
 
 use quartet_broker::*;
-use quartet_packet::{Utf8String, Version};
+use quartet_packet::{QoS, SubscriptionOptions, Utf8String, Version};
 
 use crate::tenancy::request;
 
@@ -19,11 +19,17 @@ fn run(broker: &mut Broker, command: Command) {
 }
 
 fn imported() -> Broker {
+    imported_with(None, false)
+}
+
+fn imported_with(user: Option<&str>, may_be_anonymous: bool) -> Broker {
+    let subscription = Subscription { options: SubscriptionOptions::new(QoS::AtLeastOnce), identifier: None };
     let session = ImportedSession {
         client_id: text("plc"),
-        user: None,
+        user: user.map(text),
+        may_be_anonymous,
         session_expiry: u32::MAX,
-        subscriptions: Vec::new(),
+        subscriptions: vec![("orders/#".try_into().expect("valid"), subscription)],
         traffic: ImportedTraffic::default(),
     };
     let state = ImportedState { sessions: vec![session], ..ImportedState::default() };
@@ -76,4 +82,27 @@ fn imported_session_without_a_user_waits_until_its_client_id_is_given_to_one() {
 #[test]
 fn anonymous_client_resumes_its_imported_session() {
     assert_eq!(connect(&mut imported(), "", false), Some(true));
+}
+
+#[test]
+fn session_whose_user_is_in_doubt_goes_to_that_user_or_to_an_anonymous_client_whichever_comes_first() {
+    for (first, second) in [("fleet", ""), ("", "fleet")] {
+        let mut broker = imported_with(Some("fleet"), true);
+        assert_eq!(connect(&mut broker, "guest", false), None);
+        assert_eq!(connect(&mut broker, first, false), Some(true));
+        assert_eq!(connect(&mut broker, second, true), None);
+    }
+    assert_eq!(connect(&mut imported_with(Some("fleet"), false), "", false), None);
+}
+
+#[test]
+fn anonymous_client_gets_no_session_in_doubt_whose_topics_it_may_not_all_read() {
+    let mut broker = imported_with(Some("fleet"), true);
+    let text = "allow user fleet all #\nallow anonymous all orders/public".into();
+    let load = LoadAccess { text, replaces: broker.access().loaded_at, from_file: false };
+    run(&mut broker, ClusterCommand::LoadAccess(load).into());
+    for clean_start in [false, true] {
+        assert_eq!(connect(&mut broker, "", clean_start), None);
+    }
+    assert_eq!(connect(&mut broker, "fleet", false), Some(true));
 }

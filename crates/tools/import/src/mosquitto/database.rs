@@ -86,8 +86,10 @@ pub(super) struct StoredSubscription {
 #[derive(Debug)]
 pub(super) struct StoredClient {
     pub(super) client_id: Bytes,
-    /// The client's user name. Empty if the client has none, or if the stored name is unreliable (see `Leftovers`).
+    /// The client's user name. Empty if the client has none.
     pub(super) user: Bytes,
+    /// Whether the record before has the same name, so that it may be left over from that one (see `Leftovers`).
+    pub(super) is_user_repeated: bool,
     /// The port of the listener that the client used. `None` if the stored port is missing or unreliable.
     pub(super) port: Option<u16>,
     pub(super) session_expiry: u32,
@@ -188,9 +190,11 @@ fn client(body: &mut Bytes, version: u32, leftovers: &mut Leftovers) -> Option<S
     let (session_expiry, last_packet_id, client_id) = (fixed.get_u32(), fixed.get_u16(), fixed.get_u16());
     let (port, user) = if version == 5 { (0, 0) } else { (fixed.get_u16(), fixed.get_u16()) };
     let (user, client_id) = (take_last(body, user)?, take_last(body, client_id)?);
+    let (user, is_user_repeated) = leftovers.user(user);
     Some(StoredClient {
         client_id,
-        user: leftovers.user(user),
+        user,
+        is_user_repeated,
         port: leftovers.port(port),
         session_expiry,
         last_packet_id,
@@ -199,11 +203,11 @@ fn client(body: &mut Bytes, version: u32, leftovers: &mut Leftovers) -> Option<S
 
 /// Detects stale values in client records, caused by a bug in Mosquitto 2.0.11. For a client without a user name, it writes the previous
 /// client's name with a byte-swapped length. So the first such client gets that name plus the memory after it, and the second gets exactly
-/// that name.
+/// that name. When Mosquitto reads the file and writes it again, the first has exactly that name too.
 #[derive(Default)]
 struct Leftovers {
-    /// The user name in the previous client record, if stray memory followed it there.
-    overrun: Option<Bytes>,
+    /// The user name in the previous client record, without stray memory.
+    user: Bytes,
     /// The listener port in the previous client record.
     port: u16,
 }
@@ -216,10 +220,14 @@ impl Leftovers {
         (port != 0 && port != before.swap_bytes()).then_some(port)
     }
 
-    fn user(&mut self, name: Bytes) -> Bytes {
-        let before = self.overrun.take();
-        self.overrun = name.iter().position(|byte| *byte == 0).map(|end| name.slice(..end));
-        if self.overrun.is_some() || before.as_ref() == Some(&name) { Bytes::new() } else { name }
+    /// Returns the client's name, and whether it equals the one before.
+    fn user(&mut self, name: Bytes) -> (Bytes, bool) {
+        if let Some(end) = name.iter().position(|byte| *byte == 0) {
+            self.user = name.slice(..end);
+            return (Bytes::new(), false);
+        }
+        let before = std::mem::replace(&mut self.user, name.clone());
+        (name, before == self.user)
     }
 }
 

@@ -45,8 +45,8 @@ pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bo
         (
             has_users,
             "any user may continue a session",
-            "a session belongs to its user. A device that keeps its id and gets other credentials needs a clean session once, or \
-             `quartet session delete ID`: otherwise it is refused",
+            "a session belongs to its user. A device that keeps its id and gets other credentials is refused, until \
+             `quartet session delete ID`",
         ),
         (
             security.has_passwords(),

@@ -238,6 +238,7 @@ impl<'a> OldListener<'a> {
             tls.add_identity(rules, &mut keys, security);
         }
         let is_open = rules.is_open && self.lets_in() && tls.is_none_or(|tls| tls.required.is_none());
+        security.has_anonymous_clients |= is_open;
         keys.extend(is_open.then(|| ("anonymous", "allow".into())));
         self.note_anonymous(security, import);
         if let Some(line) = lines.turned_on("use_username_as_clientid")? {

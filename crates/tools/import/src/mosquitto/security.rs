@@ -37,6 +37,8 @@ pub(super) struct Security {
     users: BTreeSet<String>,
     /// Whether a listener takes user names from certificates, as Mosquitto did.
     pub(super) has_certified_users: bool,
+    /// Whether a listener admits anonymous clients.
+    pub(super) has_anonymous_clients: bool,
 }
 
 impl Security {

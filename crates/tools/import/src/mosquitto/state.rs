@@ -104,6 +104,16 @@ pub(super) fn translate(
             let text = "each is that of an anonymous client. A user gets it only after `quartet user change NAME --client-id ID`";
             note(&format!("sessions without a known user: {unclaimed}"), Outcome::Differs, text);
         }
+        let in_doubt = state
+            .sessions
+            .iter()
+            .filter(|session| session.user.is_some() && session.may_be_anonymous)
+            .count();
+        if in_doubt > 0 {
+            let text = "Mosquitto 2.0.11 stores the previous session's user for an anonymous client. Each goes to whoever connects first: \
+                        that user, or an anonymous client that may read all its subscriptions";
+            note(&format!("sessions whose user is in doubt: {in_doubt}"), Outcome::Differs, text);
+        }
     }
     for (kind, count) in left_out {
         let (what, outcome, text) = kind.note();
@@ -181,6 +191,7 @@ impl Contents {
                     let session = ImportedSession {
                         client_id,
                         user: text(&client.user).filter(|user| security.knows(user)),
+                        may_be_anonymous: client.is_user_repeated && security.has_anonymous_clients,
                         session_expiry: client.session_expiry,
                         subscriptions: Vec::new(),
                         traffic: ImportedTraffic { next_packet_id, ..ImportedTraffic::default() },
