@@ -71,6 +71,36 @@ fn acl_that_withdraws_the_right_to_tenants_needs_force_whatever_else_allows_the_
 }
 
 #[test]
+fn first_tenant_needs_force_until_the_consumers_of_wildcard_queues_have_the_right() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        plant.run("queue add jobs --filter +/jobs").await?;
+        plant.run("stream add log --filter log --keep 1d").await?;
+        for (client_id, filter) in
+            [("member", "$share/g/+/heat"), ("worker", "$queue/jobs"), ("reader", "$stream/log/#")]
+        {
+            leave(&plant.cluster, &Connect::kept(Version::V5, client_id), filter).await?;
+        }
+        plant.tries("tenant add acme").await?.expect_code(1)?.says(&["1 consumer", "worker", "--force"])?;
+        plant
+            .connect(0, &Connect::clean(Version::V5, "hall"))
+            .await?
+            .publish("hall/heat", "21", 1, 1)
+            .await?;
+        plant.tries("tenant add acme").await?.expect_code(1)?.says(&["2 consumers"])?;
+
+        load(
+            &plant,
+            "allow everyone all #\nallow no-tenant receive +/jobs\nallow no-tenant receive +/heat",
+            "",
+            0,
+        )
+        .await?;
+        plant.run("tenant add acme").await.map(drop)
+    })
+}
+
+#[test]
 fn user_keeps_the_group_by_which_it_publishes_unless_it_is_locked_out() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;

@@ -12,6 +12,7 @@
 //! describes the moment of the forecast. The state does not say where clients publish, so each node runs `publishers` for its own.
 
 mod delayed;
+mod first_tenant;
 pub(crate) mod intent;
 mod limits;
 mod links;

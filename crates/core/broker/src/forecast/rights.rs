@@ -50,6 +50,12 @@ impl<'a> NewRights<'a> {
         Self { intent, lists: [old.clone(), new.unwrap_or(old)], narrowing, withdrawals, cluster_version }
     }
 
+    /// The same, with a tenant that exists only afterwards.
+    pub(super) fn with_new_tenant(mut self, name: &str) -> Self {
+        self.lists[1].add_tenant(name);
+        self
+    }
+
     /// Whose rights may shrink.
     pub(super) fn touched(&self) -> Touched<'_> {
         let Some(narrowed) = self.narrowing.users() else {

@@ -155,7 +155,7 @@ fn members_of(broker: &Broker, name: QueueName) -> Vec<SessionSlot> {
 }
 
 /// The filters by which a session may be a member of a shared subscription, or a worker.
-fn memberships(session: &Session) -> impl Iterator<Item = &TopicFilter> {
+pub(super) fn memberships(session: &Session) -> impl Iterator<Item = &TopicFilter> {
     let queues = session
         .filters
         .beginning_with(QUEUE_PREFIX)

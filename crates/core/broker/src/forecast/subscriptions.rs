@@ -11,6 +11,7 @@ use crate::forecast::rights::NewRights;
 use crate::forecast::source::{ForecastSource, each_session};
 use crate::stores::acl::stored_rights::StoredRights;
 use crate::values::receiver::ReceiverKind;
+use crate::values::stream_request::StreamRequest;
 
 /// The existing subscriptions that miss messages after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +60,11 @@ pub(super) fn forecast(rights: &NewRights<'_>, source: &impl ForecastSource) -> 
             let mut lost = Vec::new();
             if comes_back {
                 let rules = rules.get_or_insert_with(|| rights.deciding_rules(Action::Receive));
-                lost = rights.samples(&client, &filter, rules);
+                // A worker and a stream's reader get messages under their own topics, and not under `$queue` or `$stream`.
+                let of_stream = StreamRequest::parse(filter.as_str())
+                    .and_then(|request| TopicFilter::try_from(request.filter).ok());
+                lost =
+                    rights.samples(&client, jobs.as_ref().or(of_stream.as_ref()).unwrap_or(&filter), rules);
                 lost.retain(|topic| rights.takes(&client, |rights| rights.0.receive(topic).allowed));
             }
             let is_whole = rights.takes(&client, |rights| subscribe(rights).allowed);

@@ -118,6 +118,7 @@ async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Resu
         if may_hold_up && source.opens_cluster(&intent) {
             losses.push(summary::opened_cluster());
         }
+        losses.extend(summary::stopped_consumers(&intent.consumers_stopped_by_first_tenant(&source)));
         if source.begins_to_await_acl(&intent) {
             losses.push(summary::awaited_acl());
         }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use quartet_admin::access::DeniedPublishers;
 use quartet_admin::plan::PlannedLoss;
 use quartet_broker::{Cause, DeniedSubscriptions, Loser, MessageLoss};
+use quartet_packet::{TopicFilter, Utf8String};
 use quartet_units::words;
 
 use crate::backlog::owner_in_words;
@@ -150,6 +151,18 @@ pub(super) fn opened_cluster() -> PlannedLoss {
 pub(super) fn awaited_acl() -> PlannedLoss {
     let text = "the cluster has no ACL, so wait_for_first_acl refuses every client that connects; load one with quartet acl load";
     of_later_messages("clients-refused", text.to_owned())
+}
+
+pub(super) fn stopped_consumers(consumers: &[(Utf8String, TopicFilter)]) -> Option<PlannedLoss> {
+    let (client_id, filter) = consumers.first()?;
+    let text = format!(
+        "the first tenant stops {}, such as {:?} at {:?}, since their filters also match the topics of tenants; the messages then wait \
+         until the ACL gives them a rule with no-tenant (docs/tenants.md), so better load that first",
+        words::count(consumers.len() as u64, "consumer"),
+        cut(client_id.as_str()),
+        cut(filter.as_str())
+    );
+    Some(PlannedLoss { needs_force: true, ..of_later_messages("consumers-stopped", text) })
 }
 
 pub(super) fn outdated_node(needs_force: bool) -> PlannedLoss {
