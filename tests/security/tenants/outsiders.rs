@@ -153,3 +153,52 @@ fn open_tenants_have_an_alarm_that_names_who_depends_on_them() -> Result<()> {
         gets(&mut reader, "elsewhere/valve", "elsewhere/valve").await
     })
 }
+
+#[test]
+fn tenant_does_not_show_in_events_states_of_bridges_failed_jobs_or_after_its_removal() -> Result<()> {
+    story(LIMIT, async {
+        let mut hosting = Hosting::start(1).await?;
+        let plant = &hosting.plant;
+        hosting.load_acl("default allow\nallow no-tenant client own receive #\nallow no-tenant client own receive $events/#").await?;
+        plant.run("stream add all --filter +/pay --keep 1d").await?;
+        plant.run("queue add jobs --filter +/jobs --attempts 1 --timeout 1s --dead-letters failed").await?;
+        let connect = async |client_id| plant.connect(0, &Connect::clean(Version::V5, client_id)).await;
+        let (mut stranger, mut own, mut worker) =
+            (connect("stranger").await?, connect("own").await?, connect("office").await?);
+        let filters = [("failed", 1), ("+/$failed", 1), ("$events/connected/#", 1), ("$SYS/+/broker/#", 1)];
+        ensure!(stranger.subscribe(1, &filters).await? == [1; 4]);
+        own.subscribe(1, &filters[..3]).await?;
+        plant.run("settings set events=true").await?;
+
+        let mut device = hosting.connect(0, "plc").await?;
+        ensure!(own.take().await?.topic == "$events/connected/acme%2Fplc");
+        device.subscribe(1, &[("$failed", 1)]).await?;
+        send(&mut device, "$SYS/broker/connection/site/state", 1).await?;
+        send(&mut device, "pay", 1).await?;
+        send(&mut device, "jobs", 1).await?;
+        send(&mut worker, "office/pay", 1).await?;
+        own.subscribe(2, &[("$queue/jobs", 1)]).await?;
+        ensure!(own.receive_publish().await?.topic == "acme/jobs");
+        gets(&mut own, "acme/$failed", "jobs").await?;
+        stranger.silence().await?;
+        device.silence().await?;
+
+        plant.run("settings set events=false").await?;
+        for name in ["acme", "bolt"] {
+            plant.run(&format!("tenant remove {name} --force")).await?;
+            until("it is gone", async || Ok(plant.run(&format!("tenant show {name}")).await.is_err()))
+                .await?;
+        }
+        for restarts in [false, true] {
+            if restarts {
+                hosting.plant.cluster.kill(0)?;
+                hosting.plant.cluster.restart_all().await?;
+            }
+            let mut reader = hosting.plant.connect(0, &Connect::clean(Version::V5, "reader")).await?;
+            reader.subscribe(1, &[("$stream/all@earliest/#", 1)]).await?;
+            gets(&mut reader, "office/pay", "office/pay").await?;
+        }
+        hosting.plant.run("stream remove all --force").await?;
+        send(&mut hosting.plant.connect(0, &Connect::clean(Version::V5, "free")).await?, "acme/pay", 1).await
+    })
+}

@@ -176,13 +176,26 @@ fn is_outsider(subject: Subject<'_>) -> bool {
     subject.tenant.is_none() && subject.role_group().is_none()
 }
 
-/// The level in which a topic has the name of its tenant: the first, or the second after one that begins with `$`.
+/// Where a topic has the name of its tenant: in the first level, or in the second after one that begins with `$`. An event has it at the
+/// start of its client id. A filter may have a wildcard there.
 fn tenant_level(topic: &str) -> Option<&str> {
     let (first, rest) = topic.split_once('/')?;
     if !first.starts_with('$') {
         return Some(first);
     }
-    if is_reserved(topic.bytes()) { None } else { rest.split('/').next() }
+    let mut later = rest.split('/');
+    let second = later.next()?;
+    match first {
+        // A tenant's bridge reports its state under `$SYS/TENANT/broker/`.
+        "$SYS" => Some(second).filter(|name| *name != "broker"),
+        "$events" if second == "#" => Some(second),
+        "$events" => match later.next()? {
+            wildcard @ ("+" | "#") => Some(wildcard),
+            client_id => Some(client_id.split_once("%2F")?.0),
+        },
+        _ if is_reserved(topic.bytes()) => None,
+        _ => Some(second),
+    }
 }
 
 fn part_of(name: &str) -> u8 {

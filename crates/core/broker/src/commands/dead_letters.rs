@@ -5,7 +5,7 @@
 
 use alloc::string::{String, ToString};
 
-use quartet_packet::{PublishProperties, PublishProperty, QoS, Utf8String};
+use quartet_packet::{PublishProperties, PublishProperty, QoS, Topic, Utf8String};
 
 use crate::broker::Broker;
 use crate::gate::fan_out::Custody;
@@ -60,7 +60,8 @@ impl Broker {
         let mask = self.registry.tenants.of_name(&queue.name).map(|tenant| self.id_mask(tenant.id));
         let id = self.cluster.era.map(|era| message.id_at(handle, era).to_string());
         let id = id.map(|id| mask.map(|mask| mask.hide(&id)).unwrap_or(id));
-        let letter = dead_letter(queue, message, id, failure, key_queue.attempts).filter(|_| !is_in_loop);
+        let topic = self.topic_for_failed_job(queue, &message.topic).filter(|_| !is_in_loop);
+        let letter = topic.map(|topic| dead_letter(queue, topic, message, id, failure, key_queue.attempts));
         let (mark, late) = (Mark::Failed(key, key_queue.attempts, failure), key_queue.handling.late.clone());
         let Some(job) = self.work_queues().change_key_queue((slot, key), KeyQueue::finish).flatten() else {
             return;
@@ -109,6 +110,19 @@ impl Broker {
         }
     }
 
+    /// The topic of a job's dead letter, if its queue has one. A tenant's job must not leave the tenant that way. So it gets `TENANT/$TOPIC`,
+    /// which needs the right to tenants, and which the tenant's own clients do not see.
+    fn topic_for_failed_job(&self, queue: &WorkQueue, job: &Topic) -> Option<Topic> {
+        let topic = queue.rules.dead_letters.as_ref()?;
+        let list = &self.access().list;
+        match list.tenant_of(job.as_str()) {
+            Some(tenant) if list.guards_tenants() && list.tenant_of(topic.as_str()) != Some(tenant) => {
+                Topic::try_from([tenant, "/$", topic.as_str()].concat().as_str()).ok()
+            }
+            Some(_) | None => Some(topic.clone()),
+        }
+    }
+
     /// Whether the job is in a loop: its properties show that this queue has already published it as a dead letter too often. Once is too
     /// often if the job came straight from a dead-letter topic.
     fn is_looping(&self, queue: &WorkQueue, job: &Message) -> bool {
@@ -125,15 +139,16 @@ impl Broker {
 }
 
 /// Builds a job's dead letter, with the details of the failure in user properties. For a tenant's queue, these give names as the tenant
-/// sees them. Returns `None` if the queue has no dead-letter topic.
+/// sees them.
 fn dead_letter(
     queue: &WorkQueue,
+    topic: Topic,
     job: Message,
     id: Option<String>,
     failure: JobFailure,
     attempts: u32,
-) -> Option<Message> {
-    let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
+) -> Message {
+    let attempts = attempts.to_string();
     let seen = Namespace::split_name(&queue.name).and_then(|(namespace, _)| namespace.seen_topic(&job.topic));
     let details = [
         (QUEUE_PROPERTY, queue.name_in_tenant()),
@@ -151,5 +166,5 @@ fn dead_letter(
     // If the added properties would not fit in a packet, the dead letter has only the job's original ones.
     let properties = PublishProperties::new(job.properties.iter().chain(details.flatten()))
         .unwrap_or_else(|_| job.properties.clone());
-    Some(Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job })
+    Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job }
 }

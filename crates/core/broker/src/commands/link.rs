@@ -24,7 +24,9 @@ use crate::gate::events::SessionEnd;
 use crate::receivers::collectors::{CollectorRules, OPTIONS};
 use crate::receivers::jobs::operator::JobChange;
 use crate::receivers::link::notes::LinkNote;
-use crate::receivers::link::notes::kinds::{ADDED_NOTE, DEFINED_NOTE, NoteKey, VERSION_NOTE, is_readable};
+use crate::receivers::link::notes::kinds::{
+    ADDED_NOTE, CLOSED_NOTES, DEFINED_NOTE, NoteKey, VERSION_NOTE, is_readable,
+};
 use crate::receivers::link::{Link, MAX_LINKS};
 use crate::receivers::queue::rules::QueueRule;
 use crate::receivers::session::Session;
@@ -291,7 +293,13 @@ impl Broker {
             self.receivers.set_queue_rules(&self.cluster, [(holder, QueueRule::default())]);
         }
         self.remove_collector(slot, effects);
+        let closed = Vec::from_iter(
+            self.receivers.notes.family(slot, &CLOSED_NOTES).map(|(name, _)| Box::<str>::from(name)),
+        );
         self.receivers.notes.remove_link(slot);
+        for name in closed {
+            self.stop_guarding_tenant(&name);
+        }
         effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
         self.end_session(slot, SessionEnd::Operator, effects);
         self.queues().release_session(slot, effects);

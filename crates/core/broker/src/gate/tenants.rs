@@ -5,6 +5,7 @@
 use quartet_acl::AccessList;
 
 use crate::broker::Broker;
+use crate::receivers::link::notes::kinds::CLOSED_NOTES;
 use crate::stores::registry::RegistryHead;
 use crate::values::capability::Capability;
 use crate::values::receiver::{ReceiverKind, SessionSlot};
@@ -32,6 +33,11 @@ impl Broker {
         for tenant in self.registry.tenants.after("") {
             self.acl.access.list.add_tenant(&tenant.name);
         }
+        for stream in self.receivers.links.values() {
+            for (name, _) in self.receivers.notes.family(*stream, &CLOSED_NOTES) {
+                self.acl.access.list.add_tenant(name);
+            }
+        }
         self.acl.access.list.set_tenants_open(self.cluster.settings.open_tenants);
     }
 
@@ -54,8 +60,15 @@ impl Broker {
         }
     }
 
-    /// Forgets a tenant that is removed. After the last one, more consumers of shared subscriptions may take what waits there.
+    /// Forgets a tenant that is removed, unless a stream may still have its messages. After the last one, more consumers of shared
+    /// subscriptions may take what waits there.
     pub(crate) fn stop_guarding_tenant(&mut self, name: &str) {
+        let key = CLOSED_NOTES.key(name);
+        let is_kept =
+            self.receivers.links.values().any(|slot| self.receivers.notes.value(*slot, &key).is_some());
+        if is_kept || self.registry.tenants.named(name).is_some() {
+            return;
+        }
         let was_guarding = self.acl.access.list.guards_tenants();
         self.change_guarded_tenants(|list| list.remove_tenant(name));
         if was_guarding && !self.acl.access.list.guards_tenants() {

@@ -10,7 +10,7 @@ use quartet_packet::Topic;
 
 use crate::broker::Broker;
 use crate::mutant;
-use crate::receivers::link::notes::kinds::{REMOVAL_NOTES, VERSION_NOTE};
+use crate::receivers::link::notes::kinds::{CLOSED_NOTES, NoteFamily, REMOVAL_NOTES, VERSION_NOTE};
 use crate::receivers::session::Session;
 use crate::values::capability::Capability;
 use crate::values::digest::length;
@@ -141,16 +141,50 @@ impl Broker {
         });
         let mut work = 0;
         for link in Vec::from_iter(links.map(|(slot, _)| slot)) {
-            let notes = &mut self.receivers.notes;
-            notes.set(link, REMOVAL_NOTES.key(name).note(&self.cluster.date()));
-            let count = notes.family(link, &REMOVAL_NOTES).count();
-            if count > MAX_REMOVED_TENANTS
-                && let Some((oldest, _)) = notes.family(link, &REMOVAL_NOTES).min_by_key(|(_, date)| *date)
-            {
-                notes.set(link, REMOVAL_NOTES.key(oldest).deletion());
-            }
-            work += count.div_ceil(NOTES_PER_UNIT);
+            let forgotten = self.add_removal_note(link, &REMOVAL_NOTES, name);
+            let scanned =
+                self.receivers.notes.family(link, &REMOVAL_NOTES).count() + usize::from(forgotten.is_some());
+            work += scanned.div_ceil(NOTES_PER_UNIT);
         }
         u32::try_from(work).unwrap_or(u32::MAX)
+    }
+
+    /// Keeps a removed tenant's topics closed for as long as a stream exists that may have its messages. They would otherwise become
+    /// ordinary messages, which any client can replay.
+    pub(crate) fn keep_streams_closed_for(&mut self, name: &str) {
+        if !self.cluster.has(Capability::SafeDefaults) {
+            return;
+        }
+        let streams = self.receivers.collectors.streams().map(|(slot, _)| slot).filter(|slot| {
+            let session = self.receivers.sessions.get(*slot);
+            let stream = QueueName::Session(*slot);
+            self.ledger().tenant_of(stream).is_none()
+                && self.ledger().size_charged_to(stream).messages > 0
+                && session.is_some_and(|session| {
+                    session.filters.iter().any(|(filter, _)| Namespace(name).may_match(filter.pattern()))
+                })
+        });
+        for stream in Vec::from_iter(streams) {
+            if let Some(forgotten) = self.add_removal_note(stream, &CLOSED_NOTES, name) {
+                self.stop_guarding_tenant(&forgotten);
+            }
+        }
+    }
+
+    /// Returns the name whose note has made room for this one.
+    fn add_removal_note(
+        &mut self,
+        link: SessionSlot,
+        family: &NoteFamily<Timestamp>,
+        name: &str,
+    ) -> Option<Box<str>> {
+        let notes = &mut self.receivers.notes;
+        notes.set(link, family.key(name).note(&self.cluster.date()));
+        if notes.family(link, family).count() <= MAX_REMOVED_TENANTS {
+            return None;
+        }
+        let oldest = Box::<str>::from(notes.family(link, family).min_by_key(|(_, date)| *date)?.0);
+        notes.set(link, family.key(&oldest).deletion());
+        Some(oldest)
     }
 }
