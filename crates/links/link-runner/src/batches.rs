@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use crate::error::Failure;
 use crate::http::LONGEST_RETRY_AFTER;
 use crate::intake::Intake;
+use crate::output_room::OUTPUT_ROOM;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkProgress, LinkSession, Runner, losses, relay};
 
@@ -102,6 +103,8 @@ pub(crate) struct Shaped<T> {
     pub(crate) dispositions: Vec<Disposition>,
     /// For each record that produced output: its index in the batch, and the items to write.
     pub(crate) parts: Vec<(usize, Vec<T>)>,
+    /// The size of all items.
+    pub(crate) bytes: usize,
 }
 
 impl<T> Shaped<T> {
@@ -117,19 +120,19 @@ impl<T> Shaped<T> {
         records: &[Record],
         mut make: impl FnMut(&Record) -> Result<(Vec<T>, usize), ContentError>,
     ) -> Self {
-        let (mut shaped, mut bytes, began) =
-            (Self { dispositions: Vec::new(), parts: Vec::new() }, 0, Instant::now());
+        let mut shaped = Self { dispositions: Vec::new(), parts: Vec::new(), bytes: 0 };
+        let began = Instant::now();
         for (place, record) in records.iter().enumerate() {
             shaped.dispositions.push(match make(record) {
                 Err(why) => Disposition::Unreadable(why),
                 Ok((parts, _)) if parts.is_empty() => Disposition::Filtered,
                 Ok((parts, size)) => {
-                    bytes += size;
+                    shaped.bytes += size;
                     shaped.parts.push((place, parts));
                     Disposition::Written
                 }
             });
-            if bytes >= BATCH_BYTES || began.elapsed() > BATCH_WORK {
+            if shaped.bytes >= BATCH_BYTES || began.elapsed() > BATCH_WORK {
                 break;
             }
         }
@@ -367,11 +370,18 @@ impl Carrier<'_> {
             self.runner.progress.stalled(None);
         }
         self.repair(target).await?;
-        let began = Instant::now();
+        let mut began = Instant::now();
         let has_side_queue = self.batches.has_free_side_queue() || self.runner.progress.is_side_queue();
         target.set_tenants_can_wait(has_side_queue && self.has_lossless_moves());
         let count = records.len().min(target.most_at_once());
-        let Some(outcome) = self.write(target, records, count).await? else {
+        let mut written = self.write(target, records, count).await?;
+        // Nothing was sent, so neither the target nor a message is at fault.
+        while let Some(Err(Failure::NoOutputRoom(wanted))) = written {
+            OUTPUT_ROOM.wait_for(wanted, &self.runner.progress).await;
+            began = Instant::now();
+            written = self.write(target, records, count).await?;
+        }
+        let Some(outcome) = written else {
             self.batches.set_time(self.runner.progress.age());
             self.batches.abandon_request_and_isolate_tenant(count, began.elapsed());
             self.is_broken = true;

@@ -12,6 +12,7 @@ use quartet_link::error::{BridgeError, ContentError, Stall};
 use quartet_link::mqtt::Awaited;
 use quartet_link::{Host, Rejection};
 
+pub use crate::output_room::NoOutputRoom;
 use crate::session::LinkLost;
 pub use library::{Cause, LibraryError};
 pub use secret::SecretError;
@@ -24,6 +25,9 @@ const ERROR_LENGTH: usize = 420;
 #[expect(missing_docs, reason = "the texts say it")]
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
+    /// Nothing was written, since other links hold the memory for it.
+    #[error(transparent)]
+    NoOutputRoom(#[from] NoOutputRoom),
     #[error("its position has changed while the link was away")]
     PositionChanged,
     #[error(

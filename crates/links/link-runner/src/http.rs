@@ -24,6 +24,7 @@ use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
 use crate::error::{Failure, SecretError, explained};
 use crate::hosts::first_open;
+use crate::output_room::{OUTPUT_ROOM, TakenRoom};
 use crate::socket::Dialer;
 use crate::timeouts::CONNECT_TIMEOUT;
 pub(crate) use handover::Handovers;
@@ -57,8 +58,8 @@ pub(crate) struct HttpTarget<'a> {
     /// How many records that call writes.
     writing: usize,
     taken: &'a mut TakenRequests,
-    /// The position and the requests of the record that is partly sent.
-    begun: Option<(u64, Vec<HttpRequest>)>,
+    /// The position and the requests of the record that is partly sent, and their room.
+    begun: Option<(u64, Vec<HttpRequest>, TakenRoom<'static>)>,
 }
 
 /// The first records of a side queue, if its link has begun them.
@@ -236,19 +237,23 @@ impl BatchTarget for HttpTarget<'_> {
         let mut records = &records[..records.len().min(self.most_at_once())];
         let position = records[0].position();
         let mut adopted = None;
-        if let Some(taken_over) = self.take_over(records).await {
+        let taken_over = self.take_over(records).await;
+        // What a side queue has taken over cannot be taken a second time.
+        let may_wait = taken_over.is_none();
+        if let Some(taken_over) = taken_over {
             records = &records[..taken_over.records];
             adopted = taken_over.request;
         }
-        let (dispositions, requests) = match self.begun.take() {
-            Some((begun, requests)) if begun == position => (vec![Disposition::Written], requests),
+        let (dispositions, requests, room) = match self.begun.take() {
+            Some((begun, requests, room)) if begun == position => {
+                (vec![Disposition::Written], requests, room)
+            }
             _ => {
-                let Shaped { dispositions, parts } =
+                let Shaped { dispositions, parts, bytes } =
                     Shaped::new(&plan.shape, records, |part| http.share(part, stream));
-                (
-                    dispositions,
-                    http.requests(parts.into_iter().flat_map(|(_, shares)| shares).collect(), name, stream),
-                )
+                let room = if may_wait { OUTPUT_ROOM.take(bytes)? } else { OUTPUT_ROOM.take_anyway(bytes) };
+                let shares = parts.into_iter().flat_map(|(_, shares)| shares).collect();
+                (dispositions, http.requests(shares, name, stream), room)
             }
         };
         // Send only one request per call of `stage`, so that each request gets the full write timeout.
@@ -279,7 +284,7 @@ impl BatchTarget for HttpTarget<'_> {
             return Ok(Answer::Each(dispositions));
         }
         self.taken.insert(position, next + 1);
-        self.begun = Some((position, requests));
+        self.begun = Some((position, requests, room));
         Ok(Answer::Partly)
     }
 

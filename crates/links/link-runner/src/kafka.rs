@@ -16,6 +16,7 @@ use serde_json::json;
 use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
 use crate::error::Failure;
+use crate::output_room::OUTPUT_ROOM;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use client::{Blocking, settings};
 pub(crate) use producer::NotesAtOnce;
@@ -69,8 +70,9 @@ impl BatchTarget for KafkaTarget<'_> {
     }
 
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
-        let Shaped { mut dispositions, parts } =
+        let Shaped { mut dispositions, parts, bytes } =
             Shaped::new(&self.runner.plan.shape, records, |part| self.plan.record(part));
+        let _room = OUTPUT_ROOM.take(bytes)?;
         let has_own_topics = self.tenants_can_wait && self.plan.topic.may_name_tenant();
         let message = |(place, made): (usize, _)| KafkaMessage {
             place,

@@ -21,6 +21,7 @@ mod kafka;
 mod local;
 mod losses;
 mod mqtt;
+mod output_room;
 mod postgres;
 mod progress;
 mod relay;

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::batches::Shaped;
 use crate::error::Failure;
 use crate::intake::Intake;
+use crate::output_room::OUTPUT_ROOM;
 use crate::relay::relay_some;
 use crate::room::{Blocked, Turns};
 use crate::{LinkLost, LinkSession, Runner};
@@ -123,11 +124,19 @@ pub(crate) async fn publish_some(
 ) -> Result<Option<Blocked>, LinkLost> {
     let batch =
         Vec::from_iter(items.iter().take(most.min(runner.plan.batch.into())).map(|item| item.record.clone()));
-    let Shaped { dispositions, parts } = Shaped::of_records(&batch, |record| {
-        let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
-        messages.iter().try_for_each(|message| check(runner, session, record, message))?;
-        Ok((messages, bytes))
-    });
+    let (Shaped { dispositions, parts, .. }, _room) = loop {
+        let shaped = Shaped::of_records(&batch, |record| {
+            let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
+            messages.iter().try_for_each(|message| check(runner, session, record, message))?;
+            Ok((messages, bytes))
+        });
+        let wanted = match OUTPUT_ROOM.take(shaped.bytes) {
+            Ok(room) => break (shaped, room),
+            Err(wanted) => wanted,
+        };
+        drop(shaped);
+        OUTPUT_ROOM.wait_for(wanted, &runner.progress).await;
+    };
     runner.progress.note_odd_metric(&batch);
     let (mut parts, mut steps, mut blocked) = (parts.into_iter(), VecDeque::new(), None);
     for (Item { record, source, refusal }, disposition) in items.iter_mut().zip(&dispositions) {

@@ -23,6 +23,7 @@ use crate::Runner;
 use crate::batches::BatchTarget;
 use crate::error::{Failure, PostgresError, TrialRefusal};
 use crate::hosts::first_open;
+use crate::output_room::OUTPUT_ROOM;
 use crate::timeouts::{WRITE_TIMEOUT, step};
 use connection::Connection;
 use deaths::Deaths;
@@ -132,6 +133,7 @@ impl BatchTarget for PostgresTarget<'_> {
         // The caller's time-out ends this loop if the table's columns never stop changing.
         loop {
             let (rows, mut dispositions) = Rows::of(&self.runner.plan.shape, &self.layout, records);
+            let _room = OUTPUT_ROOM.take(rows.bytes)?;
             let error = match self.insert(&rows).await {
                 Ok(Some(failed)) => {
                     self.careful_batches = if failed.is_empty() {

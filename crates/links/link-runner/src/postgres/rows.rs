@@ -25,6 +25,7 @@ pub(super) const ARRAYS: [(&str, &str); 7] = [
 
 #[derive(Default)]
 pub(super) struct Rows {
+    pub(super) bytes: usize,
     places: Vec<i32>,
     positions: Vec<i64>,
     times: Vec<SystemTime>,
@@ -51,8 +52,8 @@ impl Rows {
     pub(super) fn of(shape: &Shape, layout: &Layout, records: &[Record]) -> (Self, Vec<Disposition>) {
         let with_deaths = (layout.deaths == DeathsShown::AsRows).then(|| shape.with_deaths());
         let shape = with_deaths.as_ref().unwrap_or(shape);
-        let Shaped { mut dispositions, parts } = Shaped::new(shape, records, |part| row(layout, part));
-        let mut rows = Self { fields: vec![Vec::new(); layout.fields.len()], ..Self::default() };
+        let Shaped { mut dispositions, parts, bytes } = Shaped::new(shape, records, |part| row(layout, part));
+        let mut rows = Self { fields: vec![Vec::new(); layout.fields.len()], bytes, ..Self::default() };
         let has_topic = layout.has("topic");
         for (place, parts) in parts {
             if let Some(why) = parts.iter().find_map(|row| row.values.as_ref().err()) {
