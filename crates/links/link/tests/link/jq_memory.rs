@@ -146,6 +146,7 @@ fn syntax_that_builds_or_copies_stops_before_the_limit() {
             ("none", &long_literal),
             ("none", ".a[3500000] = 1 | .a[3500001] = 1"),
             ("none", "def f(g): f(g); f(.)"),
+            ("none", "def f(g): g, f(g | g); [limit(64; f(.))] | length"),
             ("none", "def f: . as $a | . as $b | (1, 2) | f; f"),
             ("none", "last(recurse(1, 2))"),
             ("none", "reduce range(1e9) as $n (0; 1, 2)"),

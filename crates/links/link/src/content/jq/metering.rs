@@ -261,9 +261,17 @@ impl Rewriter {
         Def { name, args, body: pipe(call("!step"), body) }
     }
 
+    /// Calling a filter parameter costs no step. So an argument with several calls pays one, or `def f(g): f(g | g)` would double its
+    /// work for free.
+    fn argument<'s>(&self, term: Tree<'s>) -> Tree<'s> {
+        let earlier_calls = self.called.borrow().len();
+        let term = self.term(term);
+        if self.called.borrow().len() > earlier_calls + 1 { pipe(call("!step"), term) } else { term }
+    }
+
     fn term<'s>(&self, term: Tree<'s>) -> Tree<'s> {
         let inner = |term: Box<Tree<'s>>| Box::new(self.term(*term));
-        let all = |terms: Vec<Tree<'s>>| terms.into_iter().map(|term| self.term(term)).collect();
+        let all = |terms: Vec<Tree<'s>>| terms.into_iter().map(|term| self.argument(term)).collect();
         let term = dialect::as_in_jq(term);
         match term {
             Term::Id | Term::Num(_) | Term::Var(_) | Term::Break(_) => term,
