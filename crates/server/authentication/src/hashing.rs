@@ -34,6 +34,11 @@ pub(super) struct Hashing {
     counters: AuthenticationMetrics,
 }
 
+/// The most memory that one hash may take under this memory mark.
+pub(super) fn largest_hash(mark: u64) -> u64 {
+    (mark / 3).max(USUAL_MEMORY)
+}
+
 impl Hashing {
     pub(super) fn new(memory_mark: Option<u64>, counters: AuthenticationMetrics) -> Self {
         Self::within(mark_or_usual(memory_mark), usable_cores(), counters)
@@ -47,7 +52,7 @@ impl Hashing {
             places: Arc::new(Semaphore::new(places.into())),
             all_places: places.into(),
             place_bytes: (room / u64::from(places)).max(USUAL_MEMORY),
-            largest: (mark / 3).max(USUAL_MEMORY),
+            largest: largest_hash(mark),
             most_waiting: u64::from(places) * MOST_WAITING,
             counters,
         }

@@ -103,7 +103,8 @@ impl PasswordHash {
     /// # Errors
     /// Returns a message if the hash is malformed, of an unsupported kind, or too expensive to check.
     pub fn read(text: &str) -> Result<Self, String> {
-        let parts: Vec<&str> = text.split('$').collect();
+        // No kind of hash has that many parts, and a line of nothing but `$` must not fill the memory.
+        let parts: Vec<&str> = text.splitn(8, '$').collect();
         match parts.as_slice() {
             ["", "argon2id" | "argon2i" | "argon2d", ..] => argon2(&parts),
             [scram_keys::METHOD, _, _] => {

@@ -11,9 +11,11 @@ use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartet_broker::SecretHash;
+use quartet_edge::limits::memory::mark_or_usual;
 use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 
+use super::hashing::largest_hash;
 use super::password_hash::PasswordHash;
 use super::scram_keys::ScramKeys;
 
@@ -82,8 +84,12 @@ pub fn scram_keys(hash: &SecretHash) -> Option<ScramKeys> {
 
 /// Whether `given` matches `hash`. This is fast for a generated secret, but costs a slow hash for a password.
 pub fn is_hash_of(hash: &SecretHash, given: &[u8]) -> bool {
-    is_generated(hash, given).or_else(|| Some(PasswordHash::read(of_password(hash)?).ok()?.verify(given)))
-        == Some(true)
+    let verify = || {
+        let hash = PasswordHash::read(of_password(hash)?).ok()?;
+        // One that could end the process counts as another password, so that an operator can replace it.
+        Some(hash.memory() <= largest_hash(mark_or_usual(None)) && hash.verify(given))
+    };
+    is_generated(hash, given).or_else(verify) == Some(true)
 }
 
 #[cfg(test)]

@@ -60,8 +60,9 @@ use quartet_text_file as text_file;
 use reader::ConfigReader;
 pub use syntax::likely_cause;
 
-/// The maximum size of the file, in bytes. A configuration has a few hundred lines, so a larger file was named by mistake.
-const MAXIMUM_FILE: u64 = 1 << 20;
+/// The maximum size of the file, in bytes. A configuration has a few hundred lines, so a larger file was named by mistake. Parsing
+/// can take 500 times the size.
+const MAXIMUM_FILE: u64 = 128 << 10;
 
 /// A checked configuration: the settings of each section.
 #[derive(Clone, Debug, PartialEq, Eq)]

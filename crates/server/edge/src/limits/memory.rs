@@ -162,6 +162,17 @@ impl MemoryMark {
         usize::try_from((self.mark / PART).min(MOST_BACKLOG)).unwrap_or(usize::MAX)
     }
 
+    /// Whether the node may take on so many new users, which it keeps for good. An import stops well below the mark, since a checkpoint of
+    /// its pages takes memory too, and the node must still have room for clients.
+    pub fn has_room_for_users(&self, count: usize) -> bool {
+        let used = self.metrics.memory_used.get();
+        match count {
+            0 => true,
+            1 => used <= self.mark,
+            _ => used <= self.mark / 4 * 3,
+        }
+    }
+
     /// The unsent bytes that the kernel may hold for a new socket, which is the node's `nth` open one.
     pub fn unsent_limit(&self, nth: usize) -> UnsentLimit {
         UnsentLimit::of_socket(nth, self.mark)

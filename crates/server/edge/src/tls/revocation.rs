@@ -18,10 +18,14 @@ use x509_parser::x509::X509Version;
 use super::file_error::{FileProblem, TlsFileError};
 use super::validity::Validity;
 use super::{PemFile, pem};
+use crate::limits::memory::mark_or_usual;
 
 /// The maximum size of a revocation list file, in bytes. It fits about 400,000 revoked certificates, which take ten times as much in
 /// memory.
 const LARGEST: u64 = 16 << 20;
+
+/// A small node takes a smaller file: parsing takes 25 times its size, beside the lists that each listener has in force.
+const SHARE_OF_MARK: u64 = 48;
 
 /// Names a certificate by its issuer and its serial number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -57,7 +61,7 @@ impl Revocation {
     /// # Errors
     /// What is wrong with the file.
     pub(super) fn read(file: &PemFile, authorities: &[CertificateDer<'_>]) -> Result<Self, TlsFileError> {
-        let bytes = pem::read(file, LARGEST)?;
+        let bytes = pem::read(file, LARGEST.min(mark_or_usual(None) / SHARE_OF_MARK))?;
         let lists = lists(&bytes).map_err(|wrong| file.fault(wrong))?;
         let mut parsed = Vec::new();
         for list in &lists {

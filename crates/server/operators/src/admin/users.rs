@@ -379,6 +379,15 @@ impl Service {
         reach: Reach,
     ) -> Prepared<'_, Changed> {
         let scope = self.check_scope(&edits)?;
+        let new = self.replica().read(|broker| {
+            edits.iter().filter(|edit| broker.registry().users().get(&edit.name).is_none()).count()
+        });
+        if !self.handle.context.memory.has_room_for_users(new) {
+            return Err(Status::resource_exhausted(
+                "no more users are added: this node is close to limits.memory_mark, and every node keeps all users in memory; give the \
+                 nodes more memory",
+            ));
+        }
         let names: Vec<_> = edits.iter().map(|edit| edit.name.clone()).collect();
         let lines = shortened_list(
             edits.iter().flat_map(|edit| self.replica().read(|broker| differences_of(broker, edit))),
@@ -412,7 +421,8 @@ impl Service {
         }
         Some(format!(
             "this is the first user: from now on a listener with anonymous = \"until-first-user\" refuses anonymous clients. {}. To admit them, \
-             write anonymous = \"allow\" there and restart the node",
+             write anonymous = \"allow\" there and restart the node. A client that gets a user instead is refused while its anonymous \
+             session exists: end that with quartet session delete ID",
             self.replica().read(anonymous_clients)
         ))
     }
