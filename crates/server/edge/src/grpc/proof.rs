@@ -96,6 +96,7 @@ async fn read<const BYTES: usize>(socket: &mut (impl AsyncRead + Unpin)) -> io::
 #[cfg(test)]
 mod tests {
     use tokio::io::{DuplexStream, duplex, split};
+    use tokio::sync::Notify;
 
     use super::*;
 
@@ -129,14 +130,17 @@ mod tests {
         let (far, node) = duplex(ROOM);
         let (from_caller, mut to_caller) = split(near);
         let (from_node, mut to_node) = split(far);
+        let has_order = Notify::new();
         let onwards = async {
             let seen = pass_on(from_caller, &mut to_node).await;
+            has_order.notified().await;
             to_node.write_all(b"add the user eve").await.expect("sent");
             seen
         };
         let serve = async {
             let mut stream = answer(node, key, false).await.expect("proved");
             assert_eq!(read::<{ ORDER.len() }>(&mut stream).await.expect("the order"), ORDER);
+            has_order.notify_one();
             assert!(stream.read_u8().await.is_err(), "the node reads what the relay has added");
         };
         let (of_caller, of_node, (), ()) =
