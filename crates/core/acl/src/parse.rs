@@ -135,7 +135,7 @@ impl ListParser {
     }
 
     fn end(mut self) -> Result<Parsed, Vec<Problem>> {
-        if self.rules.is_empty() && self.default_allows.is_none() {
+        if self.rules.is_empty() && self.default_allows.is_none() && self.problems.is_empty() {
             let said = "the list says nothing: to deny everything, write `default deny`";
             self.problems.add(LineNumber::FIRST, 1, said.into());
         }

@@ -38,6 +38,10 @@ impl Problems {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether further problems would be dropped.
     pub(crate) fn are_many(&self) -> bool {
         self.0.len() >= MAXIMUM_PROBLEMS

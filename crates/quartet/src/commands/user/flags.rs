@@ -32,7 +32,7 @@ pub(super) struct PasswordFlags {
 /// What a user has besides its secrets.
 #[derive(Args, Debug)]
 pub(super) struct UserFlags {
-    /// The tenant of the user's clients. An empty name ('') means no tenant: such clients see the topics of all tenants
+    /// The tenant of the user's clients. An empty name ('') means no tenant
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
 

@@ -140,8 +140,8 @@ fn stuck_clients(broker: &Broker) -> Vec<Reading> {
 fn after_changes(handle: &Handle) -> [(Words, u64); 4] {
     let denied = (
         "receiver_denied",
-        "stored messages dropped since their receiver has lost its right to them",
-        "see quartet audit; undoing the change of the ACL or group saves those that still wait",
+        "stored messages not delivered since their receiver has lost its right to them",
+        "see quartet audit; undo the change of the ACL or group, and then see quartet dead-letters list",
     );
     let beyond_token = (
         BEYOND_TOKEN,
