@@ -57,6 +57,7 @@ fn user_without_a_tenant_reaches_no_tenant_until_a_rule_gives_it_the_right() -> 
             device.silence().await?;
             let test = plant.tries("acl test press press receive acme/pay").await?;
             test.expect_code(1)?.says(&["the topics of a tenant"])?;
+            plant.run("acl test console:ops console-1 receive acme/pay").await?;
         }
 
         hosting.load_acl("allow everyone all #\nallow no-tenant user press all acme/#").await?;

@@ -16,7 +16,7 @@ use quartet_packet::{Topic, TopicFilter, is_reserved};
 use super::Compiled;
 use crate::name_patterns::has_name;
 use crate::parse::Parsed;
-use crate::{AccessList, Action, Decision, Rule, Scope, Subject, Substitution};
+use crate::{AccessList, Action, Decision, OPERATOR_PREFIX, Rule, Scope, Subject, Substitution};
 
 /// The names of the cluster's tenants.
 #[derive(Clone, Default)]
@@ -172,8 +172,9 @@ pub(super) fn compile_tenant_rules(parsed: &Parsed, substitution: Substitution) 
     Some(AccessList::of(Compiled::new("", &parsed, substitution)))
 }
 
+/// No login gives a client the name of an operator.
 fn is_outsider(subject: Subject<'_>) -> bool {
-    subject.tenant.is_none() && subject.role_group().is_none()
+    subject.tenant.is_none() && !subject.user.starts_with(OPERATOR_PREFIX)
 }
 
 /// Where a topic has the name of its tenant: in the first level, or in the second after one that begins with `$`. An event has it at the
