@@ -92,7 +92,7 @@ fn imported_handshakes_resume_from_every_step_on_another_node() -> Result<()> {
 
 /// Also covers a bug in Mosquitto 2.0.11, which stores a wrong user name for anonymous clients that follow a named client in its database.
 #[test]
-fn imported_session_belongs_to_its_stored_user_or_else_to_the_one_that_gets_its_id() -> Result<()> {
+fn imported_session_goes_to_the_client_that_had_it_and_to_no_other_user() -> Result<()> {
     on_stage(async |stage| {
         start(stage).await?;
         let login = |name: &str, user: &str| match user {
@@ -104,16 +104,13 @@ fn imported_session_belongs_to_its_stored_user_or_else_to_the_one_that_gets_its_
             Client::connect(stage.old(), &login(name, user)).await?.subscribe(1, &[(name, 1)]).await?;
         }
         move_over(stage, 1).await?;
-        for (name, thief) in [("a", "bob"), ("a", ""), ("f", "ann"), ("b", "bob")] {
+        for (name, thief) in [("a", "bob"), ("a", ""), ("f", "ann"), ("b", "bob"), ("c", "bob"), ("e", "bob")] {
             ensure!(
                 Client::connect_once(stage.node(1), &login(name, thief)).await.is_err(),
                 "{thief:?} has taken {name}"
             );
         }
-        // The stored user of `e` may be that of the client before it, so it does not count.
-        ensure!(Client::connect_once(stage.node(1), &login("e", "ann")).await.is_err());
-        let config = stage.path("new/node-1/quartet.toml");
-        quartet(["user", "change", "ann", "--client-id", "e", "--config", &config]).await?.expect_code(0)?;
+        // The stored users of `c` and `e` are in doubt, since each equals that of the session before it.
         for (name, user) in clients {
             let mut client = Client::connect(stage.node(1), &login(name, user)).await?;
             client.publish(name, "to itself", 1, 1).await?;

@@ -177,7 +177,8 @@ const steps = {
 
   async "a server on another port gets the cookie, and cannot use it either"() {
     let received;
-    const server = http.createServer((request, response) => response.end((received = request.headers.cookie))).listen(0, "127.0.0.1");
+    // The browser also asks for a favicon, which is outside the cookie's path.
+    const server = http.createServer((request, response) => response.end((received ??= request.headers.cookie))).listen(0, "127.0.0.1");
     await once(server, "listening");
     const foreign = await tab.page.context().newPage();
     await foreign.goto(`http://127.0.0.1:${server.address().port}/api/v1/node`);
