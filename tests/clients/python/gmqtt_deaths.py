@@ -164,9 +164,10 @@ async def alias(middle):
         await middle()
         await subscriber.back()
         await until(lambda: len(publisher.connacks) > 1, "the publisher is back")
-        # Aliases end with their connection [MQTT-3.3.2-7].
-        await publisher.publish(f"{topic}/2", "3", topic_alias=1)
-        await publisher.publish("", "4", topic_alias=1)
+        # gmqtt reconnects without Clean Start, so it is offered no more aliases.
+        same(publisher.connacks[-1][2]["topic_alias_maximum"], [0], "Topic Alias Maximum")
+        await publisher.publish(f"{topic}/2", "3")
+        await publisher.publish(f"{topic}/2", "4")
         await until(lambda: len(firsts(subscriber)) == 4, "all came")
         came = dict.fromkeys((name[len(topic) :], payload) for name, payload, _, _ in subscriber.messages)
         same(list(came), [("/1", "1"), ("/1", "2"), ("/2", "3"), ("/2", "4")], "under their topics")
