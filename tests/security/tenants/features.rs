@@ -144,6 +144,7 @@ fn event_names_the_tenant_of_a_login_but_not_one_that_a_refused_client_claims() 
         let hosting = Hosting::start(1).await?;
         let plant = &hosting.plant;
         plant.run("settings set events=true").await?;
+        hosting.load_acl("default allow\nallow no-tenant client listener receive $events/#").await?;
         let mut listener = plant.connect(0, &Connect::kept(Version::V5, "listener")).await?;
         listener.subscribe(1, &[("$events/refused/#", 1), ("$events/connected/#", 1)]).await?;
         let mut next = async || anyhow::Ok(serde_json::from_slice::<Value>(&listener.take().await?.payload)?);
