@@ -10,7 +10,7 @@ use quartet_broker::{
     AckKind, Broker, ClusterCommand, Command, ConnectionCommand, Disconnect, Effect, Effects, FilterRequest,
     NodeUp, ServerPacket, SessionSlot, Subscribe,
 };
-use quartet_packet::{QoS, ReasonCode};
+use quartet_packet::{QoS, ReasonCode, Version};
 
 use crate::direct::{acknowledge, apply_alone, connect, connection, publish, subscribe_to_all};
 use crate::repetitions::RepetitionRule;
@@ -43,7 +43,12 @@ impl WatchedSession {
 
     fn open(&mut self, client_id: &str) {
         self.serial += 1;
-        for effect in self.apply(connect(self.serial, client_id, &self.broker)) {
+        let mut command = connect(self.serial, client_id, &self.broker);
+        // The broker guesses only at MQTT 3.x.
+        if let ConnectionCommand::Connect(connect) = &mut command {
+            connect.version = Version::V3_1_1;
+        }
+        for effect in self.apply(command) {
             if let Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } = effect {
                 self.session = session;
             }
