@@ -104,7 +104,8 @@ fn imported_session_goes_to_the_client_that_had_it_and_to_no_other_user() -> Res
             Client::connect(stage.old(), &login(name, user)).await?.subscribe(1, &[(name, 1)]).await?;
         }
         move_over(stage, 1).await?;
-        for (name, thief) in [("a", "bob"), ("a", ""), ("f", "ann"), ("b", "bob"), ("c", "bob"), ("e", "bob")] {
+        for (name, thief) in [("a", "bob"), ("a", ""), ("f", "ann"), ("b", "bob"), ("c", "bob"), ("e", "bob")]
+        {
             ensure!(
                 Client::connect_once(stage.node(1), &login(name, thief)).await.is_err(),
                 "{thief:?} has taken {name}"

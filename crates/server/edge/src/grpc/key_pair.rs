@@ -3,30 +3,39 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use aws_lc_rs::hmac;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
-use quartet_egress::tls::{self, PROVIDER};
 use quartet_replica::shared_key::SharedKey;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
+use rustls::crypto::aws_lc_rs::kx_group::X25519;
 use rustls::crypto::aws_lc_rs::sign::any_eddsa_type;
-use rustls::crypto::verify_tls13_signature_with_raw_key;
+use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::AlwaysResolvesServerRawPublicKeys;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, ServerConfig,
-    SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible,
+    ServerConfig, SignatureScheme,
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 /// Keeps the pair apart from anything else that is ever derived from the same key.
 const PURPOSE: &[u8] = b"quartet: the key pair of the cluster port";
+
+/// Only X25519. A post-quantum key share fills a whole packet, so nodes could no longer reach each other over a line with a wrong MTU, even
+/// to say that it is faulty.
+static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
+    Arc::new(CryptoProvider {
+        kx_groups: vec![X25519],
+        ..CryptoProvider::clone(&quartet_egress::tls::PROVIDER)
+    })
+});
 
 pub(super) type PublicKey = [u8; 32];
 
@@ -64,7 +73,8 @@ impl KeyPair {
         &self,
         socket: S,
     ) -> io::Result<client::TlsStream<S>> {
-        let mut config = tls::builder(&[&TLS13])
+        let mut config = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
+            .with_protocol_versions(&[&TLS13])
             .map_err(io::Error::other)?
             .dangerous()
             .with_custom_certificate_verifier(self.trusted.clone())
