@@ -176,6 +176,8 @@ fn tenant_does_not_show_in_events_states_of_bridges_failed_jobs_or_after_its_rem
         device.subscribe(1, &[("$failed", 1)]).await?;
         send(&mut device, "$SYS/broker/connection/site/state", 1).await?;
         send(&mut device, "pay", 1).await?;
+        plant.run("queue add later --filter +/later").await?;
+        send(&mut device, "later", 1).await?;
         send(&mut device, "jobs", 1).await?;
         send(&mut worker, "office/pay", 1).await?;
         own.subscribe(2, &[("$queue/jobs", 1)]).await?;
@@ -200,6 +202,11 @@ fn tenant_does_not_show_in_events_states_of_bridges_failed_jobs_or_after_its_rem
             gets(&mut reader, "office/pay", "office/pay").await?;
         }
         hosting.plant.run("stream remove all --force").await?;
+        let mut worker = hosting.plant.connect(0, &Connect::clean(Version::V5, "worker")).await?;
+        ensure!(worker.subscribe(1, &[("$queue/later", 1)]).await? == [NOT_AUTHORIZED]);
+        for queue in ["jobs", "later"] {
+            hosting.plant.run(&format!("queue remove {queue} --force")).await?;
+        }
         send(&mut hosting.plant.connect(0, &Connect::clean(Version::V5, "free")).await?, "acme/pay", 1).await
     })
 }

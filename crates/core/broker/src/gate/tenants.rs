@@ -33,8 +33,8 @@ impl Broker {
         for tenant in self.registry.tenants.after("") {
             self.acl.access.list.add_tenant(&tenant.name);
         }
-        for stream in self.receivers.links.values() {
-            for (name, _) in self.receivers.notes.family(*stream, &CLOSED_NOTES) {
+        for slot in self.receivers.links.values() {
+            for (name, _) in self.receivers.notes.family(*slot, &CLOSED_NOTES) {
                 self.acl.access.list.add_tenant(name);
             }
         }
@@ -60,8 +60,8 @@ impl Broker {
         }
     }
 
-    /// Forgets a tenant that is removed, unless a stream may still have its messages. After the last one, more consumers of shared
-    /// subscriptions may take what waits there.
+    /// Forgets a tenant that is removed, unless a stream or a work queue may still have its messages. After the last one, more
+    /// consumers of shared subscriptions may take what waits there.
     pub(crate) fn stop_guarding_tenant(&mut self, name: &str) {
         let key = CLOSED_NOTES.key(name);
         let is_kept =

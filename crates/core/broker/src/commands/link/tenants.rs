@@ -149,26 +149,26 @@ impl Broker {
         u32::try_from(work).unwrap_or(u32::MAX)
     }
 
-    /// Keeps a removed tenant's topics closed for as long as a stream exists that may have its messages. They would otherwise become
-    /// ordinary messages, which any client can replay.
-    pub(crate) fn keep_streams_closed_for(&mut self, name: &str) {
+    /// Keeps a removed tenant's topics closed for as long as a stream or a work queue exists that may have its messages. They would
+    /// otherwise become ordinary messages, which any client can read.
+    pub(crate) fn keep_collectors_closed_for(&mut self, name: &str) {
         if !self.cluster.has(Capability::SafeDefaults) {
             return;
         }
-        let streams = self.receivers.collectors.streams().map(|(slot, _)| slot).filter(|slot| {
-            let session = self.receivers.sessions.get(*slot);
-            let stream = QueueName::Session(*slot);
-            self.ledger().tenant_of(stream).is_none()
-                && self.ledger().size_charged_to(stream).messages > 0
-                && session.is_some_and(|session| {
-                    session.filters.iter().any(|(filter, _)| Namespace(name).may_match(filter.pattern()))
-                })
-        });
-        for stream in Vec::from_iter(streams) {
-            if let Some(forgotten) = self.add_removal_note(stream, &CLOSED_NOTES, name) {
+        let collectors = self.receivers.collectors.iter().map(|(slot, _)| slot);
+        for slot in Vec::from_iter(collectors.filter(|slot| self.may_have_collected(*slot, name))) {
+            if let Some(forgotten) = self.add_removal_note(slot, &CLOSED_NOTES, name) {
                 self.stop_guarding_tenant(&forgotten);
             }
         }
+    }
+
+    fn may_have_collected(&self, slot: SessionSlot, tenant: &str) -> bool {
+        let Some(session) = self.receivers.sessions.get(slot) else { return false };
+        let queue = QueueName::Session(slot);
+        self.ledger().tenant_of(queue).is_none()
+            && self.ledger().size_charged_to(queue).messages > 0
+            && session.filters.iter().any(|(filter, _)| Namespace(tenant).may_match(filter.pattern()))
     }
 
     /// Returns the name whose note has made room for this one.

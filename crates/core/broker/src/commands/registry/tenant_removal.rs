@@ -59,7 +59,7 @@ impl Broker {
                     self.store.retained.tenants.forget(&tenant.name);
                     self.registry.delete_annotation(AnnotationKind::MadeTenant.of(&tenant.name));
                     self.registry.delete(RegistryKey::Tenant(tenant.name.clone()));
-                    self.keep_streams_closed_for(&tenant.name);
+                    self.keep_collectors_closed_for(&tenant.name);
                     self.stop_guarding_tenant(&tenant.name);
                 }
             }

@@ -52,7 +52,7 @@ pub(crate) const TOTAL_NOTE: NoteKey<Tally> = NoteKey::new("total");
 
 /// The date at which the last tenant of each name was removed.
 pub(crate) const REMOVAL_NOTES: NoteFamily<Timestamp> = NoteFamily::new("tenant/");
-/// The removed tenants whose messages a stream may still have, each with the date of its removal.
+/// The removed tenants whose messages a stream or a work queue may still have, each with the date of its removal.
 pub(crate) const CLOSED_NOTES: NoteFamily<Timestamp> = NoteFamily::new("closed/");
 /// A link's definitions, by the log index at which each took effect.
 pub(crate) const EPOCH_NOTES: NoteFamily<LinkEpoch> = NoteFamily::new("epoch/");
