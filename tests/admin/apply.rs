@@ -37,14 +37,14 @@ until = 2099-01-01
 scram = true
 "#;
 
-pub(super) async fn one_node() -> Result<Plant> {
+pub(crate) async fn one_node() -> Result<Plant> {
     let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
     fs::write(plant.cluster.directory().join("password"), "of the shop\n")?;
     Ok(plant)
 }
 
 /// Runs `quartet apply` on a file with `text`, expects the exit code `code`, and returns stdout followed by stderr.
-pub(super) async fn apply(plant: &Plant, text: &str, flags: &str, code: i32) -> Result<String> {
+pub(crate) async fn apply(plant: &Plant, text: &str, flags: &str, code: i32) -> Result<String> {
     let file = plant.cluster.directory().join("cluster.toml");
     fs::write(&file, text)?;
     let done = plant.tries(format!("apply {} {flags}", file.display()).trim()).await?.expect_code(code)?;

@@ -94,6 +94,7 @@ fn node_above_its_memory_threshold_raises_alarms_and_is_not_ready() -> Result<()
         alarms_become(&cluster, &["memory-mark", "publishers-slowed"]).await?;
         let told = http::get(cluster.http_address(0), "/readyz").await?;
         ensure!(told.status == 503 && told.body.contains("room: memory is above its mark"), "{told:?}");
+        cluster.run(0, &["user", "add", "ann"]).await?.expect_code(1)?.says(&["limits.memory_mark"])?;
         Ok(())
     })
 }

@@ -1,7 +1,7 @@
 //! The commands, probes and texts for operators.
 
 pub(crate) mod answers;
-mod apply;
+pub(crate) mod apply;
 mod apply_owners;
 mod apply_traffic;
 mod builds;

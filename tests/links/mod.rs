@@ -8,6 +8,7 @@ mod kafka;
 mod kafka_names;
 mod kafka_source;
 mod local;
+mod memory;
 mod mqtt;
 mod network;
 mod odd_brokers;

@@ -17,10 +17,11 @@ use quartet_link::error::BridgeError;
 use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan, Unkept};
 use quartet_link::{note, read_note};
 use quartet_packet::Packet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use crate::batches::DOUBT;
 use crate::error::{Failure, MqttError};
+use crate::output_room::{LOOK, OUTPUT_ROOM, SMALL};
 use crate::room::REPORT_AFTER;
 use crate::timeouts::within;
 use crate::{LinkSession, Runner, losses, relay};
@@ -64,6 +65,8 @@ struct Connected<'a> {
     answers_unwritten: usize,
     has_closed: bool,
     is_silent: bool,
+    /// Whether the next message waits for [`OUTPUT_ROOM`].
+    is_held_back: bool,
     /// Whether the link has the note of an [`Unkept`] message.
     has_unkept: bool,
 }
@@ -134,6 +137,7 @@ pub(crate) async fn carry(
         answers_unwritten,
         has_closed,
         is_silent,
+        is_held_back: false,
         has_unkept: unkept.is_some(),
     };
     let Err(failure) = connected.run(session, ping_interval, before.inflight + before.queued == 0).await;
@@ -182,6 +186,7 @@ impl Connected<'_> {
             let from_session = if wants_records { session.receive() } else { session.receive_answers() };
             tokio::select! {
                 () = std::future::ready(()), if has_more => {}
+                () = sleep(LOOK), if self.is_held_back => {}
                 events = from_session => {
                     self.bridge.set_time(self.runner.progress.age());
                     events?.into_iter().for_each(|event| self.bridge.session_event(event));
@@ -228,18 +233,23 @@ impl Connected<'_> {
     /// Performs the bridge's output: packets, log commands and dead letters. Returns whether the bridge may have more output immediately.
     async fn perform(&mut self, session: &mut dyn LinkSession, is_idle: bool) -> Result<bool, Failure> {
         let progress = &*self.runner.progress;
+        self.is_held_back = self.waits_for_memory();
         if self.writer.output.len() < UNWRITTEN && !self.has_closed {
             self.answers_unwritten = 0;
-            self.bridge.publish_waiting();
+            if !self.is_held_back {
+                self.bridge.publish_waiting();
+            }
         }
-        let output = self.bridge.take_output();
+        let mut output = self.bridge.take_output();
+        // Before anything is awaited, so that the next link sees the room that these take.
+        let encoded = output.packets.drain(..).try_for_each(|packet| self.writer.put(&packet));
         session.propose(output.commands).await;
         output.refused.iter().for_each(|why| progress.refused(why));
         progress.filtered(output.filtered);
         if output.carried + output.filtered > 0 || (self.bridge.is_subscribed() && is_idle) {
             progress.carried(output.carried);
         }
-        output.packets.iter().try_for_each(|packet| self.writer.put(packet))?;
+        encoded?;
         if output.has_acknowledged && std::mem::take(&mut self.has_unkept) {
             let deletion = LinkNote { key: Unkept::NOTE.to_owned(), value: Bytes::new() };
             losses::commit(self.runner, session, None, vec![RelaySource::Note(deletion)]).await?;
@@ -250,6 +260,12 @@ impl Connected<'_> {
             progress.carried(0);
         }
         Ok(!output.dead_letters.is_empty())
+    }
+
+    /// Whether the next message may be large, while other links hold all the room for that.
+    fn waits_for_memory(&self) -> bool {
+        let may_grow = self.runner.plan.definition.body.is_some();
+        OUTPUT_ROOM.is_full() && self.bridge.next_size().is_some_and(|size| may_grow || size > SMALL)
     }
 
     /// Starts the timer for rejected messages, or clears it once messages succeed. The connection stays open even if all outgoing messages

@@ -16,10 +16,10 @@ const ROOM: usize = 64 << 20;
 
 /// An output up to this size needs no room, so that links with silent targets do not stop the ordinary ones. The number of links bounds
 /// their sum.
-const SMALL: usize = 512 << 10;
+pub(crate) const SMALL: usize = 512 << 10;
 
 /// How often a link looks for room.
-const LOOK: Duration = Duration::from_millis(20);
+pub(crate) const LOOK: Duration = Duration::from_millis(20);
 
 /// The bytes that large outputs have taken.
 pub(crate) struct OutputRoom(AtomicUsize);
@@ -42,6 +42,11 @@ impl OutputRoom {
     fn has_room_for(&self, bytes: usize) -> bool {
         let taken = self.0.load(Ordering::Relaxed);
         bytes <= SMALL || taken == 0 || taken + bytes <= ROOM
+    }
+
+    /// For a link that cannot drop its output once it is made, and so asks beforehand.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.load(Ordering::Relaxed) >= ROOM
     }
 
     pub(crate) fn take(&self, bytes: usize) -> Result<TakenRoom<'_>, NoOutputRoom> {

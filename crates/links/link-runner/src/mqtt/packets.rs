@@ -14,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::either::Either;
 
 use crate::error::{Failure, MqttError, explained};
+use crate::output_room::{OUTPUT_ROOM, SMALL, TakenRoom};
 use crate::socket::Socket;
 
 const READ_SIZE: usize = 16 << 10;
@@ -42,7 +43,7 @@ pub(super) fn split(
         skipped: 0,
         findings: Findings::default(),
     };
-    (reader, PacketWriter { socket: write, output: BytesMut::new(), version, is_due: false })
+    (reader, PacketWriter { socket: write, output: BytesMut::new(), version, is_due: false, room: None })
 }
 
 /// Flushes the output, and reads until the broker closes. Closing with unread bytes would reset the connection, and the broker could miss
@@ -187,18 +188,28 @@ pub(super) struct PacketWriter {
     version: Version,
     /// Whether unwritten bytes remain in `output` or in the TLS layer.
     pub(super) is_due: bool,
+    /// The room of `output`, while that is large.
+    room: Option<TakenRoom<'static>>,
 }
 
 impl PacketWriter {
     pub(super) fn put(&mut self, packet: &Packet) -> Result<(), Failure> {
         self.is_due = true;
-        encode(packet, self.version, &mut self.output).map_err(|error| explained(&error))
+        encode(packet, self.version, &mut self.output).map_err(|error| explained(&error))?;
+        if self.output.len() > SMALL {
+            self.room = Some(OUTPUT_ROOM.take_anyway(self.output.len()));
+        }
+        Ok(())
     }
 
     /// Writes some of the buffered output to the socket. Cancelling the call loses nothing.
     pub(super) async fn write(&mut self) -> Result<(), Failure> {
         self.socket.write_buf(&mut self.output).await.map_err(|error| explained(&error))?;
         if self.output.is_empty() {
+            // The buffer would otherwise keep the size of the largest packet.
+            if self.room.take().is_some() {
+                self.output = BytesMut::new();
+            }
             self.socket.flush().await.map_err(|error| explained(&error))?;
             self.is_due = false;
         }

@@ -268,6 +268,12 @@ impl Bridge {
         self.outgoing.waiting_bytes < WAITING_BYTES
     }
 
+    /// The size of the next message that waits to be published.
+    #[must_use]
+    pub fn next_size(&self) -> Option<usize> {
+        self.outgoing.next_size()
+    }
+
     /// Handles a packet of the broker.
     ///
     /// # Errors

@@ -195,6 +195,10 @@ impl Outgoing {
         output.packets.push(Packet::PubRel(PubRel::new(packet_id)));
     }
 
+    pub(super) fn next_size(&self) -> Option<usize> {
+        Some(self.waiting.front()?.message.size() as usize)
+    }
+
     pub(super) fn is_at_rest(&self) -> bool {
         self.open.is_empty()
     }
