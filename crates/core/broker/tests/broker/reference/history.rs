@@ -2,6 +2,7 @@
 
 mod connections;
 mod extras;
+mod letters;
 mod operator;
 mod publishers;
 mod shortest;
@@ -112,6 +113,7 @@ impl History {
         for step in 0..STEPS {
             self.step()?;
             self.extra_step()?;
+            self.check_letters()?;
             if self.is_upgrade_due(step) {
                 self.upgrade()?;
             }
@@ -255,6 +257,7 @@ impl History {
             }
             self.set_revoked(client, false)?;
         }
+        self.retry_letters()?;
         for _ in 0..STEPS {
             if self.model.missing_delivery().is_none() {
                 break;

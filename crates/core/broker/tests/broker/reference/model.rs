@@ -145,6 +145,9 @@ pub(crate) struct Model {
     pub(crate) ages: BTreeMap<Owner, u64>,
     pub(crate) sessions: [Session; CLIENTS + 1],
     pub(crate) debts: Vec<Debt>,
+    /// The messages that the cluster has acknowledged to an MQTT 3.1.1 client and denied, each with that client and how it was published.
+    /// Those that expire are left out.
+    pub(crate) letters: Vec<(MessageSpec, usize, Feature)>,
     /// The topics that each user may neither publish nor receive.
     pub(crate) denied: BTreeSet<(usize, &'static str)>,
     pub(crate) revoked: BTreeSet<usize>,

@@ -159,6 +159,9 @@ impl Subject {
             ServerPacket::BatchPublished(_, outcomes) => {
                 return Some(Seen::Accepted(*outcomes == [PublishOutcome::Published]));
             }
+            ServerPacket::Retried(outcomes) => {
+                return Some(Seen::Accepted(*outcomes == [RetryOutcome::Sent]));
+            }
             ServerPacket::Relayed(relayed) => return Some(Seen::Accepted(relayed.limit.is_none())),
             ServerPacket::Linked(one) => {
                 (one.handle, Some(one.packet_id), 1, one.dup, false, Sub::Plain("b"), Label::None)
@@ -184,7 +187,6 @@ impl Subject {
             | ServerPacket::Room(_)
             | ServerPacket::Deferred { .. }
             | ServerPacket::KeyNote(_)
-            | ServerPacket::Retried(_)
             | ServerPacket::SavedPublished(_) => return None,
         };
         let message = &self.store[&handle];
@@ -243,6 +245,16 @@ impl Subject {
             .filter(|handle| self.number(**handle) == number)
             .map(|handle| handle.number())
             .collect()
+    }
+
+    /// A dead letter of the cluster that is the test message `number`, as its retry carries it.
+    pub(crate) fn letter(&self, number: usize) -> Option<(u64, Message)> {
+        let letter = self.broker.dead_letters().iter().find(|letter| {
+            letter.reason == DeadReason::PublishDenied
+                && letter.client.tenant == self.tenant.as_ref().map(|tenant| tenant.id)
+                && self.number(letter.delivery.handle) == number
+        })?;
+        Some((letter.number, Message::clone(&self.store[&letter.delivery.handle])))
     }
 
     /// The broker's running count of messages matched to receivers. A rise shows that a command has published something to a receiver.

@@ -73,9 +73,15 @@ impl Model {
         }
         let v3_user = user.filter(|user| self.sessions[*user].is_v3 && by != Feature::Http);
         if user.is_some_and(|user| !self.allows(user, spec.topic)) {
+            if let Some(user) = v3_user
+                && Capability::SafeDefaults.is_in(self.cluster_version)
+                && !spec.expires
+            {
+                self.letters.push((spec, user, by));
+            }
             return require(
                 is_accepted == v3_user.is_some(),
-                "the ACL refuses, or drops before MQTT 5.0",
+                "the ACL refuses, or acknowledges before MQTT 5.0",
                 spec,
             );
         }
