@@ -434,6 +434,8 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::ProposeRequest>>,
     ) -> Result<Response<Self::ProposeStream>, Status> {
         let (formed, PeerIdentity { node, .. }) = self.enter(&request).await?;
+        // To hear only that this node does not lead would keep the caller on a connection to the wrong node for ever.
+        check_callee(request.metadata(), formed.peers.peer_check.node())?;
         let term = formed.leadership.borrow().own_term().ok_or_else(not_leading)?;
         let (answers, told) = mpsc::channel(2);
         let inflow = formed.peers.inflows.begin(node, request.extensions().get());

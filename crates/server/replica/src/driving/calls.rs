@@ -13,6 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use crate::formed::Formed;
+use crate::peers::peer_identity::name_callee;
 use crate::peers::{proto, wire};
 use crate::tick;
 
@@ -34,8 +35,9 @@ pub(super) async fn propose(
         let record = formed.leadership.borrow().leader.clone().filter(|(node, _)| *node == leader);
         let (_, record) = record.ok_or_else(|| Status::unavailable("there is another leader"))?;
         let mut client = formed.peers.channels(leader, &record)?.proposals.clone();
-        let response = client.propose(formed.peers.request(ReceiverStream::new(requests))).await;
-        let mut answers = formed.peers.answer(leader, response)?;
+        let mut request = formed.peers.request(ReceiverStream::new(requests));
+        name_callee(request.metadata_mut(), leader);
+        let mut answers = formed.peers.answer(leader, client.propose(request).await)?;
         let silent = |_| Status::deadline_exceeded("the leader does not answer");
         while timeout(SILENCE, answers.next()).await.map_err(silent)?.transpose()?.is_some() {
             *formed.contact.answered.lock() = tick::now();
