@@ -48,11 +48,13 @@ impl Network {
         for packet in packets {
             self.sent += 1;
             self.trace.update(&now().as_nanos().to_le_bytes());
-            // A backup announces the size of RocksDB's files, which differs by a few bytes from run to run.
-            let is_for_operator =
-                from.there.0 == Machine::CLIENTS && from.here.1 == cluster_port(from.here.0);
-            if !is_for_operator {
+            // aws-lc draws the keys of TLS past the simulated C library, so only the sizes of the cluster port's packets repeat. For an
+            // operator not even those do: a backup announces the size of RocksDB's files, which differs by a few bytes.
+            let is_from_port = from.here.1 == cluster_port(from.here.0);
+            if !is_from_port && from.there.1 != cluster_port(from.there.0) {
                 self.trace.update(&packet);
+            } else if !(is_from_port && from.there.0 == Machine::CLIENTS) {
+                self.trace.update(&packet.len().to_le_bytes());
             }
             if let Some(arrival) =
                 self.wires.entry((from.here.0, from.there.0)).or_default().carry(packet.len())

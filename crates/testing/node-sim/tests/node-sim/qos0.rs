@@ -83,6 +83,8 @@ fn data_that_is_too_late_for_its_will_is_dropped_and_counted() {
             hopping,
             publishing: Some(Publishing {
                 burst: 2,
+                // More than the line carries, whatever sizes the seed chooses.
+                padding: 10_000,
                 largest: 100_000,
                 ..Publishing::every(10, QoS::AtMostOnce)
             }),

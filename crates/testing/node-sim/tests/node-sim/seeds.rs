@@ -15,7 +15,7 @@ fn seeds_have_no_finding() {
     assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stdout));
 }
 
-/// The last line has a hash of each packet's time and bytes.
+/// The last line has a hash of each packet's time, and of its bytes or, if they are encrypted, their number.
 #[test]
 fn seed_repeats_its_trace_whatever_is_logged() {
     let trace = |seed: u64, log: &str| {
