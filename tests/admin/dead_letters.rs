@@ -101,16 +101,18 @@ fn retry_keeps_what_a_denied_subscriber_or_a_queue_that_drops_would_lose() -> Re
         let plant = one_node().await?;
         let erp = Connect::kept(Version::V5, "erp");
         leave(&plant.cluster, &erp, "meters/#").await?;
-        plant.run("backlog limit --session erp --messages 10 --when-full drop-newest --force").await?;
+        leave(&plant.cluster, &Connect::kept(Version::V5, "abandoned"), "meters/#").await?;
+        plant.run("settings set maximum_queued_messages=10 when_queue_full=drop-newest --force").await?;
         load_acl(&plant.cluster, 0, "deny everyone all meters/#").await?;
         let mut meter = plant.connect(0, &Connect::clean(Version::V311, "meter")).await?;
         for number in 1..=50 {
             meter.publish("meters/7", number.to_string(), 1, number).await?;
         }
 
-        load_acl(&plant.cluster, 0, "deny client erp all meters/#").await?;
+        load_acl(&plant.cluster, 0, "deny everyone receive meters/#").await?;
         plant.tries("dead-letters retry").await?.expect_code(1)?.says(&["retried 0", "50 still denied"])?;
         load_acl(&plant.cluster, 0, "").await?;
+        leave(&plant.cluster, &Connect::kept(Version::V5, "member"), "$share/g/meters/#").await?;
         plant.tries("dead-letters retry").await?.expect_code(1)?.says(&["retried 10", "finds no room"])?;
         let mut erp = plant.connect(0, &erp).await?;
         let read = async {

@@ -147,7 +147,7 @@ fn count_outcome(number: u64, outcome: RetryOutcome, retried: &mut RetriedLetter
         RetryOutcome::NoRoom(limit) => {
             let limit = limit.map_or("idempotency_key_memory", |limit| limit.name());
             retried.stopped = Some(format!(
-                "the dead letter {number} finds no room at the limit {limit}, so it and the later ones stay; make room, and retry again"
+                "the dead letter {number} finds no room at the limit {limit}, so it and the later ones stay; make room (see quartet backlog show), and retry again"
             ));
         }
     }

@@ -27,30 +27,25 @@ impl FanOut {
     }
 
     /// The limit at which a queue would drop a message for this one. A retry comes faster than the publishers for which that rule was
-    /// written, so it waits. An absent client is passed over if others get the message, or an abandoned session would stop every retry.
+    /// written, so it waits. A queue that nobody reads now is passed over if another takes the message, or an abandoned one would stop
+    /// every retry.
     pub(crate) fn limit_that_would_drop(&self, broker: &Broker) -> Option<Limit> {
-        let is_passed_over = |slot| {
-            let session = broker.receivers.sessions.get(slot);
-            self.copy_count() > 1
-                && session
-                    .is_some_and(|session| session.link.is_none() && broker.cluster.live(session).is_none())
-        };
-        let sessions = self
-            .matched
-            .sessions
-            .iter()
-            .filter(|(slot, copy, _)| copy.qos > QoS::AtMostOnce && !is_passed_over(*slot));
-        let groups = self.matched.groups.iter().map(|id| QueueName::Group(*id));
         let ledger = broker.ledger();
-        sessions
-            .map(|(slot, ..)| QueueName::Session(*slot))
-            .chain(groups)
+        let sessions = self.matched.sessions.iter().filter(|(_, copy, _)| copy.qos > QoS::AtMostOnce);
+        let groups = self.matched.groups.iter().map(|id| QueueName::Group(*id));
+        let mut is_taken = !self.matched.streams.is_empty();
+        let mut of_unread = None;
+        for name in sessions.map(|(slot, ..)| QueueName::Session(*slot)).chain(groups) {
             // A queue that is empty and still has no room would never take the message.
-            .filter(|name| {
-                ledger.limits(*name).when_full != WhenQueueFull::Keep
-                    && ledger.size_charged_to(*name).messages > 0
-            })
-            .find_map(|name| Some(ledger.excess(name, QueueLoad::new(1, self.size), 0)?.limit))
+            let drops = ledger.limits(name).when_full != WhenQueueFull::Keep
+                && ledger.size_charged_to(name).messages > 0;
+            match ledger.excess(name, QueueLoad::new(1, self.size), 0).filter(|_| drops) {
+                None => is_taken = true,
+                Some(excess) if is_read(broker, name) => return Some(excess.limit),
+                Some(excess) => of_unread = Some(excess.limit),
+            }
+        }
+        of_unread.filter(|_| !is_taken)
     }
 
     /// Creates a fan-out to the one receiver from which the dead letter with this number was taken.
@@ -78,6 +73,22 @@ impl FanOut {
             retain: delivery.retain && is_current,
             moved: Some(delivery.lifetime()),
             ..Self::new(message, matched, Retention::Unchanged)
+        }
+    }
+}
+
+/// Whether the queue is a link's, or has a connected client.
+fn is_read(broker: &Broker, name: QueueName) -> bool {
+    let reads = |slot| {
+        let session = broker.receivers.sessions.get(slot);
+        session.is_some_and(|session| session.link.is_some() || broker.cluster.live(session).is_some())
+    };
+    match name {
+        QueueName::Session(slot) => reads(slot),
+        QueueName::Group(id) => {
+            let group = broker.receivers.groups.get(id);
+            let consumers = group.and_then(|group| broker.receivers.sessions.consumers().of(&group.filter));
+            consumers.is_some_and(|consumers| consumers.receiving().any(reads))
         }
     }
 }
