@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{Hosting, gets};
 use crate::security::users::backends::publish;
 use crate::security::users::{NOT_AUTHORIZED, login};
+use crate::storage::backlog_operator::leave;
 
 /// Publishes the topic as its own payload.
 async fn send(client: &mut Client, topic: &str, qos: u8) -> Result<()> {
@@ -187,6 +188,13 @@ fn tenant_does_not_show_in_events_states_of_bridges_failed_jobs_or_after_its_rem
         device.silence().await?;
 
         plant.run("settings set events=false").await?;
+        plant.run("stream change all --filter office/pay --force").await?;
+        drop(own);
+        let member = Connect::kept(Version::V5, "own");
+        leave(&plant.cluster, &member, "$share/g/+/heat").await?;
+        send(&mut device, "heat", 1).await?;
+        plant.tries("tenant remove acme --force").await?.expect_code(1)?.says(&["$share/g/+/heat"])?;
+        gets(&mut plant.connect(0, &member).await?, "acme/heat", "heat").await?;
         for name in ["acme", "bolt"] {
             plant.run(&format!("tenant remove {name} --force")).await?;
             until("it is gone", async || Ok(plant.run(&format!("tenant show {name}")).await.is_err()))

@@ -1,4 +1,4 @@
-//! [`Stock`]: the messages that wait for one session, read one by one.
+//! [`Stock`]: the messages that wait for one session or shared subscription, read one by one.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -12,6 +12,7 @@ use crate::forecast::loss::{Cause, MessageLoss};
 use crate::forecast::source::{ForecastSource, STEP};
 use crate::mutant;
 use crate::receivers::disk_reads::refills::RefillRequest;
+use crate::receivers::groups::group::Group;
 use crate::receivers::queue::QueueItem;
 use crate::receivers::session::Session;
 use crate::receivers::session::inflight::InflightMessage;
@@ -19,12 +20,12 @@ use crate::values::backlog::{Backlog, BacklogId};
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::message::Message;
-use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
+use crate::values::receiver::{GroupId, QueueName, Receiver, ReceiverKind, SessionSlot};
 use crate::values::stream_request::StreamRequest;
 
 /// Where the messages of a session are. It is copied from the state, so that the disk is read without holding up the log.
 pub(super) struct Stock {
-    slot: SessionSlot,
+    queue: QueueName,
     receiver: Receiver,
     parts: Vec<(Place, Items)>,
     /// The positions of the messages that are sent, and that of the first queued one. Only links have positions.
@@ -65,7 +66,12 @@ impl Stock {
             ),
             (Place::Queue, Items::InMemory(queued.cloned().collect())),
         ];
-        let mut stock = Self { slot, receiver: session.receiver(), parts: parts.into(), positions };
+        let mut stock = Self {
+            queue: QueueName::Session(slot),
+            receiver: session.receiver(),
+            parts: parts.into(),
+            positions,
+        };
         if let Some(backlog) = outbound.queue().backlog() {
             stock.add(&Place::Queue, backlog, &(0..u64::MAX));
         }
@@ -80,6 +86,22 @@ impl Stock {
                 stock.add(&place, &stream.items, &reading.unread);
             }
             stock.parts.push((place, Items::InMemory(reading.buffered().cloned().collect())));
+        }
+        stock
+    }
+
+    pub(super) fn of_group(id: GroupId, group: &Group) -> Self {
+        let queued = group.queue.iter().filter_map(QueueItem::delivery);
+        let parts =
+            [(Place::Queue, Items::InMemory(group.returned.values().chain(queued).cloned().collect()))];
+        let mut stock = Self {
+            queue: QueueName::Group(id),
+            receiver: group.receiver(),
+            parts: parts.into(),
+            positions: (Vec::new(), 0),
+        };
+        if let Some(backlog) = group.queue.backlog() {
+            stock.add(&Place::Queue, backlog, &(0..u64::MAX));
         }
         stock
     }
@@ -130,7 +152,7 @@ impl Stock {
                 let count = counts.entry(place.softened(cause)).or_insert((0, true));
                 *count = (count.0 + messages, count.1 && (messages == 0 || was_read));
             };
-            while let Some(page) = items.next_page(source, self.slot) {
+            while let Some(page) = items.next_page(source, self.queue) {
                 let mut page = page.iter();
                 while source.has_time()
                     && let Some(item) = page.next()
@@ -187,18 +209,13 @@ impl Place {
 }
 
 impl Items {
-    fn next_page(&mut self, source: &impl ForecastSource, slot: SessionSlot) -> Option<Vec<Delivery>> {
+    fn next_page(&mut self, source: &impl ForecastSource, queue: QueueName) -> Option<Vec<Delivery>> {
         let page = match self {
             Self::InMemory(items) => core::mem::take(items),
             Self::OnDisk(_, rest) if rest.is_empty() || !source.has_time() => return None,
             Self::OnDisk(backlog, rest) => {
                 let count = (rest.end - rest.start).min(STEP.into());
-                let page = source.items(RefillRequest {
-                    queue: QueueName::Session(slot),
-                    backlog: *backlog,
-                    from: rest.start,
-                    count,
-                });
+                let page = source.items(RefillRequest { queue, backlog: *backlog, from: rest.start, count });
                 rest.start += length(page.len());
                 page
             }

@@ -5,6 +5,8 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use quartet_packet::TopicFilter;
+
 use crate::broker::Broker;
 use crate::forecast::intent::Intent;
 use crate::forecast::links::{dead_letter_overflow, unread_queues};
@@ -65,6 +67,44 @@ pub(super) fn forecast(intent: &Intent, source: &impl ForecastSource, found: &mu
         if names.iter().any(|name| added.contains(*name)) {
             source.read(|broker| kept_from_successor(broker, link, unread)).into_iter().for_each(&mut *found);
         }
+    }
+}
+
+impl Intent {
+    /// A shared subscription outside the tenants in which messages of a removed tenant may wait. Any later member would get them, since
+    /// nothing there remembers whose they were.
+    pub fn shared_queue_of_removed_tenant(&self, source: &impl ForecastSource) -> Option<TopicFilter> {
+        let names = source.read(|broker| {
+            let tenants = self.removed_tenants.iter().filter_map(|id| broker.registry.tenants.get(*id));
+            let guarded = tenants.filter(|_| broker.access().list.guards_tenants());
+            BTreeSet::from_iter(guarded.map(|tenant| tenant.name.clone()))
+        });
+        if names.is_empty() {
+            return None;
+        }
+        let suspects = source.read(|broker| {
+            let groups = &broker.receivers.groups;
+            let outside = groups.iter().filter(|(id, group)| {
+                group.has_messages()
+                    && !group.abandoned
+                    && groups.tenant_of(*id).is_none()
+                    && names.iter().any(|name| Namespace(name).may_match(group.filter.pattern()))
+            });
+            Vec::from_iter(outside.map(|(id, group)| (id, group.filter.clone())))
+        });
+        let judge = |_: &_, _: &_, message: &Arc<Message>| {
+            let Namespace(name) = Namespace::of_topic(message.topic.as_str())?;
+            names.contains(name).then_some(Cause::Removed)
+        };
+        for (id, filter) in suspects {
+            let stock = source.read(|broker| Some(Stock::of_group(id, broker.receivers.groups.get(id)?)));
+            if stock
+                .is_some_and(|stock| stock.count(source, Cause::Removed, judge).any(|loss| loss.messages > 0))
+            {
+                return Some(filter);
+            }
+        }
+        None
     }
 }
 

@@ -25,7 +25,8 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::service::Service;
+use super::service::{Service, refused};
+use crate::stalls::cut;
 pub(super) use differences::{differences, shortened_list};
 use source::NodeSource;
 use summary::Summary;
@@ -96,6 +97,13 @@ async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Resu
         let _turn = turn;
         let mut summary = Summary::default();
         let source = NodeSource { replica, until };
+        if let Some(filter) = intent.shared_queue_of_removed_tenant(&source) {
+            return Err(refused(format!(
+                "messages of the tenant may still wait in the shared subscription {:?}, where any client could then take them; let its \
+                 members read them, or end their sessions. Meanwhile quartet tenant disable locks the tenant out",
+                cut(filter.as_str())
+            )));
+        }
         if let Some(loss) = source.certificates(&intent) {
             summary.add(loss);
         }
@@ -125,10 +133,10 @@ async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Resu
         losses.extend(super::links::risks::losses(&source.replica, &intent));
         losses.extend(outdated);
         let question = if may_hold_up { publishers::question(&intent, &source) } else { None };
-        (losses, question)
+        Ok((losses, question))
     };
     let (mut losses, question) =
-        spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))?;
+        spawn_blocking(count).await.map_err(|error| Status::internal(error.to_string()))??;
     if let Some(question) = question {
         losses.extend(publishers::losses(service, question).await?);
     }
