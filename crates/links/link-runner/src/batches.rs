@@ -388,6 +388,7 @@ impl Carrier<'_> {
             target.leave(&records[..count]).await;
             return Ok(());
         };
+        self.runner.progress.note_write(outcome.is_ok());
         let answer = outcome.unwrap_or_else(|failure| {
             self.is_broken = true;
             let rejection = match failure.says_later() {

@@ -251,7 +251,11 @@ impl BatchTarget for HttpTarget<'_> {
             _ => {
                 let Shaped { dispositions, parts, bytes } =
                     Shaped::new(&plan.shape, records, |part| http.share(part, stream));
-                let room = if may_wait { OUTPUT_ROOM.take(bytes)? } else { OUTPUT_ROOM.take_anyway(bytes) };
+                let room = if may_wait {
+                    OUTPUT_ROOM.take(bytes, &self.runner.progress)?
+                } else {
+                    OUTPUT_ROOM.take_anyway(bytes)
+                };
                 let shares = parts.into_iter().flat_map(|(_, shares)| shares).collect();
                 (dispositions, http.requests(shares, name, stream), room)
             }

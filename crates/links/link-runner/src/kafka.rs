@@ -72,7 +72,7 @@ impl BatchTarget for KafkaTarget<'_> {
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
         let Shaped { mut dispositions, parts, bytes } =
             Shaped::new(&self.runner.plan.shape, records, |part| self.plan.record(part));
-        let _room = OUTPUT_ROOM.take(bytes)?;
+        let _room = OUTPUT_ROOM.take(bytes, &self.runner.progress)?;
         let has_own_topics = self.tenants_can_wait && self.plan.topic.may_name_tenant();
         let message = |(place, made): (usize, _)| KafkaMessage {
             place,

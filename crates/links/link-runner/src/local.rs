@@ -130,7 +130,7 @@ pub(crate) async fn publish_some(
             messages.iter().try_for_each(|message| check(runner, session, record, message))?;
             Ok((messages, bytes))
         });
-        let wanted = match OUTPUT_ROOM.take(shaped.bytes) {
+        let wanted = match OUTPUT_ROOM.take(shaped.bytes, &runner.progress) {
             Ok(room) => break (shaped, room),
             Err(wanted) => wanted,
         };

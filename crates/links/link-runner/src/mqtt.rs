@@ -65,8 +65,8 @@ struct Connected<'a> {
     answers_unwritten: usize,
     has_closed: bool,
     is_silent: bool,
-    /// Whether the next message waits for [`OUTPUT_ROOM`].
-    is_held_back: bool,
+    /// Since when the next message waits for [`OUTPUT_ROOM`].
+    held_back_at: Option<Instant>,
     /// Whether the link has the note of an [`Unkept`] message.
     has_unkept: bool,
 }
@@ -137,7 +137,7 @@ pub(crate) async fn carry(
         answers_unwritten,
         has_closed,
         is_silent,
-        is_held_back: false,
+        held_back_at: None,
         has_unkept: unkept.is_some(),
     };
     let Err(failure) = connected.run(session, ping_interval, before.inflight + before.queued == 0).await;
@@ -186,7 +186,7 @@ impl Connected<'_> {
             let from_session = if wants_records { session.receive() } else { session.receive_answers() };
             tokio::select! {
                 () = std::future::ready(()), if has_more => {}
-                () = sleep(LOOK), if self.is_held_back => {}
+                () = sleep(LOOK), if self.held_back_at.is_some() => {}
                 events = from_session => {
                     self.bridge.set_time(self.runner.progress.age());
                     events?.into_iter().for_each(|event| self.bridge.session_event(event));
@@ -232,11 +232,11 @@ impl Connected<'_> {
 
     /// Performs the bridge's output: packets, log commands and dead letters. Returns whether the bridge may have more output immediately.
     async fn perform(&mut self, session: &mut dyn LinkSession, is_idle: bool) -> Result<bool, Failure> {
+        self.check_memory();
         let progress = &*self.runner.progress;
-        self.is_held_back = self.waits_for_memory();
         if self.writer.output.len() < UNWRITTEN && !self.has_closed {
             self.answers_unwritten = 0;
-            if !self.is_held_back {
+            if self.held_back_at.is_none() {
                 self.bridge.publish_waiting();
             }
         }
@@ -262,10 +262,18 @@ impl Connected<'_> {
         Ok(!output.dead_letters.is_empty())
     }
 
-    /// Whether the next message may be large, while other links hold all the room for that.
-    fn waits_for_memory(&self) -> bool {
+    /// Holds the next message back if it may be large, while other links have all the room for that.
+    fn check_memory(&mut self) {
+        let progress = &self.runner.progress;
         let may_grow = self.runner.plan.definition.body.is_some();
-        OUTPUT_ROOM.is_full() && self.bridge.next_size().is_some_and(|size| may_grow || size > SMALL)
+        let may_be_large = self.bridge.next_size().is_some_and(|size| may_grow || size > SMALL);
+        if may_be_large && let Err(why) = OUTPUT_ROOM.check(progress) {
+            if self.held_back_at.get_or_insert_with(Instant::now).elapsed() > REPORT_AFTER {
+                progress.stalled(Some(&why.to_string()));
+            }
+        } else if self.held_back_at.take().is_some() {
+            progress.stalled(None);
+        }
     }
 
     /// Starts the timer for rejected messages, or clears it once messages succeed. The connection stays open even if all outgoing messages

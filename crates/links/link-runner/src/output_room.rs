@@ -35,22 +35,24 @@ pub(crate) struct TakenRoom<'a> {
 
 /// An output of so many bytes has found no room.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("it waits for memory: this node's links hold {} MiB for targets that have not answered yet", ROOM >> 20)]
+#[error("it waits for memory: this node's links hold too much for targets that have not answered yet")]
 pub struct NoOutputRoom(usize);
 
 impl OutputRoom {
-    fn has_room_for(&self, bytes: usize) -> bool {
+    fn has_room_for(&self, bytes: usize, link: &LinkProgress) -> bool {
         let taken = self.0.load(Ordering::Relaxed);
-        bytes <= SMALL || taken == 0 || taken + bytes <= ROOM
+        // A silent target keeps its room until the time-out, and would take it again at once.
+        let room = if link.has_failed_last() { ROOM / 2 } else { ROOM };
+        bytes <= SMALL || taken == 0 || taken + bytes <= room
     }
 
-    /// For a link that cannot drop its output once it is made, and so asks beforehand.
-    pub(crate) fn is_full(&self) -> bool {
-        self.0.load(Ordering::Relaxed) >= ROOM
+    /// For a link that cannot drop its output once it is made, and so asks beforehand for a large one of unknown size.
+    pub(crate) fn check(&self, link: &LinkProgress) -> Result<(), NoOutputRoom> {
+        self.take(SMALL + 1, link).map(drop)
     }
 
-    pub(crate) fn take(&self, bytes: usize) -> Result<TakenRoom<'_>, NoOutputRoom> {
-        if self.has_room_for(bytes) { Ok(self.take_anyway(bytes)) } else { Err(NoOutputRoom(bytes)) }
+    pub(crate) fn take(&self, bytes: usize, link: &LinkProgress) -> Result<TakenRoom<'_>, NoOutputRoom> {
+        if self.has_room_for(bytes, link) { Ok(self.take_anyway(bytes)) } else { Err(NoOutputRoom(bytes)) }
     }
 
     /// For an output that is on its way already.
@@ -63,7 +65,7 @@ impl OutputRoom {
     /// Returns once the output would fit. Each holder gives its room back at the latest when its write times out.
     pub(crate) async fn wait_for(&self, wanted: NoOutputRoom, progress: &LinkProgress) {
         let began = Instant::now();
-        while !self.has_room_for(wanted.0) {
+        while !self.has_room_for(wanted.0, progress) {
             sleep(LOOK).await;
             if began.elapsed() > REPORT_AFTER {
                 progress.stalled(Some(&wanted.to_string()));
@@ -86,11 +88,23 @@ mod tests {
     #[test]
     fn large_outputs_share_the_room_and_small_ones_need_none() {
         let room = OutputRoom(AtomicUsize::new(0));
-        let halves = [room.take(ROOM / 2).expect("room"), room.take(ROOM / 2).expect("room")];
-        assert!(room.take(SMALL + 1).is_err());
-        let _small = room.take(SMALL).expect("it needs none");
+        let link = &LinkProgress::new("link");
+        let halves = [room.take(ROOM / 2, link).expect("room"), room.take(ROOM / 2, link).expect("room")];
+        assert!(room.take(SMALL + 1, link).is_err());
+        let _small = room.take(SMALL, link).expect("it needs none");
         drop(halves);
-        let _alone = room.take(2 * ROOM).expect("it goes alone");
-        assert!(room.take(SMALL + 1).is_err());
+        let _alone = room.take(2 * ROOM, link).expect("it goes alone");
+        assert!(room.take(SMALL + 1, link).is_err());
+    }
+
+    #[test]
+    fn links_that_fail_leave_half_of_the_room_to_the_others() {
+        let room = OutputRoom(AtomicUsize::new(0));
+        let [failing, healthy] = ["failing", "healthy"].map(LinkProgress::new);
+        failing.note_write(false);
+        let _half = room.take(ROOM / 2, &failing).expect("room");
+        assert!(room.check(&failing).is_err() && room.take(ROOM / 2, &healthy).is_ok());
+        failing.note_write(true);
+        assert!(room.check(&failing).is_ok());
     }
 }

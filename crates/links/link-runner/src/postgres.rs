@@ -133,7 +133,7 @@ impl BatchTarget for PostgresTarget<'_> {
         // The caller's time-out ends this loop if the table's columns never stop changing.
         loop {
             let (rows, mut dispositions) = Rows::of(&self.runner.plan.shape, &self.layout, records);
-            let _room = OUTPUT_ROOM.take(rows.bytes)?;
+            let _room = OUTPUT_ROOM.take(rows.bytes, &self.runner.progress)?;
             let error = match self.insert(&rows).await {
                 Ok(Some(failed)) => {
                     self.careful_batches = if failed.is_empty() {

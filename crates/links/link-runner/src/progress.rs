@@ -79,6 +79,8 @@ struct Tally {
     logged_at: Option<Instant>,
     /// Whether delivery is blocked although the current attempt has not failed.
     is_stalled: bool,
+    /// Whether the last write or connection has failed, and nothing was delivered since.
+    has_failed_last: bool,
 }
 
 impl LinkProgress {
@@ -140,8 +142,20 @@ impl LinkProgress {
         }
     }
 
+    pub(crate) fn has_failed_last(&self) -> bool {
+        self.tally.lock().has_failed_last
+    }
+
+    /// Records whether the target has answered a write.
+    pub(crate) fn note_write(&self, is_answered: bool) {
+        self.tally.lock().has_failed_last = !is_answered;
+    }
+
     /// Counts `count` delivered messages, and sets the state to `Running`.
     pub(crate) fn carried(&self, count: u64) {
+        if count > 0 {
+            self.note_write(true);
+        }
         if std::mem::replace(&mut self.tally.lock().report.state, RunnerState::Running)
             != RunnerState::Running
         {
@@ -206,6 +220,7 @@ impl LinkProgress {
         self.count(|tally| tally.report.failures += 1);
         let mut tally = self.tally.lock();
         tally.is_stalled = false;
+        tally.has_failed_last = true;
         let is_new = std::mem::replace(&mut tally.report.state, RunnerState::Failing) != RunnerState::Failing
             || tally.report.last_error.as_ref().is_none_or(|(last, _)| *last != one_line(why));
         if let Some(error) = tally.note(why, is_new) {
