@@ -46,7 +46,7 @@ fn exposure(
     let address = cluster.address;
     if cluster.certificates.is_none() && !address.ip().is_loopback() {
         let text = format!(
-            "cluster.address = \"{address}\" is open to other machines without TLS: whoever can intercept its traffic could \
+            "cluster.address = \"{address}\" is open to other machines without certificates: whoever has the one shared key could \
              read and change everything. Make certificates with `quartet cert authority`, then `quartet cert node {}` (and so for each \
              node), then `quartet cert operator YOU`, and write certificate, key and authority under [cluster]; or use {}; \
              or allow it with --insecure or insecure = true under [node]",
