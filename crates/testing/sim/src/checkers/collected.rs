@@ -62,17 +62,30 @@ impl Run<'_> {
         options.may_drop_will(id) || options.has_limits && is_qos0
     }
 
+    /// Whether the ACL may have denied a message for a while. If its connection ends before the denial is in the log, the message stays in
+    /// flight, and is sent after later ones once it is allowed again.
+    fn may_be_denied(&self, id: MessageId) -> bool {
+        let topic = self.cluster.history.messages.get(&id).map(|record| record.message.topic);
+        topic == Some(DENIED_TOPIC) && self.cluster.options.weights.access_changes > 0
+    }
+
     fn reader(&self, role: Role, qos: QoS, got: &[&Collected]) -> Result<(), Finding> {
         let has_all = self.is_whole && qos > QoS::AtMostOnce;
         let has_no_gap = has_all
             && (role == Role::Rest
                 || role == Role::Everything && self.cluster.options.weights.access_changes == 0);
         let mut next = 1;
-        for one in got {
+        for (at, one) in got.iter().enumerate() {
+            let is_first_copy = || got[..at].iter().all(|earlier| earlier.told != one.told);
             next = match one.told {
                 Told::Missed(position) => position.max(next),
                 Told::Nothing if self.may_pass_a_full_stream(one.message) => next,
                 Told::Position(position, _) if position < next && qos == QoS::AtLeastOnce => next,
+                Told::Position(position, _)
+                    if position < next && self.may_be_denied(one.message) && is_first_copy() =>
+                {
+                    next
+                }
                 Told::Position(position, _) if position == next || position > next && !has_no_gap => {
                     position + 1
                 }
@@ -144,11 +157,9 @@ impl Run<'_> {
                 earlier.step < sent && other.message.topic == disposition.message.topic
             }) {
                 // A job fails if the ACL denies its resend, although the worker may have it already (docs/queues-reference.md).
-                let may_be_denied =
-                    other.message.topic == DENIED_TOPIC && self.cluster.options.weights.access_changes > 0;
                 let is_taken = earlier.qos == QoS::ExactlyOnce
                     && !earlier.told.is_refused(earlier.message)
-                    && !may_be_denied;
+                    && !self.may_be_denied(earlier.message);
                 let is_ordered = self.cluster.options.weights.refusal_changes == 0
                     && !is_will(job.message)
                     && !history.taken_jobs.contains(&(job.message, JobAction::Retry));
