@@ -10,6 +10,9 @@ use crate::admin::apply::{apply, one_node};
 /// With their 15 MB each, they would take 600 MB.
 const LINKS: usize = 40;
 
+/// At most so many of them get room.
+const WITH_ROOM: usize = 5;
+
 /// Accepts connections, says `greeting`, and never reads.
 async fn deaf_server(greeting: &'static [u8]) -> Result<std::net::SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -43,6 +46,12 @@ fn links_to_deaf_targets_share_one_bound_and_hold_up_no_small_message() -> Resul
             client.publish("large", "1", 1, 2).await?;
             let used = async || plant.cluster.metric(0, "quartet_memory_used_bytes").await;
             until("the room is taken", async || Ok(used().await? > 64e6)).await?;
+            // Until then the links' one thread computes their outputs, which takes long on a busy machine.
+            until("the other links wait for room", async || {
+                let listed = plant.cluster.run(0, &["link", "list", "--json"]).await?.stdout;
+                Ok(listed.matches("it waits for memory").count() >= LINKS - WITH_ROOM)
+            })
+            .await?;
             for id in 3..20 {
                 client.publish("small", "1", 1, id).await?;
                 client.take().await?;
