@@ -93,6 +93,19 @@ fn no_source_path_has_a_vague_name_such_as_util_or_misc() -> Result<()> {
     )
 }
 
+/// Nothing is served or proposed by these rules, so no other crate has a reason to ask for them.
+#[test]
+fn only_the_replay_of_stored_data_names_old_rules() -> Result<()> {
+    let allowed = ["crates/core/broker/", "crates/core/codec/", "tests/tidy/"];
+    let mut faults = Vec::new();
+    for (path, text) in sources(".rs")? {
+        if text.contains("OldRule") && !allowed.iter().any(|place| path.starts_with(place)) {
+            faults.push(format!("{path}: take the cluster version of the last release as given"));
+        }
+    }
+    none(faults)
+}
+
 /// Each crate may depend only on the workspace crates that are listed for it here.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {

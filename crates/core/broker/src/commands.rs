@@ -56,11 +56,6 @@ pub(crate) mod waiting;
 mod wills;
 mod workers;
 
-use alloc::borrow::Cow;
-
-use quartet_acl::AccessList;
-use quartet_packet::ReasonCode;
-
 use crate::commands::acknowledge::Acknowledge;
 use crate::commands::budget::{RaiseBudget, ReportRoom, SetQueueRule};
 use crate::commands::cluster::{
@@ -86,10 +81,7 @@ use crate::commands::sites::NoteSite;
 use crate::commands::subscribe::Subscribe;
 use crate::commands::unsubscribe::Unsubscribe;
 use crate::commands::waiting::AwaitRoom;
-use crate::stores::registry::admission::Login;
-use crate::values::ack::AckKind;
 use crate::values::calendar::SetDate;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::publish::Publish;
 
@@ -209,63 +201,6 @@ impl ConnectionCommand {
             Self::PublishSuperseded(command) => command.connection,
             Self::AwaitRoom(command) => command.connection,
         }
-    }
-
-    /// Returns the command without the fields and values that nodes of `cluster_version` cannot decode.
-    #[must_use]
-    pub fn known_to(&self, cluster_version: u16) -> Cow<'_, Self> {
-        if let Self::Connect(connect) = self
-            && connect.grants.is_loaded()
-            && !Capability::Grants.is_in(cluster_version)
-        {
-            let without = Self::Connect(Connect { grants: AccessList::default(), ..connect.clone() });
-            return Cow::Owned(without.known_to(cluster_version).into_owned());
-        }
-        if let Self::Acknowledge(answers) = self
-            && !Capability::GuessedIds.is_in(cluster_version)
-            && answers.acks.iter().any(|ack| ack.kind == AckKind::Overdue)
-        {
-            let mut answers = answers.clone();
-            answers.acks.retain(|ack| ack.kind != AckKind::Overdue);
-            return Cow::Owned(Self::Acknowledge(answers));
-        }
-        if Capability::Deduplication.is_in(cluster_version) {
-            return Cow::Borrowed(self);
-        }
-        Cow::Owned(match self {
-            Self::Connect(connect)
-                if connect.maximum_packet_size.is_some() || connect.login != Login::default() =>
-            {
-                Self::Connect(Connect {
-                    maximum_packet_size: None,
-                    login: Login::default(),
-                    ..connect.clone()
-                })
-            }
-            Self::Acknowledge(acknowledge)
-                if acknowledge.acks.iter().any(|ack| ack.kind == AckKind::LeftOut) =>
-            {
-                let mut acknowledge = acknowledge.clone();
-                for ack in acknowledge.acks.iter_mut().filter(|ack| ack.kind == AckKind::LeftOut) {
-                    (ack.kind, ack.reason) = (AckKind::PubRec, ReasonCode::Success);
-                }
-                Self::Acknowledge(acknowledge)
-            }
-            Self::Publish(publish) if publish.dup => Self::Publish(Publish { dup: false, ..publish.clone() }),
-            Self::Disconnect(end) if end.by_client => {
-                Self::Disconnect(Disconnect { by_client: false, ..end.clone() })
-            }
-            Self::Connect(_)
-            | Self::Disconnect(_)
-            | Self::Publish(_)
-            | Self::Acknowledge(_)
-            | Self::Subscribe(_)
-            | Self::Unsubscribe(_)
-            | Self::Relay(_)
-            | Self::SetGrants(_)
-            | Self::AwaitRoom(_)
-            | Self::PublishSuperseded(_) => return Cow::Borrowed(self),
-        })
     }
 }
 

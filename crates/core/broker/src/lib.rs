@@ -218,7 +218,7 @@ pub use values::amount::ITEM_BYTES;
 pub use values::backlog::{Backlog, BacklogId, BacklogRun, Sample};
 pub use values::calendar::{Calendar, SetDate};
 pub use values::capability::Capability;
-pub use values::cluster_version::{NEWEST_CLUSTER_VERSION, release_with};
+pub use values::cluster_version::{FLOOR_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION, release_with};
 pub use values::collections::paged_map::PagedMap;
 pub use values::connection_id::{Boot, CommandNumber, ConnectionId, NodeId, Origin};
 pub use values::delay::Delay;
@@ -235,6 +235,7 @@ pub use values::message::key::PublishKey;
 pub use values::message::stored::StoredMessage;
 pub use values::message::{Message, MessageHandle, PublishedBy};
 pub use values::mutants::{Mutant, Mutants};
+pub use values::old_rule::OldRule;
 pub use values::principal::{Principal, Revocation};
 pub use values::publish::{
     KeyRefusal, Publish, PublishMarks, PublishOutcome, PublishVerdict, Relayed, RetryOutcome, SavedOutcome,

@@ -19,6 +19,7 @@ pub(crate) mod limit;
 pub(crate) mod mark;
 pub(crate) mod message;
 pub(crate) mod mutants;
+pub(crate) mod old_rule;
 pub(crate) mod principal;
 pub(crate) mod publish;
 pub(crate) mod receiver;

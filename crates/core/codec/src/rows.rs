@@ -54,9 +54,9 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Accounts, Boot, Broadcasts, BudgetState, Calendar, Capability, CommandNumber, CommandStream,
-    EventCounters, GroupId, KeyCounts, LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin,
-    PublishKey, RetainedPart, Row, RowKey, SessionSlot, StateHeader, Timestamp,
+    Accounts, Boot, Broadcasts, BudgetState, Calendar, CommandNumber, CommandStream, EventCounters, GroupId,
+    KeyCounts, LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, OldRule, Origin, PublishKey,
+    RetainedPart, Row, RowKey, SessionSlot, StateHeader, Timestamp,
 };
 use quartet_packet::{Topic, Utf8String};
 
@@ -339,7 +339,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
     out.raw(&seed.to_be_bytes());
     // The version must directly follow the seed, because `cluster_version` reads it there without decoding the whole header.
     out.u16(*cluster_version);
-    let numbered = Capability::NumberedSettings.is_in(*cluster_version);
+    let numbered = !OldRule::BeforeNumberedSettings.holds_at(*cluster_version);
     if numbered {
         settings::put_numbered(out, settings)
     } else {
@@ -399,7 +399,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.reached.of_budget());
         backlog::put_room(out, budget, *cluster_version);
     }
-    let has_more = Capability::LastingIds.is_in(*cluster_version);
+    let has_more = !OldRule::BeforeLastingIds.holds_at(*cluster_version);
     if !calendar.0.is_empty() || !broadcasts.0.is_empty() || has_more {
         out.length(calendar.0.len());
         calendar
@@ -442,7 +442,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
 fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
     let mut reader = Reader::new("header row", bytes);
     let (seed, cluster_version) = (reader.fixed_u64()?, reader.u16()?);
-    let numbered = Capability::NumberedSettings.is_in(cluster_version);
+    let numbered = !OldRule::BeforeNumberedSettings.holds_at(cluster_version);
     let mut header = StateHeader {
         seed,
         cluster_version,
@@ -504,13 +504,13 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         header.counters.reached = LimitCounts::from_values(header.counters.reached.values(), reader.u64()?);
         header.budget = backlog::room(&mut reader, cluster_version)?;
     }
-    if Capability::Calendar.is_in(cluster_version) {
+    if !OldRule::BeforeCalendar.holds_at(cluster_version) {
         let correction = |reader: &mut Reader| Ok((Timestamp(reader.u64()?), reader.u64()?.cast_signed()));
         header.calendar.0 = reader.trailing(|reader| reader.list(2, correction))?.unwrap_or_default();
         header.broadcasts.0 =
             reader.trailing(|reader| reader.list(4, backlog::broadcast))?.unwrap_or_default();
     }
-    if Capability::LastingIds.is_in(cluster_version) {
+    if !OldRule::BeforeLastingIds.holds_at(cluster_version) {
         header.era = reader.option(crate::message::era)?;
         header.used_positions = collector::used_positions(&mut reader)?;
         header.key_counts =

@@ -26,6 +26,7 @@ use crate::values::effect::{CloseReason, ServerPacket, send};
 use crate::values::mark::Label;
 use crate::values::message::MessageHandle;
 use crate::values::mutants::Mutants;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
@@ -134,20 +135,20 @@ impl Acknowledge {
 
     fn cluster_rules(&self, broker: &Broker) -> Rules {
         let closes_window = self.acks.iter().any(|ack| ack.kind == AckKind::CloseWindow)
-            && broker.cluster.has(Capability::WindDown);
+            && !broker.cluster.replays(OldRule::BeforeWindDown);
         let keeps_denied = broker.cluster.has(Capability::SafeDefaults);
         Rules {
             mutants: broker.cluster.mutants,
-            may_guess: broker.cluster.has(Capability::GuessedIds),
+            may_guess: !broker.cluster.replays(OldRule::BeforeGuessedIds),
             closes_to: if closes_window {
                 Some(broker.receivers.what_a_stop_holds_back(self.session))
             } else {
                 None
             },
-            keeps_habits: broker.cluster.has(Capability::Habits),
-            has_answer_window: broker.cluster.has(Capability::AnswerWindow),
-            passes_on: broker.cluster.has(Capability::PassingOn),
-            returns_denied: broker.cluster.has(Capability::Grants) && !keeps_denied,
+            keeps_habits: !broker.cluster.replays(OldRule::BeforeHabits),
+            has_answer_window: !broker.cluster.replays(OldRule::BeforeAnswerWindow),
+            passes_on: !broker.cluster.replays(OldRule::BeforePassingOn),
+            returns_denied: !broker.cluster.replays(OldRule::BeforeGrants) && !keeps_denied,
             keeps_denied,
             confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
         }

@@ -11,9 +11,9 @@
 
 use crate::broker::Broker;
 use crate::gate::events::{NODE_LOST, SessionEnd};
-use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
@@ -29,7 +29,7 @@ impl Broker {
         }
         // Three kinds of work have a separate budget each, so that none starves the others: ending sessions and publishing wills, filling
         // send windows, and all the rest.
-        let separate_budget = self.cluster.has(Capability::Turns).then_some(budget);
+        let separate_budget = if self.cluster.replays(OldRule::BeforeTurns) { None } else { Some(budget) };
         self.continue_broadcasts(budget, effects);
         self.continue_removals(budget, effects);
         self.detach_ended_boots(&mut budget, effects);
@@ -95,10 +95,10 @@ impl Broker {
 
     fn next_unpumped(&self) -> Option<SessionSlot> {
         let indexes = self.receivers.sessions.indexes();
-        if self.cluster.has(Capability::Turns) {
-            indexes.unpumped_at(self.cluster.index)
-        } else {
+        if self.cluster.replays(OldRule::BeforeTurns) {
             indexes.first_unpumped()
+        } else {
+            indexes.unpumped_at(self.cluster.index)
         }
     }
 

@@ -10,6 +10,7 @@ use crate::stores::budget::{BacklogMeasure, NodeCapacity};
 use crate::stores::registry::annotation::AnnotationKey;
 use crate::values::capability::Capability;
 use crate::values::connection_id::Origin;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::RuleHolder;
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::LogIndex;
@@ -32,7 +33,7 @@ pub struct ReportRoom {
 impl ReportRoom {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let Self { origin, disk, short_of_memory, memory, measured } = self;
-        if !broker.cluster.has(Capability::Backlogs) || !broker.cluster.proposal_cursors.alive(origin) {
+        if broker.cluster.replays(OldRule::BeforeBacklogs) || !broker.cluster.proposal_cursors.alive(origin) {
             return;
         }
         broker.store.budget.nodes.insert(origin.node, NodeCapacity { disk, short_of_memory, memory });
@@ -75,7 +76,10 @@ impl SetQueueRule {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let rules = &broker.receivers.queue_rules;
         let has_capacity = rules.iter().len() < MAX_QUEUE_RULES || rules.get(&self.holder).is_some();
-        if broker.cluster.has(Capability::Backlogs) && rules.changed_at <= self.read_at && has_capacity {
+        if !broker.cluster.replays(OldRule::BeforeBacklogs)
+            && rules.changed_at <= self.read_at
+            && has_capacity
+        {
             if self.rule == QueueRule::default() {
                 broker.registry.delete_annotation((&self.holder).into());
             }

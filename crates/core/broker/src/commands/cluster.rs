@@ -20,6 +20,7 @@ use crate::values::connection_id::{Boot, NodeId, Origin};
 use crate::values::digest::text_digest;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange};
+use crate::values::old_rule::OldRule;
 use crate::values::settings::Settings;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
@@ -76,7 +77,7 @@ impl Configure {
     pub fn new(settings: Settings, cluster_version: u16) -> Self {
         Self {
             settings: settings.known_to(cluster_version),
-            numbered: Capability::NumberedSettings.is_in(cluster_version),
+            numbered: !OldRule::BeforeNumberedSettings.holds_at(cluster_version),
         }
     }
 
@@ -95,9 +96,9 @@ impl Configure {
     /// Puts the new settings into force. Lowering a limit removes nothing that is already stored.
     pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
         // Reset the settings that the current cluster version lacks, because its storage format cannot hold them. Those of
-        // `Capability::Policies` are always kept, because release 0.3.0 accepts them at any cluster version.
+        // cluster version 3 are always kept, because release 0.3.0 accepts them at any cluster version.
         self.settings =
-            self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.first_version()));
+            self.settings.known_to(broker.cluster.cluster_version.max(OldRule::BeforePolicies.ended_at()));
         if broker.cluster.has(Capability::KeepsByDefault) {
             self.settings = self.settings.without_retired();
         }
@@ -133,10 +134,13 @@ pub struct Upgrade {
 
 impl Upgrade {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        if !broker.cluster.has(Capability::Accounts) && Capability::Accounts.is_in(self.cluster_version) {
+        if broker.cluster.replays(OldRule::BeforeAccounts)
+            && !OldRule::BeforeAccounts.holds_at(self.cluster_version)
+        {
             broker.queues().open_accounts();
         }
-        if !broker.cluster.has(Capability::BudgetBasis) && Capability::BudgetBasis.is_in(self.cluster_version)
+        if broker.cluster.replays(OldRule::BeforeBudgetBasis)
+            && !OldRule::BeforeBudgetBasis.holds_at(self.cluster_version)
         {
             broker.store.budget.keep_basis();
         }
@@ -264,7 +268,7 @@ impl PublishSystem {
         }
         // While nobody subscribes to `$SYS`, the leader saves log entries by delaying this update, possibly until the entry with the first
         // SUBSCRIBE. Publish the values now rather than in the background, so that this SUBSCRIBE does not get stale ones.
-        if broker.cluster.has(Capability::QuietLog) && !broker.has_system_subscriber() {
+        if !broker.cluster.replays(OldRule::BeforeQuietLog) && !broker.has_system_subscriber() {
             let mut budget = broker.cluster.settings.work_per_entry;
             broker.publish_system(&mut budget, effects);
         }
@@ -292,8 +296,8 @@ impl LoadAccess {
         }
         // Reject an ACL that older nodes would reject: undeclared groups need release 0.4.0, and tenant scopes need cluster version 6.
         let is_known = |list: &AccessList| {
-            (broker.cluster.has(Capability::Registry) || list.undeclared_groups().is_empty())
-                && (broker.cluster.has(Capability::Tenants) || !list.has_scopes())
+            (!broker.cluster.replays(OldRule::BeforeRegistry) || list.undeclared_groups().is_empty())
+                && (!broker.cluster.replays(OldRule::BeforeTenants) || !list.has_scopes())
         };
         let Some(list) = AccessList::restore(&self.text).ok().filter(is_known) else {
             broker.counts.counters.refused += 1;
@@ -324,7 +328,7 @@ impl EndSession {
         let seen = broker.receivers.sessions.get(slot).is_some_and(|session| {
             session.last_connect == last_connect && session.kind().is_created_by_clients()
         });
-        if !seen || !broker.cluster.has(Capability::Removals) {
+        if !seen || broker.cluster.replays(OldRule::BeforeRemovals) {
             return;
         }
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
@@ -348,7 +352,7 @@ pub struct RemoveRetained {
 
 impl RemoveRetained {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.cluster.has(Capability::Removals) {
+        if broker.cluster.replays(OldRule::BeforeRemovals) {
             return;
         }
         for (topic, number) in self.messages {
@@ -367,7 +371,7 @@ impl SetDate {
         // Apply the clock correction from the next millisecond on. Messages published in the current millisecond must keep their date,
         // because a reader may already have seen it.
         let next = Timestamp(cluster.time.0.saturating_add(1));
-        if cluster.has(Capability::Calendar) && cluster.calendar.correct(self, next) {
+        if !cluster.replays(OldRule::BeforeCalendar) && cluster.calendar.correct(self, next) {
             cluster.time = next;
         }
     }

@@ -29,6 +29,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
 use crate::values::limit::Limit;
 use crate::values::message::Message;
+use crate::values::old_rule::OldRule;
 use crate::values::principal::Principal;
 use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::settings::WhenWillDenied;
@@ -263,7 +264,7 @@ impl Connect {
     /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and it
     /// asks for a Clean Start or the session has no messages. Before cluster version 9, a setting can make a Clean Start enough.
     fn may_replace_other_users_session(&self, broker: &Broker, session: &Session) -> bool {
-        let is_assigned = broker.cluster.has(Capability::Scopes)
+        let is_assigned = !broker.cluster.replays(OldRule::BeforeScopes)
             && broker.is_id_assigned(&self.client_id, self.login, &self.principal);
         self.clean_start && broker.cluster.settings.clean_start_across_users
             || is_assigned && (self.clean_start || session.waiting() == 0)
@@ -340,11 +341,13 @@ impl Connect {
         let keeps_qos0 = broker.cluster.settings.queue_qos0_messages;
         // Older cluster versions do not store these three.
         let maximum_packet_size =
-            if broker.cluster.has(Capability::PassingOn) { self.maximum_packet_size } else { None };
-        let login = if broker.cluster.has(Capability::Registry) { self.login } else { Login::default() };
-        let grants = if broker.cluster.has(Capability::Grants) { Grants::new(self.grants) } else { None };
+            if broker.cluster.replays(OldRule::BeforePassingOn) { None } else { self.maximum_packet_size };
+        let login =
+            if broker.cluster.replays(OldRule::BeforeRegistry) { Login::default() } else { self.login };
+        let grants =
+            if broker.cluster.replays(OldRule::BeforeGrants) { None } else { Grants::new(self.grants) };
 
-        let keeps_habits = broker.cluster.has(Capability::Habits);
+        let keeps_habits = !broker.cluster.replays(OldRule::BeforeHabits);
         let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
         broker.catch_up(slot, effects);

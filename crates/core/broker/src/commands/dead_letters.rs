@@ -13,11 +13,11 @@ use crate::gate::inbound::{Content, Publisher};
 use crate::mutant;
 use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
 use crate::receivers::work_queue::{KeyQueueName, WorkQueue};
-use crate::values::capability::Capability;
 use crate::values::delivery::{Delivery, ExtraLifetime};
 use crate::values::effect::effects::Effects;
 use crate::values::mark::{JobFailure, Mark};
 use crate::values::message::{Message, MessageHandle};
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::QueueName;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::undelivered::Undelivered;
@@ -55,7 +55,7 @@ impl Broker {
         else {
             return;
         };
-        let awaits = self.cluster.has(Capability::AwaitedLetters);
+        let awaits = !self.cluster.replays(OldRule::BeforeAwaitedLetters);
         let is_in_loop = awaits && self.is_looping(queue, &message);
         let mask = self.registry.tenants.of_name(&queue.name).map(|tenant| self.id_mask(tenant.id));
         let id = self.cluster.era.map(|era| message.id_at(handle, era).to_string());
@@ -84,7 +84,7 @@ impl Broker {
             }
         };
         if failure == JobFailure::Expired
-            || !self.cluster.has(Capability::FailedJobsKept)
+            || self.cluster.replays(OldRule::BeforeFailedJobsKept)
             || mutant!(self.cluster.mutants, FailedJobDropped)
         {
             end(self, effects);

@@ -11,9 +11,9 @@ use crate::broker::Broker;
 use crate::commands::acknowledge::Acknowledge;
 use crate::mutant;
 use crate::values::ack::{Ack, AckKind};
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 
 impl Broker {
@@ -41,7 +41,7 @@ impl Broker {
         effects: &mut Effects,
     ) {
         let sessions = &mut self.receivers.sessions;
-        let should_guess = self.cluster.has(Capability::GuessedIds)
+        let should_guess = !self.cluster.replays(OldRule::BeforeGuessedIds)
             && sessions.get(slot).is_some_and(|session| session.outbound.has_unexpected_pubrel())
             && sessions.change(slot, |session| session.outbound.count_close()) == Some(true);
         if !should_guess || mutant!(self.cluster.mutants, FreeingNeverEnds) {

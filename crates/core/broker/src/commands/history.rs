@@ -10,11 +10,11 @@ use crate::broker::Broker;
 use crate::mutant;
 use crate::receivers::disk_reads::history::HistoryRequest;
 use crate::receivers::reading::HistoryItem;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::QueueName;
 use crate::values::undelivered::Undelivered;
 
@@ -66,7 +66,7 @@ impl History {
         };
         let missed = broker.receivers.sessions.change(found.session, |session| {
             // A link may wait for its target for days before it reads, and is owed what the stream had when it was added.
-            let is_link = session.kind().has_runner() && broker.cluster.has(Capability::Progress);
+            let is_link = session.kind().has_runner() && !broker.cluster.replays(OldRule::BeforeProgress);
             session.outbound.change_reading(|reading| {
                 let missed = if core::mem::take(&mut reading.takes_oldest) && !(is_link && reading.last == 0)
                 {

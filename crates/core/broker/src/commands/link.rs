@@ -37,6 +37,7 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
 use crate::values::faults::FaultKind;
+use crate::values::old_rule::OldRule;
 use crate::values::principal::Principal;
 use crate::values::receiver::{
     RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id, side_queue_name,
@@ -168,7 +169,7 @@ impl ChangeLink {
                 set_filters(broker, slot, rules.filters(), OPTIONS, effects);
                 broker.define_collector(slot, receiver.name.as_str(), rules, effects);
             }
-            LinkChange::Jobs(request, change) if broker.cluster.has(Capability::CommonGates) => {
+            LinkChange::Jobs(request, change) if !broker.cluster.replays(OldRule::BeforeCommonGates) => {
                 broker
                     .receivers
                     .collectors
@@ -193,7 +194,7 @@ impl ChangeLink {
             }
             LinkChange::Collect(_) => (
                 "{}".into(),
-                broker.cluster.has(Capability::Collectors)
+                !broker.cluster.replays(OldRule::BeforeCollectors)
                     && broker.receivers.collectors.len() < broker.max_collectors(),
             ),
             LinkChange::Pause
@@ -205,7 +206,7 @@ impl ChangeLink {
             | LinkChange::Jobs(..) => return None,
         };
         let client_id = link_client_id(self.name.as_str())?;
-        if !broker.cluster.has(Capability::Links)
+        if broker.cluster.replays(OldRule::BeforeLinks)
             || !has_capacity
             || broker.receivers.sessions.find(client_id.as_bytes()).is_some()
             || broker.receivers.ends.supersedes(client_id.as_bytes(), self.read_at)
@@ -214,7 +215,7 @@ impl ChangeLink {
         }
         let slot = broker.add_link(&self.name, definition, effects)?;
         broker.note_date(slot, &ADDED_NOTE);
-        if broker.cluster.has(Capability::LinkHistory) {
+        if !broker.cluster.replays(OldRule::BeforeLinkHistory) {
             broker.receivers.notes.set(slot, VERSION_NOTE.note(&broker.cluster.cluster_version));
         }
         Some(slot)
@@ -251,7 +252,7 @@ impl Broker {
     }
 
     fn note_date(&mut self, link: SessionSlot, key: &NoteKey<Timestamp>) {
-        if self.cluster.has(Capability::LinkNotes) {
+        if !self.cluster.replays(OldRule::BeforeLinkNotes) {
             self.receivers.notes.set(link, key.note(&self.cluster.date()));
         }
     }
@@ -332,7 +333,7 @@ fn set_filters(
     // The link keeps a `$stream/…` filter even if that stream no longer exists. The filter then delivers nothing.
     let of_stream = |filter: &TopicFilter| {
         StreamRequest::parse(filter.as_str())
-            .filter(|_| broker.cluster.has(Capability::Collectors))?
+            .filter(|_| !broker.cluster.replays(OldRule::BeforeCollectors))?
             .stored_filter()
     };
     let wanted =

@@ -16,10 +16,10 @@ use crate::receivers::session::pump_context::{PumpContext, Subscriber, WorkBudge
 use crate::stores::acl::ClientIdentity;
 use crate::stores::cluster::ClusterState;
 use crate::stores::retained::RetainedMessages;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange};
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::{NEVER, Timestamp};
 use crate::values::undelivered::Undelivered;
@@ -100,7 +100,7 @@ impl Broker {
         effects: &mut Effects,
     ) -> u32 {
         let (is_awaited, may_give_back) =
-            (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
+            (self.cluster.awaits_full_queues(), !self.cluster.replays(OldRule::BeforePassingOn));
         let loss = self.loss_of_connection(slot);
         self.receivers.leave_line(slot);
         let expiry = self.receivers.sessions.change(slot, |session| {
@@ -180,14 +180,14 @@ impl Broker {
         let (groups, seed, access) =
             (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
         let (now, retained, messages) = (self.cluster.time, &self.store.retained, &mut self.store.messages);
-        let search = if self.cluster.has(Capability::RetainedEndings) {
+        let search = if !self.cluster.replays(OldRule::BeforeRetainedEndings) {
             RetainedMessages::seek
-        } else if self.cluster.has(Capability::Turns) {
-            RetainedMessages::stride
-        } else {
+        } else if self.cluster.replays(OldRule::BeforeTurns) {
             RetainedMessages::step
+        } else {
+            RetainedMessages::stride
         };
-        let holds_live = self.cluster.has(Capability::RetainedFirst);
+        let holds_live = !self.cluster.replays(OldRule::BeforeRetainedFirst);
         let mut context =
             PumpContext { now, retained, search, holds_live, messages, work: &mut work, effects };
         let mut positions = [0; 2];

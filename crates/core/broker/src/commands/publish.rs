@@ -28,11 +28,11 @@ use crate::gate::room::Room;
 use crate::mutant;
 use crate::receivers::session::deduplication::KnownMessage;
 use crate::receivers::session::inbound::compat::repetitions::ContentHash;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::{Publish, PublishVerdict};
 use crate::values::receiver::SessionSlot;
 
@@ -106,7 +106,7 @@ impl Publish {
 
     /// Remembers that this client resends with the Topic Aliases of an earlier connection.
     fn note_stale_alias(&self, broker: &mut Broker) {
-        if self.verdict == PublishVerdict::StaleAlias && broker.cluster.has(Capability::Habits) {
+        if self.verdict == PublishVerdict::StaleAlias && !broker.cluster.replays(OldRule::BeforeHabits) {
             broker.receivers.sessions.change(self.session, |session| session.habits.resends_aliases = true);
         }
     }

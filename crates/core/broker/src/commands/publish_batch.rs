@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use crate::broker::Broker;
 use crate::commands::publish_once::PublishOnce;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
+use crate::values::old_rule::OldRule;
 
 /// Publishes the messages of one HTTP request in order. It stops early once the log entry has made its maximum number of copies for
 /// subscribers. The requester gets an outcome for each message that was handled.
@@ -24,7 +24,7 @@ pub struct PublishBatch {
 impl PublishBatch {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Some(&PublishOnce { requester, valid_until, .. }) = self.messages.first() else { return };
-        if !broker.cluster.has(Capability::PublishBatches) || valid_until < broker.cluster.time {
+        if broker.cluster.replays(OldRule::BeforePublishBatches) || valid_until < broker.cluster.time {
             return;
         }
         let (mut outcomes, mut refused) = (Vec::new(), BTreeMap::new());

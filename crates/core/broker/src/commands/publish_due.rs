@@ -8,9 +8,9 @@ use alloc::vec::Vec;
 use crate::broker::Broker;
 use crate::gate::inbound::MAX_COPIES_PER_ENTRY;
 use crate::receivers::disk_reads::due::Due;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::message::{Message, MessageHandle};
+use crate::values::old_rule::OldRule;
 
 /// Due delayed messages and failed jobs that the leader has read from disk, in the order in which they are published.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -23,7 +23,7 @@ impl PublishDue {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let before = broker.counts.counters.accounts.matched;
         for (due, handle, message) in self.messages {
-            if broker.cluster.has(Capability::Turns)
+            if !broker.cluster.replays(OldRule::BeforeTurns)
                 && broker.counts.counters.accounts.matched - before >= MAX_COPIES_PER_ENTRY
             {
                 return;

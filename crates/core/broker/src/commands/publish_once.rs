@@ -12,12 +12,12 @@ use crate::gate::inbound::{Content, Publisher};
 use crate::stores::publish_keys::UsedKey;
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::user;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::message::Message;
 use crate::values::message::key::PublishKey;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::{KeyRefusal, PublishOutcome};
 use crate::values::timestamp::Timestamp;
 
@@ -91,7 +91,7 @@ impl KeyScope {
 
 impl PublishOnce {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.cluster.has(Capability::Links) || self.valid_until < broker.cluster.time {
+        if broker.cluster.replays(OldRule::BeforeLinks) || self.valid_until < broker.cluster.time {
             return;
         }
         let requester = self.requester;

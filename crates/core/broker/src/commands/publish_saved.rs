@@ -9,12 +9,12 @@ use crate::gate::idempotency::Keyed;
 use crate::gate::inbound::{Content, Publisher};
 use crate::mutant;
 use crate::stores::cluster::value_dates::ValueName;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::message::Message;
 use crate::values::message::key::PublishKey;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::{KeyRefusal, SavedOutcome};
 use crate::values::timestamp::Timestamp;
 
@@ -45,7 +45,7 @@ pub struct SavedMessage {
 
 impl PublishSaved {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.cluster.has(Capability::RankedForks) || self.valid_until < broker.cluster.time {
+        if broker.cluster.replays(OldRule::BeforeRankedForks) || self.valid_until < broker.cluster.time {
             return;
         }
         let mut outcomes = Vec::new();

@@ -9,11 +9,11 @@ use quartet_packet::QoS;
 use crate::broker::Broker;
 use crate::gate::inbound::{Content, Publisher, Refusal};
 use crate::stores::registry::admission::Login;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect};
 use crate::values::message::Message;
+use crate::values::old_rule::OldRule;
 use crate::values::principal::Principal;
 
 /// A QoS 0 message that a clean session has sent behind a CONNECT that was superseded.
@@ -29,7 +29,7 @@ pub struct PublishSuperseded {
 
 impl PublishSuperseded {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.cluster.has(Capability::SupersededPublishes)
+        if broker.cluster.replays(OldRule::BeforeSupersededPublishes)
             || !broker.cluster.proposal_cursors.alive(self.connection.origin())
             || self.message.qos > QoS::AtMostOnce
         {

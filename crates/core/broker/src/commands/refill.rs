@@ -6,11 +6,11 @@ use crate::broker::Broker;
 use crate::mutant;
 use crate::receivers::queue::QueueItem;
 use crate::values::backlog::BacklogId;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange};
 use crate::values::faults::FaultKind;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::timestamp::Timestamp;
 
@@ -70,7 +70,7 @@ impl RefillPart {
         }
         // A job needs an arrival time, but messages that a work queue took over from a shared subscription have none. Give them the time of
         // the oldest messages in the queue's on-disk part.
-        if broker.cluster.has(Capability::CommonGates)
+        if !broker.cluster.replays(OldRule::BeforeCommonGates)
             && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
             && let Some(run) = broker.receivers.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
         {

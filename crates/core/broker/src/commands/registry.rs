@@ -29,9 +29,9 @@ use crate::stores::registry::stage::StagedUser;
 use crate::stores::registry::token::{ApiToken, CookieId, MAX_SIGN_OUTS, MAX_TOKENS};
 use crate::stores::registry::user::User;
 use crate::stores::registry::user_edit::{Expects, UserEdit};
-use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::principal::Revocation;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
@@ -106,7 +106,7 @@ impl ChangeRegistry {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let is_over =
             self.valid_until < broker.cluster.time || broker.registry.answer(self.request).is_some();
-        if !broker.cluster.has(Capability::Registry)
+        if broker.cluster.replays(OldRule::BeforeRegistry)
             || is_over && !mutant!(broker.cluster.mutants, ChangeRepeated)
         {
             return;
@@ -135,7 +135,7 @@ impl Broker {
                 RejectReason::Missing.unless(self.remove_user(&name, effects))?
             }
             RegistryChange::RemoveUsers(names) => {
-                RejectReason::Missing.unless(self.cluster.has(Capability::Annotations))?;
+                RejectReason::Missing.unless(!self.cluster.replays(OldRule::BeforeAnnotations))?;
                 names.iter().for_each(|name| _ = self.remove_user(name, effects));
             }
             RegistryChange::EditUsersInScope(tenant, edits) => {
@@ -163,7 +163,7 @@ impl Broker {
                 registry.put(RegistryRow::SignOut(cookie, until));
             }
             RegistryChange::Annotate(keys, text) => RejectReason::Full.unless(
-                self.cluster.has(Capability::Annotations)
+                !self.cluster.replays(OldRule::BeforeAnnotations)
                     && registry.annotate(keys, text.as_deref(), self.cluster.cluster_version),
             )?,
             RegistryChange::EditTenants(edits) => return self.edit_tenants(edits, asked_at, effects),
@@ -217,7 +217,7 @@ impl Broker {
         asked_at: Timestamp,
         effects: &mut Effects,
     ) -> Result<u32, Unchanged> {
-        RejectReason::OutOfScope.unless(self.cluster.has(Capability::Annotations))?;
+        RejectReason::OutOfScope.unless(!self.cluster.replays(OldRule::BeforeAnnotations))?;
         let mut disabled = Vec::new();
         for (edit, UserEdit { name, is_disabled, .. }) in (0..).zip(&edits) {
             if !self.registry.is_in_scope(tenant, name, *is_disabled == Some(false)) {
@@ -250,7 +250,7 @@ impl Broker {
             }
             let mut user =
                 edit.applied_to(before.as_deref(), asked_at).with_expiry_applied(self.cluster.date());
-            if before.is_none() && self.cluster.has(Capability::KeyTable) {
+            if before.is_none() && !self.cluster.replays(OldRule::BeforeKeyTable) {
                 user.added_milliseconds = u16::try_from(asked_at.0 % 1000).unwrap_or(0);
             }
             if before.as_deref() != Some(&user) {

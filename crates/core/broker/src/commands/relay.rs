@@ -34,6 +34,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::limit::Limit;
 use crate::values::message::Message;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::Relayed;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
@@ -90,7 +91,7 @@ pub enum RelaySink {
     Link(Timestamp),
     /// The link's side queue for the messages' tenant. The value is their publishing date. Needs cluster version 7.
     SideQueue(Timestamp),
-    /// The same, if the target is only slow for that tenant. Since [`Capability::Moves`].
+    /// The same, if the target is only slow for that tenant.
     SlowSideQueue(Timestamp),
 }
 
@@ -113,7 +114,7 @@ impl From<RelaySource> for RelayStep {
 impl Relay {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { connection, session: slot, steps } = self;
-        if !broker.cluster.has(Capability::Relay) || !broker.check_owner(connection, slot) {
+        if broker.cluster.replays(OldRule::BeforeRelay) || !broker.check_owner(connection, slot) {
             return;
         }
         let Some(session) = broker.receivers.sessions.get(slot) else { return };
@@ -193,7 +194,7 @@ impl RelaySource {
     /// The stored message that this input is. `open` has the packet identifier of each position in flight.
     fn stored(&self, broker: &Broker, slot: SessionSlot, open: &BTreeMap<u64, PacketId>) -> Option<Source> {
         let id = match self {
-            _ if !broker.cluster.has(Capability::Moves) => return None,
+            _ if broker.cluster.replays(OldRule::BeforeMoves) => return None,
             Self::Message(id) => id,
             Self::Position(position) => open.get(position)?,
             Self::Offset(..) | Self::Retained | Self::Note(_) => return None,

@@ -13,9 +13,9 @@ use quartet_packet::TopicFilter;
 
 use crate::broker::Broker;
 use crate::stores::retained::lookup::LookupStep;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 
 /// The steps of the search for a first retained message. After these, the filter is taken to have one.
@@ -46,7 +46,7 @@ impl Broker {
     pub(crate) fn set_qos0_hold(&self, slot: SessionSlot, awaits: bool, effects: &mut Effects) {
         let client = self.receivers.sessions.get(slot).filter(|session| session.link.is_none());
         if let Some(to) = client.and_then(|session| self.cluster.live(session))
-            && self.cluster.has(Capability::RetainedFirst)
+            && !self.cluster.replays(OldRule::BeforeRetainedFirst)
         {
             effects.push(send(to, ServerPacket::AwaitsRetained(awaits)));
         }

@@ -1,7 +1,6 @@
 //! [`SetGrants`]: replaces a connection's *grants*, the topic permissions in its token.
 //!
-//! Usually the CONNECT command carries the grants. This command is for a client that has re-authenticated, or that connected before the
-//! cluster had [`Capability::Grants`](crate::values::capability::Capability::Grants).
+//! Usually the CONNECT command carries the grants. This command is for a client that has re-authenticated.
 
 use quartet_acl::AccessList;
 

@@ -9,10 +9,10 @@ use crate::commands::registry::RegistryChange;
 use crate::commands::{ClusterCommand, Command, ConnectionCommand};
 use crate::mutant;
 use crate::stores::cluster::sites::{ForkDecision, SiteState, StandbyGap};
-use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect};
+use crate::values::old_rule::OldRule;
 
 /// The operator actions that change the Raft membership. They have no command of their own, so `apply` sees only their audit records.
 const MEMBER_CHANGES: [&str; 4] = ["cluster add", "cluster remove", "cluster replace", "site prefer"];
@@ -30,7 +30,7 @@ pub enum NoteSite {
 
 impl NoteSite {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        let may_lag = |node| broker.cluster.has(Capability::RankedForks) && !broker.was_removed(node);
+        let may_lag = |node| !broker.cluster.replays(OldRule::BeforeRankedForks) && !broker.was_removed(node);
         match self {
             Self::Decide(decision) if broker.cluster.sites.standing.decision == ForkDecision::Undecided => {
                 broker.cluster.sites.standing.decision = decision

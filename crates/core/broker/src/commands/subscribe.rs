@@ -15,12 +15,12 @@ use crate::mutant;
 use crate::receivers::all::collector_filters::is_collector_filter;
 use crate::receivers::session::Session;
 use crate::receivers::session::filters::cost;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 use crate::values::tenant::{Quota, TenantId};
@@ -138,7 +138,7 @@ fn subscribe(
     }
     let older_form = collecting.take_if(|_| {
         filter.is_shared()
-            && broker.cluster.has(Capability::QueueReplacesShare)
+            && !broker.cluster.replays(OldRule::BeforeQueueReplacesShare)
             && !mutant!(broker.cluster.mutants, ShareBesideQueue)
     });
     let (asked, filter) =
@@ -189,13 +189,13 @@ impl Broker {
             RetainHandling::SendIfNew => old.is_none(),
             RetainHandling::DoNotSend => false,
         };
-        let has_retained =
-            !(filter.is_shared() || self.cluster.has(Capability::Collectors) && is_collector_filter(&filter));
+        let has_retained = !(filter.is_shared()
+            || !self.cluster.replays(OldRule::BeforeCollectors) && is_collector_filter(&filter));
         if replays && has_retained && self.store.retained.len() > 0 {
             let below = self.store.retained.next_number();
             let may_pass = old.is_none()
                 && subscription.options.qos == QoS::AtMostOnce
-                && self.cluster.has(Capability::RetainedFirst);
+                && !self.cluster.replays(OldRule::BeforeRetainedFirst);
             self.receivers.sessions.change(slot, |session| {
                 if may_pass {
                     session.outbound.replay_at_qos0(filter.clone(), below);

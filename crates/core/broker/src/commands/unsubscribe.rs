@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, ReasonCode, TopicFilter, Utf8String};
 
 use crate::broker::Broker;
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
 use crate::values::faults::FaultKind;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 
 /// Filters to remove from a session.
@@ -48,8 +48,8 @@ impl Unsubscribe {
                         .reduce(|one, other| one | other)
                 });
             let Some(had_replay) = had_replay else {
-                let is_invalid =
-                    Capability::InvalidFilterCode.is_in(broker.cluster_version()) && !is_filter(filter);
+                let is_invalid = !OldRule::BeforeInvalidFilterCode.holds_at(broker.cluster_version())
+                    && !is_filter(filter);
                 codes.push(match is_invalid {
                     true => ReasonCode::TopicFilterInvalid,
                     false => ReasonCode::NoSubscriptionExisted,

@@ -27,6 +27,7 @@ use crate::values::faults::FaultKind;
 use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::message::stored::StoredMessage;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
@@ -37,11 +38,11 @@ impl Broker {
         let Some(Will { mut message, delay_interval }) = will else {
             return;
         };
-        if !self.receivers.links.is_empty() && self.cluster.has(Capability::Relay) {
+        if !self.receivers.links.is_empty() && !self.cluster.replays(OldRule::BeforeRelay) {
             message.published_by = self.receivers.sessions.get(slot).map(|session| session.as_publisher());
         }
         if message.retain
-            && self.cluster.has(Capability::RetainedOrigin)
+            && !self.cluster.replays(OldRule::BeforeRetainedOrigin)
             && let Some(session) = self.receivers.sessions.get(slot)
         {
             message.record_publisher(session.as_publisher());

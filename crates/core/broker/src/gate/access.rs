@@ -7,8 +7,8 @@ use crate::broker::Broker;
 use crate::mutant;
 use crate::stores::acl::history::EarlierAccess;
 use crate::stores::acl::{AccessState, Rights, substitution_in};
-use crate::values::capability::Capability;
 use crate::values::digest::text_digest;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QUEUE_PREFIX, SessionSlot};
 use crate::values::settings::WhenSubscriptionDenied;
 
@@ -45,7 +45,8 @@ impl Broker {
     /// loaded, if any.
     pub(crate) fn replace_access(&mut self, list: AccessList, file: Option<u64>) {
         let AccessState { list: old, loaded_at, mut history, .. } = core::mem::take(&mut self.acl.access);
-        if self.cluster.has(Capability::AccessHistory) && old.is_loaded() && old.text() != list.text() {
+        if !self.cluster.replays(OldRule::BeforeAccessHistory) && old.is_loaded() && old.text() != list.text()
+        {
             history.add(EarlierAccess::new(old.text().into(), loaded_at, self.cluster.date()));
         }
         self.set_access(AccessState {
@@ -103,7 +104,7 @@ impl Broker {
         }
         let (filter, jobs) = match &jobs {
             Some(jobs)
-                if (!self.cluster.has(Capability::WorkerRights)
+                if (self.cluster.replays(OldRule::BeforeWorkerRights)
                     || mutant!(self.cluster.mutants, WorkerRightsPartial)) =>
             {
                 (jobs, None)

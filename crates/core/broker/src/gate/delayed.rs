@@ -27,6 +27,7 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::{Message, MessageHandle};
+use crate::values::old_rule::OldRule;
 
 impl Broker {
     /// The delayed messages that have not been published yet.
@@ -57,7 +58,9 @@ impl Broker {
         let replaced = delay
             .key_hash(self.cluster.seed)
             .and_then(|key| self.store.delayed.get(self.store.delayed.number_by_key(key)?));
-        if !self.cluster.has(Capability::DelayedCharged) || mutant!(self.cluster.mutants, DelayedUnowned) {
+        if self.cluster.replays(OldRule::BeforeDelayedCharged)
+            || mutant!(self.cluster.mutants, DelayedUnowned)
+        {
             let has_row = replaced.is_some() || self.store.delayed.len() < MAX_DELAYED;
             return (has_row && self.queues().trim_streams_to_fit(u64::from(size) + ITEM_BYTES))
                 .then_some(())
@@ -105,7 +108,7 @@ impl Broker {
         let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
         let name = by.map_or("", |by| by.user.as_str());
         self.admit_delayed(delay, name, size, effects)?;
-        let by = self.cluster.has(Capability::CommonGates).then(|| {
+        let by = (!self.cluster.replays(OldRule::BeforeCommonGates)).then(|| {
             Arc::new(DelayedBy {
                 added: self.registry.users.get(name).map(|user| user.added),
                 address,
@@ -135,7 +138,7 @@ impl Broker {
         self.store.delayed.insert(DelayedMessage {
             number: handle.number(),
             due,
-            is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
+            is_date: delay.is_date() && !self.cluster.replays(OldRule::BeforeCalendar),
             size,
             // A message recovered from a lost site after its due time counts as already published there. So it loses its key, by which a
             // later message could still replace or cancel it.
@@ -201,6 +204,6 @@ impl Broker {
 impl ClusterState {
     /// Parses a `$delayed/…` topic. Returns `None` for any other topic, or if the cluster version has no delayed messages.
     pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
-        Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version))
+        Delay::of(topic).filter(|_| !OldRule::BeforeCollectors.holds_at(self.cluster_version))
     }
 }

@@ -13,11 +13,11 @@ use quartet_packet::Utf8String;
 use crate::broker::Broker;
 use crate::gate::inbound::{Content, Publisher};
 use crate::stores::cluster::ClusterState;
-use crate::values::capability::Capability;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
 use crate::values::json::JsonObject;
 use crate::values::message::Message;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
@@ -140,7 +140,7 @@ impl Broker {
         json.text("user", user.as_str());
         if let Some(tenant) = self.registry.tenants.of_client(client_id.as_str())
             && is_admitted
-            && self.cluster.has(Capability::TenantIsolation)
+            && !self.cluster.replays(OldRule::BeforeTenantIsolation)
         {
             json.text("tenant", &tenant.name);
         }

@@ -42,12 +42,12 @@ use crate::receivers::session::Session;
 use crate::stores::cluster::value_dates::ValueName;
 use crate::stores::retained;
 use crate::stores::user_usage::ANONYMOUS;
-use crate::values::capability::Capability;
 use crate::values::delivery::Lifetime;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::message::stored::StoredMessage;
 use crate::values::message::{Message, MessageHandle};
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
@@ -130,7 +130,7 @@ impl Birth {
     /// If a link receives a Sparkplug death message on `topic`, identifies the birth that the death ends, so that a drop can be recorded
     /// for that device. Returns `None` for all other messages.
     fn for_death_message(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
-        if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
+        if !matched.has_link || broker.cluster.replays(OldRule::BeforeLinkHistory) {
             return None;
         }
         let death = broker.registry.tenants.sparkplug(topic).filter(|topic| topic.is_death())?;
@@ -229,12 +229,13 @@ impl FanOut {
         publisher: Option<SessionSlot>,
         matched: Matched,
     ) -> Self {
-        if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
+        if matched.has_link && !broker.cluster.replays(OldRule::BeforeRelay) && message.published_by.is_none()
+        {
             message.published_by =
                 publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
         }
         if message.retain
-            && broker.cluster.has(Capability::RetainedOrigin)
+            && !broker.cluster.replays(OldRule::BeforeRetainedOrigin)
             && let Some(session) = publisher.and_then(|slot| broker.receivers.sessions.get(slot))
         {
             message.record_publisher(session.as_publisher());

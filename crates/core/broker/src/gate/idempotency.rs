@@ -15,9 +15,9 @@ use crate::broker::Broker;
 use crate::stores::publish_keys::table::UNKEYED;
 use crate::stores::publish_keys::{KeyCounts, UsedKey};
 use crate::stores::user_usage::user;
-use crate::values::capability::Capability;
 use crate::values::message::Message;
 use crate::values::message::key::PublishKey;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::KeyRefusal;
 use crate::values::receiver::SessionSlot;
 
@@ -140,7 +140,7 @@ impl Broker {
     pub(crate) fn note_key(&self, keyed: Keyed, publisher: Option<SessionSlot>, message: &mut Message) {
         let receivers = &self.receivers;
         if keyed.holder == UNKEYED
-            || !self.cluster.has(Capability::KeysAcrossLinks)
+            || self.cluster.replays(OldRule::BeforeKeysAcrossLinks)
             || receivers.links.is_empty()
         {
             return;

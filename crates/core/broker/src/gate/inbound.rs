@@ -30,6 +30,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::message::stored::StoredMessage;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 use crate::values::waiting::{Leeway, MessageOutline};
@@ -248,7 +249,8 @@ impl Publisher {
             | Self::Retried { .. }
             | Self::Returned { .. } => AtFullQueue::Refuse,
             Self::DeadLetter
-                if cluster.has(Capability::FailedJobsKept) && !mutant!(cluster.mutants, FailedJobDropped) =>
+                if !cluster.replays(OldRule::BeforeFailedJobsKept)
+                    && !mutant!(cluster.mutants, FailedJobDropped) =>
             {
                 AtFullQueue::Refuse
             }
@@ -440,7 +442,7 @@ impl Broker {
     /// Whether this log entry has delivered so many copies that a command must leave its remaining messages to a later entry. Commands
     /// check this after each message, so their first message is always handled.
     pub(crate) fn is_entry_at_copy_limit(&self) -> bool {
-        self.counts.copies >= MAX_COPIES_PER_ENTRY && self.cluster.has(Capability::ChargedCopies)
+        self.counts.copies >= MAX_COPIES_PER_ENTRY && !self.cluster.replays(OldRule::BeforeChargedCopies)
     }
 
     /// Checks a message and delivers it to its receivers. Returns the cost in work units.
@@ -529,10 +531,10 @@ impl Broker {
         if message.deletes_retained() || !(message.retain || is_short) {
             return None;
         }
-        let delay = if self.cluster.has(Capability::NoStaleRetained) {
-            self.cluster.delay_of(&message.topic)
-        } else {
+        let delay = if self.cluster.replays(OldRule::BeforeNoStaleRetained) {
             None
+        } else {
+            self.cluster.delay_of(&message.topic)
         };
         if delay.as_ref().is_some_and(Delay::cancels) {
             return None;

@@ -6,16 +6,17 @@ use alloc::format;
 use crate::broker::Broker;
 use crate::invariants::{Invariant, Violation, require};
 use crate::stores::counts::Accounts;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::undelivered::UndeliveredCounts;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "messages-are-accounted-for", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     let (accounts, waiting) = (broker.counts.counters.accounts, broker.receivers.waiting());
-    let is_right = match broker.cluster.has(Capability::Accounts) {
-        true => accounts.balance() == Some(waiting),
-        false => accounts == Accounts::default(),
+    let is_right = if broker.cluster.replays(OldRule::BeforeAccounts) {
+        accounts == Accounts::default()
+    } else {
+        accounts.balance() == Some(waiting)
     };
     require(is_right, INVARIANT.id, || format!("{waiting} wait, with {accounts:?}"))?;
     let sessions = broker.receivers.sessions.iter().map(|(_, session)| &session.undelivered);

@@ -7,14 +7,14 @@ use crate::broker::Broker;
 use crate::invariants::{Invariant, Violation, require};
 use crate::receivers::session::deduplication::{Deduplication, MAX_IN_DOUBT};
 use crate::receivers::session::inbound::compat::repetitions::MAX_REMEMBERED;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "repetitions-are-bounded", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
     for (slot, session) in broker.receivers.sessions.iter() {
         if let Some(deduplication) = session.inbound.deduplication() {
-            let is_sound = broker.cluster.has(Capability::Deduplication)
+            let is_sound = !broker.cluster.replays(OldRule::BeforeDeduplication)
                 && deduplication.released.len() <= MAX_IN_DOUBT
                 && *deduplication
                     == Deduplication::new(
@@ -29,7 +29,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         }
         let Some(repetitions) = session.inbound.repetitions() else { continue };
         let who = || format!("{slot:?} of {}: {repetitions:?}", session.client_id);
-        require(broker.cluster.has(Capability::Policies), INVARIANT.id, who)?;
+        require(!broker.cluster.replays(OldRule::BeforePolicies), INVARIANT.id, who)?;
         require(repetitions.messages.len() <= MAX_REMEMBERED, INVARIANT.id, who)?;
         require(repetitions.is_indexed(), INVARIANT.id, who)?;
         for (packet_id, message) in repetitions.messages.iter() {

@@ -31,8 +31,8 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::flapping::FlappingClients;
 use crate::stores::samples::Samples;
 use crate::values::backlog::Backlog;
-use crate::values::capability::Capability;
 use crate::values::collections::prefetch::prefetch;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, Receiver, RuleHolder, SessionSlot};
 
 /// The number of sessions from which prefetching pays off. Fewer sessions stay in the CPU cache anyway.
@@ -188,7 +188,7 @@ impl Receivers {
         if session.inbound.repetitions.is_some() || session.inbound.deduplication.is_some() {
             let connected = session.last_connect;
             self.sessions.change_inbound(slot, |inbound| {
-                if cluster.has(Capability::StandardFirst) {
+                if !cluster.replays(OldRule::BeforeStandardFirst) {
                     inbound.note_misuse_if_id_held(packet_id);
                 }
                 inbound.note_non_qos2_packet_id(packet_id, dup, connected);

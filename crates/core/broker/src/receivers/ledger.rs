@@ -29,7 +29,7 @@ use crate::stores::budget::basis::BudgetBasis;
 use crate::stores::cluster::ClusterState;
 use crate::stores::store::Store;
 use crate::values::amount::Amount;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::settings::Settings;
 
@@ -70,7 +70,7 @@ impl<'a> Ledger<'a> {
         let slot = match name {
             QueueName::Session(slot) => slot,
             QueueName::Group(id) => {
-                if !self.cluster.has(Capability::ReturnedCharged)
+                if self.cluster.replays(OldRule::BeforeReturnedCharged)
                     || mutant!(self.cluster.mutants, ReturnedUnowned)
                 {
                     return queued;
@@ -122,14 +122,16 @@ impl<'a> Ledger<'a> {
 
     /// Whether the per-key queues of a work queue count as its own. They do not in older cluster versions.
     fn charges_key_queues(&self) -> bool {
-        self.cluster.has(Capability::KeyQueuesCharged) && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
+        !self.cluster.replays(OldRule::BeforeKeyQueuesCharged)
+            && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
     }
 
     /// The bytes that ended sessions and shared subscriptions still hold in memory. Background work releases them gradually. They are not
     /// charged to the budget, so that they cause no eviction in the meantime.
     fn bytes_of_ended_queues(&self) -> u64 {
         let Receivers { sessions, groups, .. } = self.receivers;
-        if self.cluster.has(Capability::EndedQueuesFree) && !mutant!(self.cluster.mutants, EndedQueuesCounted)
+        if !self.cluster.replays(OldRule::BeforeEndedQueuesFree)
+            && !mutant!(self.cluster.mutants, EndedQueuesCounted)
         {
             sessions.indexes().totals().ended_bytes + groups.abandoned_bytes()
         } else {
@@ -141,7 +143,9 @@ impl<'a> Ledger<'a> {
     /// the capacities that the nodes report.
     #[must_use]
     pub fn disk_capacity_for_budget(&self) -> Option<BudgetBasis> {
-        if self.cluster.has(Capability::BudgetBasis) && !mutant!(self.cluster.mutants, DiskLowersBudget) {
+        if !self.cluster.replays(OldRule::BeforeBudgetBasis)
+            && !mutant!(self.cluster.mutants, DiskLowersBudget)
+        {
             self.store.budget.basis
         } else {
             self.store.budget.smallest_report()

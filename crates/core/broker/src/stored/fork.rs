@@ -8,10 +8,11 @@
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
+use crate::commands::cluster::Upgrade;
 use crate::mutant;
 use crate::stores::cluster::sites::{ForkDecision, SiteState, Standing};
 use crate::stores::cluster::value_dates::ValueDates;
-use crate::values::capability::Capability;
+use crate::values::cluster_version::FLOOR_CLUSTER_VERSION;
 use crate::values::timestamp::Timestamp;
 
 /// How long the old cluster is assumed to keep serving after a restore or a failover to another site: a day, in milliseconds. The new
@@ -37,6 +38,10 @@ impl Broker {
     /// Prepares this state to start a new cluster at the date `now`. Pauses the links, and avoids reusing the stream positions, message
     /// ids and packet identifiers that the old cluster may have used since.
     pub fn fork(&mut self, now: Timestamp, kind: ForkKind) {
+        // Older cluster versions cannot store most of what follows.
+        if self.cluster_version() < FLOOR_CLUSTER_VERSION {
+            Upgrade { cluster_version: FLOOR_CLUSTER_VERSION }.apply(self);
+        }
         self.skip_stream_positions(now.0.saturating_sub(self.date().0).saturating_add(MAX_UNFENCED_TIME));
         self.cluster.begin_era(now);
         self.pause_links();
@@ -44,14 +49,10 @@ impl Broker {
         if self.boots().next().is_none() {
             return;
         }
-        if self.cluster.has(Capability::Sites)
-            && !(kind == ForkKind::Restore && mutant!(self.cluster.mutants, RestoreReusesIds))
-        {
+        if !(kind == ForkKind::Restore && mutant!(self.cluster.mutants, RestoreReusesIds)) {
             self.mark_packet_ids_uncertain(kind);
         }
-        if self.cluster.has(Capability::RankedForks) {
-            self.assign_rank(now, kind);
-        }
+        self.assign_rank(now, kind);
     }
 
     /// Ranks the new cluster above all clusters that it descends from. The rank decides which cluster continues if the old one returns.
@@ -104,12 +105,11 @@ impl Broker {
     /// Advances each stream past all positions that the replaced cluster could have assigned within `milliseconds`. Otherwise a reader that
     /// resumes from such a position would miss the new cluster's messages below it.
     fn skip_stream_positions(&mut self, milliseconds: u64) {
-        if self.cluster.has(Capability::LastingIds) {
-            self.receivers.collectors.used_positions.leave_gap(milliseconds);
+        self.receivers.collectors.used_positions.leave_gap(milliseconds);
+        if mutant!(self.cluster.mutants, PositionsReused) {
+            return;
         }
-        let streams = self.receivers.collectors.streams().filter(|_| {
-            self.cluster.has(Capability::PositionGaps) && !mutant!(self.cluster.mutants, PositionsReused)
-        });
+        let streams = self.receivers.collectors.streams();
         for slot in Vec::from_iter(streams.map(|(slot, _)| slot)) {
             self.receivers
                 .collectors

@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 use crate::broker::Broker;
 use crate::stored::fork::ForkKind;
 use crate::stores::registry::audit::AuditAction;
-use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
 use crate::values::effect::effects::Effects;
 use crate::values::receiver::SessionSlot;
@@ -66,21 +65,19 @@ impl Broker {
     /// Records a restore or a failover to a standby site in the audit trail. Operators need to know, because it undoes all changes that
     /// were made after this copy of the state.
     pub fn record_restore(&mut self, action: &str, node: &str, now: Timestamp) {
-        if self.cluster.has(Capability::Registry) {
-            let subject = alloc::format!("the state after entry {}", self.cluster.index.0).into();
-            let deed = AuditAction {
-                who: "a command".into(),
-                proof: "none".into(),
-                from: "its machine".into(),
-                node: node.into(),
-                action: action.into(),
-                subject,
-            };
-            // Do not publish the audit record under `$events/`: no node is running yet that could store the message.
-            let events = core::mem::take(&mut self.cluster.settings.events);
-            self.record(deed, now, &mut Effects::of(None));
-            self.cluster.settings.events = events;
-        }
+        let subject = alloc::format!("the state after entry {}", self.cluster.index.0).into();
+        let deed = AuditAction {
+            who: "a command".into(),
+            proof: "none".into(),
+            from: "its machine".into(),
+            node: node.into(),
+            action: action.into(),
+            subject,
+        };
+        // Do not publish the audit record under `$events/`: no node is running yet that could store the message.
+        let events = core::mem::take(&mut self.cluster.settings.events);
+        self.record(deed, now, &mut Effects::of(None));
+        self.cluster.settings.events = events;
     }
 }
 

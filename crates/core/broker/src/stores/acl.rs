@@ -42,9 +42,9 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::registry::Registry;
 use crate::stores::registry::tenants::Tenants;
 use crate::stores::registry::user_table::UserTable;
-use crate::values::capability::Capability;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
+use crate::values::old_rule::OldRule;
 use crate::values::principal::Principal;
 use crate::values::receiver::{GroupId, ReceiverKind};
 use crate::values::stream_request::StreamRequest;
@@ -60,10 +60,10 @@ pub(crate) const FILTER_STEPS: usize = 100_000;
 /// Returns how `%u` (user name) and `%c` (client id) are substituted in ACL patterns at this cluster version.
 #[must_use]
 pub fn substitution_in(cluster_version: u16) -> Substitution {
-    if Capability::NamesAsText.is_in(cluster_version) {
-        Substitution::Text
-    } else {
+    if OldRule::BeforeNamesAsText.holds_at(cluster_version) {
         Substitution::WholeLevels
+    } else {
+        Substitution::Text
     }
 }
 
@@ -120,7 +120,7 @@ impl AccessState {
 impl Acl {
     /// Borrows the parts of the state that are needed to authorize clients.
     pub(crate) fn rights<'a>(&'a self, registry: &'a Registry, cluster: &ClusterState) -> Rights<'a> {
-        let has_certificates = cluster.settings.sparkplug_aware && cluster.has(Capability::Grants);
+        let has_certificates = cluster.settings.sparkplug_aware && !cluster.replays(OldRule::BeforeGrants);
         Rights {
             has_certificates,
             list: &self.access.list,

@@ -18,6 +18,7 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 use crate::values::message::id::{Era, MessageId};
 use crate::values::mutants::Mutants;
+use crate::values::old_rule::OldRule;
 use crate::values::settings::Settings;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
@@ -53,6 +54,11 @@ impl ClusterState {
         capability.is_in(self.cluster_version)
     }
 
+    /// Whether this state is so old that it follows `rule`. That is true only during a replay.
+    pub(crate) fn replays(&self, rule: OldRule) -> bool {
+        rule.holds_at(self.cluster_version)
+    }
+
     /// Derives the unique id that subscribers can see from a new message's key in the store. `None` before cluster version 6.
     pub(crate) fn message_id(&self, handle: MessageHandle) -> Option<MessageId> {
         self.era
@@ -63,7 +69,9 @@ impl ClusterState {
     /// Chooses a new prefix for message ids, so that a restored cluster does not repeat the ids of the original. `now` is hashed in, so
     /// that two restores of one backup get different prefixes.
     pub(crate) fn begin_era(&mut self, now: Timestamp) {
-        if self.has(Capability::LastingIds) && (self.era.is_none() || !mutant!(self.mutants, IdsReused)) {
+        if !self.replays(OldRule::BeforeLastingIds)
+            && (self.era.is_none() || !mutant!(self.mutants, IdsReused))
+        {
             let earlier = self.era.map(|era| era.0.get());
             let hash = DigestHasher::new(DigestKind::Header)
                 .word(self.seed)

@@ -9,6 +9,10 @@
 /// The feature level at which an empty state starts, until an `Upgrade` command raises it.
 pub(crate) const FIRST_CLUSTER_VERSION: u16 = 1;
 
+/// The oldest cluster version at which clients are served and commands are proposed: that of the last release. An older state is only
+/// replayed by its own rules, and then raised to this one.
+pub const FLOOR_CLUSTER_VERSION: u16 = NEWEST_CLUSTER_VERSION - 1;
+
 /// The newest cluster version that this release supports. A node stops if it finds a newer version in an `Upgrade` command or in a stored
 /// state, because it would otherwise diverge from its peers.
 pub const NEWEST_CLUSTER_VERSION: u16 = 9;

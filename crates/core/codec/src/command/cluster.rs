@@ -1,8 +1,8 @@
 //! Encodes cluster-level commands. Unlike connection commands they need no sequence number, because a late or repeated one is harmless.
 
 use quartet_broker::{
-    AdvanceTime, Capability, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_CLUSTER_VERSION,
-    NodeDown, NodeId, NodeUp, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
+    AdvanceTime, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_CLUSTER_VERSION, NodeDown, NodeId,
+    NodeUp, OldRule, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
 };
 
 use super::origin::{origin, put_origin};
@@ -64,7 +64,7 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         kind::CONFIGURE_IN_A_ROW => {
             let mut settings = settings::in_a_row(reader)?;
             reader.trailing(|reader| settings::policies(reader, &mut settings))?;
-            ClusterCommand::Configure(Configure::new(settings, Capability::Policies.first_version()))
+            ClusterCommand::Configure(Configure::new(settings, OldRule::BeforePolicies.ended_at()))
         }
         kind::UPGRADE => ClusterCommand::Upgrade(Upgrade { cluster_version: reader.u16()? }),
         kind::VOTE_DIGEST => ClusterCommand::VoteDigest(VoteDigest {

@@ -621,8 +621,7 @@ fn connect_with_login_or_token_grants_encodes_to_the_expected_bytes() {
 
     let grants = quartet_acl::AccessList::granting([], []).expect("a list");
     let bare = Connect { login: Login::default(), ..connect };
-    let with_grants = ConnectionCommand::Connect(Connect { grants: grants.clone(), ..bare.clone() });
-    assert_eq!(*with_grants.known_to(5), ConnectionCommand::Connect(bare));
+    let with_grants = ConnectionCommand::Connect(Connect { grants: grants.clone(), ..bare });
     golden(with_grants, b"\x01\xac\x02\x07\x01c\x01u\x05\x00\x00\x01\x00\x00\x00\x00\x00\x0ddefault deny\n");
     let set = quartet_broker::SetGrants { connection: CONNECTION, session: SessionSlot(1), grants };
     golden(ConnectionCommand::SetGrants(set), b"\x08\xac\x02\x01\x0ddefault deny\n");

@@ -6,8 +6,8 @@ use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Backlog, BacklogId, BacklogRun, Broadcast, Broadcasts, BudgetState, Capability, LogIndex, NodeCapacity,
-    NodeId, QueueRules, Sample, SearchPause, Timestamp,
+    Backlog, BacklogId, BacklogRun, Broadcast, Broadcasts, BudgetState, LogIndex, NodeCapacity, NodeId,
+    OldRule, QueueRules, Sample, SearchPause, Timestamp,
 };
 
 use super::delivery::{delivery, put_delivery};
@@ -113,14 +113,14 @@ pub(super) fn put_room(out: &mut Writer<'_>, room: &BudgetState, cluster_version
         out.u64(node.0);
         out.u64(*disk);
         out.bool(*short_of_memory);
-        if Capability::KeyTable.is_in(cluster_version) {
+        if !OldRule::BeforeKeyTable.holds_at(cluster_version) {
             out.u64(*memory);
         }
     }
-    if Capability::BudgetBasis.is_in(cluster_version) {
+    if !OldRule::BeforeBudgetBasis.holds_at(cluster_version) {
         out.option(*basis, put_basis);
     }
-    if Capability::SharedBytes.is_in(cluster_version) {
+    if !OldRule::BeforeSharedBytes.holds_at(cluster_version) {
         out.option(*search_pause, put_pause);
     }
 }
@@ -129,12 +129,13 @@ pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<BudgetSt
     let (backlogs, balance, measure) = (reader.u64()?, reader.u64()?, measure(reader)?);
     let nodes = reader.list(3, |reader| {
         let (node, disk, short_of_memory) = (NodeId(reader.u64()?), reader.u64()?, reader.bool()?);
-        let memory = if Capability::KeyTable.is_in(cluster_version) { reader.u64()? } else { 0 };
+        let memory = if OldRule::BeforeKeyTable.holds_at(cluster_version) { 0 } else { reader.u64()? };
         Ok((node, NodeCapacity { disk, short_of_memory, memory }))
     })?;
-    let basis = if Capability::BudgetBasis.is_in(cluster_version) { reader.option(basis)? } else { None };
+    let basis =
+        if OldRule::BeforeBudgetBasis.holds_at(cluster_version) { None } else { reader.option(basis)? };
     let search_pause =
-        if Capability::SharedBytes.is_in(cluster_version) { reader.option(pause)? } else { None };
+        if OldRule::BeforeSharedBytes.holds_at(cluster_version) { None } else { reader.option(pause)? };
     Ok(BudgetState {
         backlogs,
         balance,

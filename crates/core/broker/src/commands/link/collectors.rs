@@ -9,15 +9,15 @@ use crate::receivers::collectors::{Collector, CollectorRules};
 use crate::receivers::stream::MessageStream;
 use crate::receivers::work_queue::WorkQueue;
 use crate::values::backlog::Removed;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{FEW_COLLECTORS, MAX_COLLECTORS, SessionSlot};
 
 impl Broker {
     /// The most streams and work queues that the cluster can have.
     #[must_use]
     pub fn max_collectors(&self) -> usize {
-        if self.cluster.has(Capability::TenantIsolation) { MAX_COLLECTORS } else { FEW_COLLECTORS }
+        if self.cluster.replays(OldRule::BeforeTenantIsolation) { FEW_COLLECTORS } else { MAX_COLLECTORS }
     }
 
     /// Creates the stream or work queue for the link in `slot`. If it already exists, replaces its rules and keeps its messages.
@@ -28,7 +28,7 @@ impl Broker {
         rules: CollectorRules,
         effects: &mut Effects,
     ) {
-        let knows_shares = self.cluster.has(Capability::QueueReplacesShare)
+        let knows_shares = !self.cluster.replays(OldRule::BeforeQueueReplacesShare)
             && !mutant!(self.cluster.mutants, ShareBesideQueue);
         match (self.receivers.collectors.get_mut(slot), rules) {
             (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
@@ -37,7 +37,7 @@ impl Broker {
                     queue.remember_filter(&rules.filter);
                 }
                 let before = mem::replace(&mut queue.rules, rules);
-                if self.cluster.has(Capability::QueueChanges) {
+                if !self.cluster.replays(OldRule::BeforeQueueChanges) {
                     queue.apply_new_times(&before, self.cluster.time);
                 }
                 if before.key != queue.rules.key {
@@ -78,13 +78,13 @@ impl Broker {
         match &*collector {
             Collector::Stream(stream) => {
                 self.queues().free(&Removed::from_runs(stream.items.runs()));
-                if self.cluster.has(Capability::LastingIds) {
+                if !self.cluster.replays(OldRule::BeforeLastingIds) {
                     self.receivers.collectors.used_positions.keep(&stream.name, stream.items.end);
                 }
             }
             Collector::Queue(queue) => {
                 self.work_queues().drop_jobs(slot, queue, effects);
-                if self.cluster.has(Capability::QueueReplacesShare)
+                if !self.cluster.replays(OldRule::BeforeQueueReplacesShare)
                     && !mutant!(self.cluster.mutants, ShareBesideQueue)
                 {
                     self.restore_members(queue, effects);

@@ -9,7 +9,7 @@ use crate::broker::Broker;
 use crate::receivers::all::Receivers;
 use crate::receivers::link::epoch::{LinkEpoch, epoch_key};
 use crate::receivers::link::notes::kinds::EPOCH_NOTES;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
 
@@ -40,7 +40,7 @@ impl Broker {
     /// Adds a link's new definition to its history. `before` is the previous definition, which is added first if the history is empty.
     pub(crate) fn begin_epoch(&mut self, link: SessionSlot, before: Option<LinkEpoch>) {
         let Some(current) =
-            self.receivers.current_epoch(link).filter(|_| self.cluster.has(Capability::LinkHistory))
+            self.receivers.current_epoch(link).filter(|_| !self.cluster.replays(OldRule::BeforeLinkHistory))
         else {
             return;
         };

@@ -6,9 +6,9 @@ use crate::broker::Broker;
 use crate::receivers::link::notes::kinds::FIRST_NAME_NOTE;
 use crate::receivers::queue::rules::QueueRule;
 use crate::stores::registry::annotation::AnnotationKind;
-use crate::values::capability::Capability;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{
     Receiver, ReceiverKind, RuleHolder, dead_letter_queue_name, link_client_id, side_queue_name,
 };
@@ -19,7 +19,7 @@ impl Broker {
         let is_free = |name: &str| {
             link_client_id(name).is_some_and(|id| self.receivers.sessions.find(id.as_bytes()).is_none())
         };
-        let is_possible = self.cluster.has(Capability::Switches)
+        let is_possible = !self.cluster.replays(OldRule::BeforeSwitches)
             && [old, new].iter().all(|name| Receiver::from_suffixed_name(name).kind == ReceiverKind::Link)
             && is_free(new)
             && is_free(&dead_letter_queue_name(new))
@@ -32,7 +32,7 @@ impl Broker {
         let [letters, new_letters] = [old, new].map(dead_letter_queue_name);
         // Dead letters can have limits before there are any.
         if self.rename_session(&letters, &new_letters, effects).is_none()
-            && self.cluster.has(Capability::Moves)
+            && !self.cluster.replays(OldRule::BeforeMoves)
         {
             self.move_queue_rule(link_client_id(&letters)?, link_client_id(&new_letters)?);
         }

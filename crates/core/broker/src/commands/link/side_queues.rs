@@ -21,6 +21,7 @@ use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::Message;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{SessionSlot, side_queue_name};
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
@@ -92,7 +93,7 @@ impl Broker {
         is_only_slow: bool,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
-        let is_possible = self.cluster.has(Capability::TenantIsolation)
+        let is_possible = !self.cluster.replays(OldRule::BeforeTenantIsolation)
             && self.receivers.sessions.get(link).is_some_and(|link| link.kind().has_runner())
             && Namespace(tenant_name(&message)).is_valid();
         if !is_possible {
@@ -105,7 +106,7 @@ impl Broker {
         if is_copy && usage.budget.is_some_and(|budget| usage.used >= budget) {
             return Err(Limit::BacklogBudget);
         }
-        if self.cluster.has(Capability::Moves) && self.ledger().size_with_sent(side).messages == 0 {
+        if !self.cluster.replays(OldRule::BeforeMoves) && self.ledger().size_with_sent(side).messages == 0 {
             let since = if is_only_slow { Some(self.cluster.date()) } else { None };
             self.receivers.notes.update(side, &SLOW_NOTE, since.as_ref());
         }

@@ -16,6 +16,7 @@ use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
 use crate::values::stream_request::StreamRequest;
 use crate::values::tenant::namespace::Namespace;
@@ -71,8 +72,8 @@ impl Broker {
     /// Whether a stream is from before streams recorded removals, in a cluster that has removed some tenant.
     fn may_have_missed_a_removal(&self, stream: SessionSlot) -> bool {
         let version = self.receivers.notes.value(stream, &VERSION_NOTE).unwrap_or_default();
-        self.cluster.has(Capability::Moves)
-            && !Capability::Moves.is_in(version)
+        !self.cluster.replays(OldRule::BeforeMoves)
+            && OldRule::BeforeMoves.holds_at(version)
             && length(self.registry.tenants.len()) < u64::from(self.registry.head.tenants_added)
     }
 
@@ -103,7 +104,7 @@ impl Broker {
     /// Keeps all that links hold under these names from their new tenants. That includes what came after the removal, since it may be a
     /// copy that another link has made. Runners with such messages stop, because they have judged those while the names were free.
     pub(crate) fn fence_old_messages_from_new_tenants(&mut self, names: &[Box<str>], effects: &mut Effects) {
-        if !self.cluster.has(Capability::Moves) || mutant!(self.cluster.mutants, SuccessorUnnoticed) {
+        if self.cluster.replays(OldRule::BeforeMoves) || mutant!(self.cluster.mutants, SuccessorUnnoticed) {
             return;
         }
         let names = Vec::from_iter(names.iter().filter(|name| self.remembers_removed_tenant(name)));
@@ -136,7 +137,7 @@ impl Broker {
             if session.kind() != ReceiverKind::Stream {
                 return session.kind().has_runner();
             }
-            self.cluster.has(Capability::Moves)
+            !self.cluster.replays(OldRule::BeforeMoves)
                 && self.ledger().tenant_of(QueueName::Session(*slot)).is_none()
         });
         let mut work = 0;

@@ -12,7 +12,7 @@ use crate::gate::idempotency::Keyed;
 use crate::receivers::session::inbound::Inbound;
 use crate::receivers::session::inbound::compat::repetitions;
 use crate::receivers::session::{Session, inbound};
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::Publish;
 
 impl Publish {
@@ -27,7 +27,7 @@ impl Publish {
     ) -> Option<NonZeroU64> {
         let old_hash =
             || inbound::content_hash(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message);
-        if !broker.cluster.has(Capability::StandardFirst) {
+        if broker.cluster.replays(OldRule::BeforeStandardFirst) {
             return Some(old_hash());
         }
         session.inbound.last_content_hash(packet_id).filter(|known| *known == old_hash())
@@ -49,7 +49,7 @@ impl Publish {
         }
         // Compare contents to detect resent messages only for clients. A link (a bridge to another system) detects them itself.
         let recognises = session.kind().is_created_by_clients()
-            && broker.cluster.has(Capability::Policies)
+            && !broker.cluster.replays(OldRule::BeforePolicies)
             && broker.cluster.settings.recognise_repetitions;
         if !recognises && !remembers {
             return Arrival::New(Memory::Nothing);

@@ -13,8 +13,8 @@ use crate::gate::idempotency::{IDEMPOTENCY_KEY, Keyed};
 use crate::mutant;
 use crate::receivers::session::inbound::{Arriving, Recognised};
 use crate::receivers::session::{Session, inbound};
-use crate::values::capability::Capability;
 use crate::values::message::Message;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::{Publish, PublishVerdict};
 
 impl Publish {
@@ -29,7 +29,7 @@ impl Publish {
             broker.receivers.note_non_qos2_packet_id(self.session, packet_id, self.dup, &broker.cluster);
             return Arrival::New(Memory::Nothing);
         }
-        if !broker.cluster.has(Capability::Deduplication) {
+        if broker.cluster.replays(OldRule::BeforeDeduplication) {
             return self.recognise_by_old_rules(packet_id, broker);
         }
         let Some(session) = broker.receivers.sessions.get(self.session) else {
@@ -67,7 +67,7 @@ impl Publish {
             return false;
         }
         // Older cluster versions go by the identifier alone.
-        if !broker.cluster.has(Capability::StandardFirst) {
+        if broker.cluster.replays(OldRule::BeforeStandardFirst) {
             return true;
         }
         self.message.qos == QoS::ExactlyOnce
@@ -87,7 +87,7 @@ impl Publish {
         broker: &Broker,
     ) -> Arriving {
         let settings = &broker.cluster.settings;
-        let is_standard_first = broker.cluster.has(Capability::StandardFirst);
+        let is_standard_first = !broker.cluster.replays(OldRule::BeforeStandardFirst);
         let content = self.content_hash(packet_id, keyed, session, broker);
         Arriving {
             packet_id,

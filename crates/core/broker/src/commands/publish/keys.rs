@@ -10,9 +10,9 @@ use quartet_packet::ReasonCode;
 use crate::broker::Broker;
 use crate::gate::idempotency::Keyed;
 use crate::mutant;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
+use crate::values::old_rule::OldRule;
 use crate::values::publish::{KeyRefusal, Publish};
 
 /// The result of checking the idempotency key of a PUBLISH.
@@ -32,7 +32,7 @@ impl Publish {
         let key = self
             .key
             .as_ref()
-            .filter(|_| self.packet_id.is_some() && broker.cluster.has(Capability::KeyTable))?;
+            .filter(|_| self.packet_id.is_some() && !broker.cluster.replays(OldRule::BeforeKeyTable))?;
         let session = broker.receivers.sessions.get(self.session)?;
         let of_connection =
             mutant!(broker.cluster.mutants, KeyOfConnection).then(|| self.connection.serial.to_string());
@@ -52,7 +52,7 @@ impl Publish {
         }
         let is_link =
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.link.is_some());
-        if is_link && broker.cluster.has(Capability::KeysAcrossLinks) {
+        if is_link && !broker.cluster.replays(OldRule::BeforeKeysAcrossLinks) {
             broker.trim_link_keys(keyed);
         }
         let Err(refusal) = broker.try_key(keyed) else { return KeyVerdict::Pass(Some(keyed)) };

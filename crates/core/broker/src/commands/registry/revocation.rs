@@ -12,10 +12,10 @@ use crate::mutant;
 use crate::stores::registry::rows::RegistryRow;
 use crate::stores::registry::user::User;
 use crate::stores::registry::{RegistryHead, Sweep};
-use crate::values::capability::Capability;
 use crate::values::connection_id::{Boot, ConnectionId, NodeId};
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::principal::Revocation;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
@@ -173,14 +173,14 @@ impl Broker {
                 // A removed user's will must not be published, so drop it here. The usual check at publishing would let it through, because
                 // a client with a JWT or a TLS certificate needs no user in the registry.
                 if why == Revocation::Removed
-                    && self.cluster.has(Capability::Scopes)
+                    && !self.cluster.replays(OldRule::BeforeScopes)
                     && self.revocation(slot).is_none()
                 {
                     self.drop_will(slot, effects);
                 }
                 // Try to publish the will now, while the revocation makes sure that it is rejected. After the will delay, a new user might
                 // have the same name, and the will would pass.
-                if self.cluster.has(Capability::WillsEndWithUser)
+                if !self.cluster.replays(OldRule::BeforeWillsEndWithUser)
                     && self.revocation(slot).is_some_and(|why| why != Revocation::SecretEnded)
                 {
                     self.publish_will(slot, effects);

@@ -14,8 +14,8 @@ use crate::stores::registry::rows::RegistryRow;
 use crate::stores::registry::stage::{Bar, StagedUser};
 use crate::stores::registry::user::User;
 use crate::stores::registry::user_edit::UserEdit;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 
 /// Bounds the stage. A file can replace all of the two million users that a cluster takes by default.
 const MAX_STAGED: usize = 4_000_000;
@@ -33,7 +33,7 @@ impl Broker {
         users: Vec<(Box<str>, StagedUser)>,
     ) -> Result<(), Unchanged> {
         let stage = &self.registry.users.stage;
-        RejectReason::Missing.unless(self.cluster.has(Capability::Switches))?;
+        RejectReason::Missing.unless(!self.cluster.replays(OldRule::BeforeSwitches))?;
         RejectReason::Exists
             .unless(self.staging_run().is_none_or(|other| *other == *run) && !stage.is_in_force())?;
         RejectReason::Full.unless(stage.len() + users.len() <= MAX_STAGED)?;

@@ -14,9 +14,9 @@ use crate::stores::registry::annotation::AnnotationKey;
 use crate::stores::registry::answer::{RejectReason, Unchanged};
 use crate::stores::registry::audit::AuditAction;
 use crate::stores::registry::rows::RegistryRow;
-use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, RuleHolder};
 use crate::values::settings::Settings;
 use crate::values::timestamp::{LogIndex, Timestamp};
@@ -54,7 +54,7 @@ impl Switch {
         asked_at: Timestamp,
         effects: &mut Effects,
     ) -> Result<u32, Unchanged> {
-        RejectReason::Missing.unless(broker.cluster.has(Capability::Switches))?;
+        RejectReason::Missing.unless(!broker.cluster.replays(OldRule::BeforeSwitches))?;
         RejectReason::Exists.unless(self.is_unchanged_since_read(broker))?;
         RejectReason::Full.unless(self.fits_limits(broker))?;
         let Self {

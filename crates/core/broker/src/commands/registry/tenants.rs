@@ -17,8 +17,8 @@ use crate::stores::registry::answer::{NameUse, RejectReason, Unchanged};
 use crate::stores::registry::rows::RegistryRow;
 use crate::stores::registry::tenants::MAX_TENANTS;
 use crate::stores::registry::user_edit::Expects;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Quota, Tenant, TenantId, TenantState};
 use crate::values::timestamp::Timestamp;
@@ -116,7 +116,7 @@ impl Broker {
             (Some(_), Expects::Absent) => RejectReason::Exists,
             (Some(_), _) => return None,
             (None, Expects::Present) => RejectReason::Missing,
-            _ if !self.cluster.has(Capability::Tenants) || !Namespace(&edit.name).is_valid() => {
+            _ if self.cluster.replays(OldRule::BeforeTenants) || !Namespace(&edit.name).is_valid() => {
                 RejectReason::Missing
             }
             _ if self.cluster.proposal_cursors.short_of_disk() => RejectReason::ShortOfDisk,

@@ -21,6 +21,7 @@ use crate::values::delivery::Delivery;
 use crate::values::limit::Limit;
 use crate::values::mark::{Label, Mark};
 use crate::values::message::PublishedBy;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::topic_signature::TopicSignature;
@@ -148,7 +149,7 @@ impl FanOutRun<'_> {
         let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_stored_by_streams());
         let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
         else {
-            if self.broker.cluster.has(Capability::LinkHistory) {
+            if !self.broker.cluster.replays(OldRule::BeforeLinkHistory) {
                 self.note_drop(QueueName::Session(slot));
             }
             return;
@@ -186,7 +187,7 @@ impl FanOutRun<'_> {
             && outbound.replays().is_empty();
         let is_sent =
             self.broker.cluster.live(session).is_some() && (outbound.can_send_at_once() || needs_no_slot);
-        if !self.broker.cluster.has(Capability::ReaderCatchesUp)
+        if self.broker.cluster.replays(OldRule::BeforeReaderCatchesUp)
             || mutant!(self.broker.cluster.mutants, ReaderQueueDrops)
             || is_sent && outbound.cursors.0.is_empty()
         {

@@ -19,6 +19,7 @@ use crate::values::faults::FaultKind;
 use crate::values::limit::Limit;
 use crate::values::mark::{Label, Mark};
 use crate::values::message::MessageHandle;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::undelivered::Undelivered;
@@ -197,7 +198,7 @@ impl FanOutRun<'_> {
     fn limit_of_copy(&mut self, name: QueueName, qos: QoS) -> Option<Limit> {
         let limit = self.limit(name);
         let is_unchecked = qos == QoS::AtMostOnce
-            && self.broker.cluster.has(Capability::Qos0AtFullQueue)
+            && !self.broker.cluster.replays(OldRule::BeforeQos0AtFullQueue)
             && self.broker.ledger().limits(name).when_full == WhenQueueFull::Keep;
         if limit.is_some() || !is_unchecked {
             return limit;
@@ -235,7 +236,7 @@ impl FanOutRun<'_> {
     /// Whether a message that is sent at once may still have to wait, since its link can move it to a side queue.
     fn may_wait_later(&self, name: QueueName) -> bool {
         let cluster = &self.broker.cluster;
-        cluster.has(Capability::Moves)
+        !cluster.replays(OldRule::BeforeMoves)
             && self.broker.ledger().kind(name).has_runner()
             && !mutant!(cluster.mutants, SentMessageNeverAges)
     }
@@ -243,7 +244,7 @@ impl FanOutRun<'_> {
     /// Applies the age limit of a queue to a new message.
     fn with_age_limit(&self, name: QueueName, delivery: Delivery) -> Delivery {
         let cluster = &self.broker.cluster;
-        if matches!(delivery.mark, Mark::Live(..)) && cluster.has(Capability::AgelessReading) {
+        if matches!(delivery.mark, Mark::Live(..)) && !cluster.replays(OldRule::BeforeAgelessReading) {
             return delivery;
         }
         match self.moved {
@@ -262,7 +263,7 @@ impl FanOutRun<'_> {
         {
             self.broker.work_queues().move_barriers_back(slot);
         }
-        if !self.is_charged && self.broker.cluster.has(Capability::TenantIsolation) {
+        if !self.is_charged && !self.broker.cluster.replays(OldRule::BeforeTenantIsolation) {
             let ledger = self.broker.ledger();
             self.is_charged = ledger.tenant_of(name).is_some_and(|tenant| {
                 ledger
@@ -323,7 +324,7 @@ impl FanOutRun<'_> {
         let name = QueueName::Group(id);
         // Before cluster version 4, the queue's limit was enforced, possibly by eviction, even for a message that a consumer takes
         // immediately. Those versions must still behave that way.
-        let early = (!self.broker.cluster.has(Capability::Backlogs)).then(|| self.limit(name));
+        let early = (self.broker.cluster.replays(OldRule::BeforeBacklogs)).then(|| self.limit(name));
         let broker = &mut *self.broker;
         let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
         let Some(waits) = group.map(|group| group.has_messages()) else {
@@ -416,7 +417,7 @@ impl FanOutRun<'_> {
             self.broker.counts.counters.retained_refused += 1;
             self.broker.count_limit_reached(limit, &topic);
             // The new value cannot be retained, but subscribers have received it. So remove the old value, which is now stale.
-            let is_outdated = self.broker.cluster.has(Capability::NoStaleRetained);
+            let is_outdated = !self.broker.cluster.replays(OldRule::BeforeNoStaleRetained);
             return is_outdated.then(|| self.broker.store.retained.remove(&topic)).flatten();
         }
         self.store();
@@ -424,7 +425,8 @@ impl FanOutRun<'_> {
         let (handle, qos, expires_at, size) = (self.handle, self.qos, self.expires_at, self.size);
         let number = self.broker.store.retained.allocate_number();
         let cluster = &self.broker.cluster;
-        let set_at = NonZeroU64::new(cluster.date().0).filter(|_| cluster.has(Capability::RetainedOrigin));
+        let set_at =
+            NonZeroU64::new(cluster.date().0).filter(|_| !cluster.replays(OldRule::BeforeRetainedOrigin));
         let retained = RetainedMessage { handle, qos, expires_at, size, number, publisher, user, set_at };
         self.broker.store.retained.set(&topic, retained)
     }

@@ -15,6 +15,7 @@ use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 
@@ -62,7 +63,7 @@ impl FanOut {
         let exempt = publisher.filter(|_| !can_be_refused);
         let full = self.full_queue(exempt, false, broker, effects);
         // Such a publisher gets success from here on. It would have been deferred if a queue with `keep` had no room.
-        if exempt.is_some() && broker.cluster.has(Capability::KeepDropsNothing) {
+        if exempt.is_some() && !broker.cluster.replays(OldRule::BeforeKeepDropsNothing) {
             self.admitted = Some(Admitted { exempt: None });
         }
         match full {
@@ -120,7 +121,7 @@ impl FanOut {
         let kept = matched.sessions.iter().filter(|(.., kind)| !kind.can_be_read_later(broker)).filter(
             |(slot, merged, _)| {
                 merged.qos > QoS::AtMostOnce
-                    || !broker.cluster.has(Capability::Qos0AtFullQueue)
+                    || broker.cluster.replays(OldRule::BeforeQos0AtFullQueue)
                     || broker.receivers.sessions.get(*slot).is_some_and(|session| session.link.is_some())
             },
         );
@@ -146,7 +147,7 @@ impl FanOut {
             return Some(limit);
         }
         let is_receiver = self.matched.sessions.iter().any(|(slot, ..)| *slot == publisher);
-        if !is_receiver || !broker.cluster.has(Capability::KeepDropsNothing) {
+        if !is_receiver || broker.cluster.replays(OldRule::BeforeKeepDropsNothing) {
             return None;
         }
         self.takes_reserve = true;

@@ -12,9 +12,9 @@ use crate::gate::fan_out::matching::Matched;
 use crate::gate::fan_out::{FanOut, Retention};
 use crate::receivers::session::Session;
 use crate::stores::retained::{self, RetainedMessage};
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
+use crate::values::old_rule::OldRule;
 
 /// The most replays of one session that are looked at, which bounds the cost of a copy. Later ones get only the new message.
 const MOST_REPLAYS: usize = 64;
@@ -24,7 +24,7 @@ impl FanOut {
     pub(super) fn send_replaced(&self, broker: &mut Broker, effects: &mut Effects) {
         let (Retention::Deleted(topic) | Retention::Set { topic, .. }) = &self.retention else { return };
         if broker.receivers.sessions.indexes().totals().replays == 0
-            || !broker.cluster.has(Capability::RetainedFirst)
+            || broker.cluster.replays(OldRule::BeforeRetainedFirst)
         {
             return;
         }

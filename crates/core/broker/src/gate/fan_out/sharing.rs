@@ -10,8 +10,8 @@ use smallvec::SmallVec;
 
 use crate::gate::fan_out::FanOutRun;
 use crate::values::backlog::Sample;
-use crate::values::capability::Capability;
 use crate::values::digest::length;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::QueueName;
 
 /// A message is large if it has this part of its tenant's quota.
@@ -64,7 +64,7 @@ impl FanOutRun<'_> {
     /// Treats the message's disk space as shared between queues, because this queue gets its copy from a very large fan-out that continues
     /// in background work (see `spreading.rs`).
     pub(super) fn note_postponed(&mut self, name: QueueName) {
-        self.sharing.is_shared = self.broker.cluster.has(Capability::SharedBytes);
+        self.sharing.is_shared = !self.broker.cluster.replays(OldRule::BeforeSharedBytes);
         self.track_largest(name);
     }
 
@@ -75,7 +75,7 @@ impl FanOutRun<'_> {
             .broker
             .receivers
             .backlog(name)
-            .filter(|_| self.broker.cluster.has(Capability::SharedBytes))?;
+            .filter(|_| !self.broker.cluster.replays(OldRule::BeforeSharedBytes))?;
         self.sharing.largest = self.sharing.largest.max(Some((backlog.size().weight(), name)));
         Some(backlog.end)
     }

@@ -12,8 +12,8 @@ use crate::broker::Broker;
 use crate::receivers::routes::MatchedSubscriptions;
 use crate::receivers::subscriptions::crowds;
 use crate::receivers::subscriptions::crowds::CrowdId;
-use crate::values::capability::Capability;
 use crate::values::digest::length;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
@@ -40,7 +40,8 @@ impl SkippedSubscribers {
         found: &mut MatchedSubscriptions,
     ) -> Option<Box<Self>> {
         let (crowds, mut skipped) = (&broker.receivers.subscriptions.crowds, Self::default());
-        let may_skip = broker.cluster.has(Capability::Crowds) && !broker.cluster.settings.queue_qos0_messages;
+        let may_skip =
+            !broker.cluster.replays(OldRule::BeforeCrowds) && !broker.cluster.settings.queue_qos0_messages;
         let mut all_skipped = Vec::new();
         for id in matched.iter().copied() {
             let (skipped_members, visited) =

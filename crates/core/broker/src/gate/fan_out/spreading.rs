@@ -8,10 +8,10 @@ use crate::broker::Broker;
 use crate::gate::fan_out::refusal::Admitted;
 use crate::gate::fan_out::{Custody, FanOut, FanOutRun};
 use crate::receivers::routes::MessageCopy;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::waiting::Leeway;
@@ -30,7 +30,7 @@ const MAX_PENDING_BROADCASTS: usize = 8;
 impl FanOut {
     pub(super) fn is_spread(&self, broker: &Broker) -> bool {
         self.copy_count() / MIN_RECEIVERS_PER_UNIT >= broker.cluster.settings.work_per_entry.max(1)
-            && broker.cluster.has(Capability::Turns)
+            && !broker.cluster.replays(OldRule::BeforeTurns)
             && !self.system
     }
 }
@@ -71,7 +71,7 @@ impl Broker {
     /// budget of `units`.
     pub(crate) fn continue_broadcasts(&mut self, units: u32, effects: &mut Effects) {
         while self.receivers.broadcasts.0.len() > MAX_PENDING_BROADCASTS
-            && self.cluster.has(Capability::ChargedCopies)
+            && !self.cluster.replays(OldRule::BeforeChargedCopies)
             && let Some(slot) = self.receivers.broadcasts.next_slot()
         {
             self.deliver_postponed(slot, effects);

@@ -12,8 +12,8 @@ use crate::stores::acl::ClientIdentity;
 use crate::stores::dead_letters::letter::{DeadLetter, DeadReason};
 use crate::stores::registry::admission::Login;
 use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
-use crate::values::capability::Capability;
 use crate::values::message::{Message, PublishedBy};
+use crate::values::old_rule::OldRule;
 use crate::values::principal::{Principal, Revocation};
 use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
@@ -116,7 +116,7 @@ impl Broker {
     fn publisher_to_recheck<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
         by.filter(|by| {
             !by.client_id.is_empty()
-                && self.cluster.has(Capability::DelayedRechecked)
+                && !self.cluster.replays(OldRule::BeforeDelayedRechecked)
                 && !mutant!(self.cluster.mutants, DelayedNotRechecked)
         })
     }

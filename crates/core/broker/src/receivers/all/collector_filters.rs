@@ -17,7 +17,7 @@ use crate::mutant;
 use crate::receivers::all::Receivers;
 use crate::receivers::reading::Reading;
 use crate::stores::cluster::ClusterState;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QUEUE_PREFIX, SessionSlot, worker_filter};
 use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest};
 
@@ -42,7 +42,7 @@ impl Receivers {
         filter: &TopicFilter,
         qos: QoS,
     ) -> Option<Result<CollectorSubscription, ReasonCode>> {
-        if !cluster.has(Capability::Collectors) || !filter.as_str().starts_with('$') {
+        if cluster.replays(OldRule::BeforeCollectors) || !filter.as_str().starts_with('$') {
             return None;
         }
         if let Some((name, pattern)) = filter.share() {
@@ -102,7 +102,8 @@ impl Receivers {
         slot: SessionSlot,
         text: &str,
     ) -> Vec<TopicFilter> {
-        let Some(session) = self.sessions.get(slot).filter(|_| cluster.has(Capability::Collectors)) else {
+        let Some(session) = self.sessions.get(slot).filter(|_| !cluster.replays(OldRule::BeforeCollectors))
+        else {
             return Vec::new();
         };
         let name = |prefix| text.strip_prefix(prefix).and_then(|rest: &str| rest.split('/').next());
@@ -135,7 +136,7 @@ impl Receivers {
         share: &TopicFilter,
         topic: &Topic,
     ) -> bool {
-        cluster.has(Capability::QueueReplacesShare)
+        !cluster.replays(OldRule::BeforeQueueReplacesShare)
             && !mutant!(cluster.mutants, ShareBesideQueue)
             && !self.collectors.is_empty()
             && share

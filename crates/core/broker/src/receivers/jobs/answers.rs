@@ -19,9 +19,9 @@ use crate::receivers::jobs::WorkQueues;
 use crate::receivers::work_queue::key_queue::{KeyQueue, OpenJob, Stage};
 use crate::receivers::work_queue::{ALL_IDS, KeyQueueName};
 use crate::values::ack::{Ack, AckKind};
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::JobFailure;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
@@ -99,7 +99,7 @@ impl WorkQueues<'_> {
                     self.fail(name, JobFailure::NotSent, Retry::Never, effects)
                 }
                 (_, Some(Undelivered::ReceiverDenied))
-                    if self.cluster.has(Capability::DeniedJobsKept)
+                    if !self.cluster.replays(OldRule::BeforeDeniedJobsKept)
                         && !mutant!(self.cluster.mutants, DeniedJobFails) =>
                 {
                     self.withhold(name, worker, effects)
@@ -114,7 +114,7 @@ impl WorkQueues<'_> {
             }
         }
         if let Some((id, sequence)) = earliest.filter(|_| {
-            self.cluster.has(Capability::TimeoutFollowsAnswers)
+            !self.cluster.replays(OldRule::BeforeTimeoutFollowsAnswers)
                 && !mutant!(self.cluster.mutants, TimeoutWhileAnswering)
         }) {
             self.restart_next_timeout(worker, id, sequence);
@@ -139,7 +139,7 @@ impl WorkQueues<'_> {
                 (queue.unanswered.remove(&attempt).flatten(), queue.indexes.late.get(&attempt).copied());
             if let Some(job) = failed.filter(|_| {
                 is_done
-                    && self.cluster.has(Capability::LateAnswers)
+                    && !self.cluster.replays(OldRule::BeforeLateAnswers)
                     && !mutant!(self.cluster.mutants, DoneJobStaysFailed)
             }) {
                 self.finish_failed(slot, job);
@@ -158,8 +158,11 @@ impl WorkQueues<'_> {
 
     /// Whether a job that is too large for one worker may fit another.
     fn another_may_take(&self, (slot, key): KeyQueueName, worker: SessionSlot) -> bool {
-        let queue =
-            self.receivers.collectors.queue(slot).filter(|_| self.cluster.has(Capability::FairAttempts));
+        let queue = self
+            .receivers
+            .collectors
+            .queue(slot)
+            .filter(|_| !self.cluster.replays(OldRule::BeforeFairAttempts));
         let Some((queue, key_queue)) = queue.and_then(|queue| Some((queue, queue.key_queues.get(&key)?)))
         else {
             return false;

@@ -7,7 +7,7 @@ use crate::receivers::all::Receivers;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::work_queue::Barrier;
 use crate::receivers::work_queue::rules::JobKey;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 
 /// When a work queue's ordering key changes, a barrier makes new jobs wait for all older ones. This is the maximum number of pending
@@ -40,7 +40,7 @@ impl Receivers {
 impl WorkQueues<'_> {
     /// Called when the ordering key is set. Makes future jobs wait for all existing jobs, unless the new key guarantees no order.
     pub(crate) fn add_barrier(&mut self, slot: SessionSlot) {
-        if self.cluster.has(Capability::QueueChanges)
+        if !self.cluster.replays(OldRule::BeforeQueueChanges)
             && let Some(link) = self.receivers.sessions.get(slot)
             && let Some(queue) = self.receivers.collectors.queue_mut(slot)
         {
@@ -58,7 +58,7 @@ impl WorkQueues<'_> {
     /// Called before a will is queued, whose message number is that of its CONNECT. Dropped jobs may have freed positions before a barrier,
     /// where the will would pass for an older job. So this moves the barriers back to the end of the queue.
     pub(crate) fn move_barriers_back(&mut self, slot: SessionSlot) {
-        if self.cluster.has(Capability::WillsBehindBarriers)
+        if !self.cluster.replays(OldRule::BeforeWillsBehindBarriers)
             && self.receivers.collectors.queue(slot).is_some_and(|queue| !queue.barriers.is_empty())
             && let Some(end) = self.receivers.sessions.get(slot).map(|link| link.outbound.next_position())
             && let Some(queue) = self.receivers.collectors.queue_mut(slot)

@@ -9,8 +9,8 @@ use quartet_packet::PacketId;
 
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::work_queue::KeyQueueName;
-use crate::values::capability::Capability;
 use crate::values::message::MessageHandle;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 
 /// The job that a worker is presumably processing: the first that was sent after its latest acknowledged job.
@@ -26,8 +26,9 @@ impl WorkQueues<'_> {
     /// `latest` is the highest send sequence number just acknowledged, or `None` if there is nothing new. Only the work queues from which
     /// the worker has jobs keep the record.
     pub(crate) fn note_answered(&mut self, worker: SessionSlot, latest: Option<u64>) {
-        let latest =
-            latest.max(self.latest_answered(worker)).filter(|_| self.cluster.has(Capability::FairAttempts));
+        let latest = latest
+            .max(self.latest_answered(worker))
+            .filter(|_| !self.cluster.replays(OldRule::BeforeFairAttempts));
         let changes =
             self.receivers.collectors.queues_that_gave_jobs_to(worker).filter_map(|(slot, queue)| {
                 let has_jobs = queue.has_jobs_at(worker);
@@ -55,8 +56,11 @@ impl WorkQueues<'_> {
     /// The job that a worker is presumably processing: the first that was sent after its latest acknowledged job. `None` if there is none.
     /// Scans the whole in-flight window.
     pub(crate) fn current_job(&self, worker: SessionSlot) -> Option<CurrentJob> {
-        let session =
-            self.receivers.sessions.get(worker).filter(|_| self.cluster.has(Capability::FairAttempts))?;
+        let session = self
+            .receivers
+            .sessions
+            .get(worker)
+            .filter(|_| !self.cluster.replays(OldRule::BeforeFairAttempts))?;
         let answered = self.latest_answered(worker);
         let later = session
             .outbound

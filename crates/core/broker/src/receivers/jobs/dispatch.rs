@@ -18,7 +18,6 @@ use crate::receivers::work_queue::rules::JobKey;
 use crate::receivers::work_queue::worker::Worker;
 use crate::values::amount::{Amount, ITEM_BYTES};
 use crate::values::backlog::{Backlog, BacklogId};
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
@@ -26,6 +25,7 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::message::MessageHandle;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot, may_be_worker_filter};
 use crate::values::timestamp::Timestamp;
 
@@ -104,7 +104,7 @@ impl WorkQueues<'_> {
     /// Dispatches jobs as soon as a worker has freed slots in its window, if ordinary messages are queued for it too. Those messages would
     /// otherwise take all free slots before the regular dispatch at the end of the log entry.
     pub(crate) fn serve_before_backlog(&mut self, worker: SessionSlot, effects: &mut Effects) {
-        if self.receivers.collectors.is_empty() || !self.cluster.has(Capability::FairAttempts) {
+        if self.receivers.collectors.is_empty() || self.cluster.replays(OldRule::BeforeFairAttempts) {
             return;
         }
         let Some(session) =
@@ -154,16 +154,17 @@ impl WorkQueues<'_> {
     /// Sends the first job of `key` to a worker, unless the job has expired.
     fn hand_out(&mut self, (slot, key): KeyQueueName, worker: Worker, effects: &mut Effects) {
         self.receivers.collectors.set_has_jobs(worker.slot, slot, true);
-        let served_at = if self.cluster.has(Capability::WindowPerQueue)
+        let served_at = if !self.cluster.replays(OldRule::BeforeWindowPerQueue)
             && !mutant!(self.cluster.mutants, SecondQueueStarves)
         {
             self.cluster.index.0
         } else {
             0
         };
-        let retries_expire =
-            self.cluster.has(Capability::JobExpiry) && !mutant!(self.cluster.mutants, JobExpiryUnseen);
-        let since = self.cluster.has(Capability::CommonGates).then_some(self.cluster.time);
+        let retries_expire = !self.cluster.replays(OldRule::BeforeJobExpiry)
+            && !mutant!(self.cluster.mutants, JobExpiryUnseen);
+        let since =
+            if self.cluster.replays(OldRule::BeforeCommonGates) { None } else { Some(self.cluster.time) };
         let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
             return;
         };
@@ -233,7 +234,7 @@ impl WorkQueues<'_> {
             && !mutant!(self.cluster.mutants, KeyIgnored)
         {
             key
-        } else if queue.rules.key == JobKey::All && self.cluster.has(Capability::CommonGates) {
+        } else if queue.rules.key == JobKey::All && !self.cluster.replays(OldRule::BeforeCommonGates) {
             JobKey::hash(self.cluster.seed, &[])
         } else {
             JobKey::unique(job.handle)

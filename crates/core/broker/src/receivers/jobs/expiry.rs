@@ -10,10 +10,10 @@ use crate::receivers::work_queue::KeyQueueName;
 use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
 use crate::receivers::work_queue::rules::JobKey;
 use crate::stores::cluster::ClusterState;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::{JobFailure, Mark};
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
@@ -56,7 +56,7 @@ impl Receivers {
 
     fn dead_letters_expired_jobs(&self, cluster: &ClusterState, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| queue.rules.dead_letters.is_some())
-            && cluster.has(Capability::JobExpiry)
+            && !cluster.replays(OldRule::BeforeJobExpiry)
             && !mutant!(cluster.mutants, JobExpiryUnseen)
     }
 
@@ -68,10 +68,9 @@ impl Receivers {
     /// The time at which the next job of a work queue expires, and the job's key. The key is `None` for a new job that is not yet sorted
     /// into a per-key queue.
     fn first_to_expire(&self, cluster: &ClusterState, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
-        let queue = self
-            .collectors
-            .queue(slot)
-            .filter(|_| cluster.has(Capability::JobExpiry) && !mutant!(cluster.mutants, JobExpiryUnseen))?;
+        let queue = self.collectors.queue(slot).filter(|_| {
+            !cluster.replays(OldRule::BeforeJobExpiry) && !mutant!(cluster.mutants, JobExpiryUnseen)
+        })?;
         let front = self.queue(QueueName::Session(slot))?.front().filter(|_| self.admits_next_job(slot));
         let front = front.and_then(|item| Some((item.delivery()?.hidden_expiry()?, None)));
         queue.indexes.expiries.first().map(|(at, key)| (*at, Some(*key))).into_iter().chain(front).min()

@@ -11,8 +11,8 @@ use crate::receivers::session::Session;
 use crate::receivers::work_queue::WorkQueue;
 use crate::receivers::work_queue::roster::{Roster, Rosters, living_boots};
 use crate::receivers::work_queue::worker::Worker;
-use crate::values::capability::Capability;
 use crate::values::collections::index::replace;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QUEUE_PREFIX, SessionSlot, worker_filter};
 
 /// With so few work queues, it is quicker to mark a changed worker in all than to look up its own.
@@ -33,7 +33,7 @@ impl Roster {
             .into_iter()
             .filter_map(|is_shared| Some((worker_filter(&queue.name, is_shared)?, is_shared)));
         let shares = queue.shares().filter(|_| {
-            state.cluster.has(Capability::QueueReplacesShare)
+            !state.cluster.replays(OldRule::BeforeQueueReplacesShare)
                 && !mutant!(state.cluster.mutants, ShareBesideQueue)
         });
         let mut roster = Self {

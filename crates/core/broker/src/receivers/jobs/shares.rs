@@ -12,10 +12,10 @@ use crate::receivers::jobs::answers::WorkerLoss;
 use crate::receivers::queue::QueueItem;
 use crate::receivers::work_queue::key_queue::{OpenJob, Stage};
 use crate::receivers::work_queue::rules::JobKey;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 
 /// When a work queue replaces a shared subscription, it turns the members' in-flight messages into jobs until it has this many. That is 256
@@ -25,8 +25,11 @@ const MAX_INHERITED_JOBS: u64 = 1 << 18;
 impl WorkQueues<'_> {
     /// Converts the unacknowledged messages of a shared subscription's members into open jobs of the work queue that replaces it.
     pub(crate) fn inherit_inflight(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let queue =
-            self.receivers.collectors.queue(slot).filter(|_| self.cluster.has(Capability::QueueChanges));
+        let queue = self
+            .receivers
+            .collectors
+            .queue(slot)
+            .filter(|_| !self.cluster.replays(OldRule::BeforeQueueChanges));
         let Some(share) = queue.and_then(|queue| queue.shares().next()) else { return };
         let Some((group, members)) =
             self.receivers.groups.find(&share).zip(self.receivers.sessions.consumers().of(&share))
@@ -64,7 +67,7 @@ impl WorkQueues<'_> {
             }
             if self.receivers.sessions.get(worker).is_some_and(|session| session.connection.is_none()) {
                 self.worker_lost(worker, WorkerLoss::Connection, effects);
-            } else if self.cluster.has(Capability::Progress) {
+            } else if !self.cluster.replays(OldRule::BeforeProgress) {
                 // Jobs do not count towards the bytes of a tenant's window, so other messages may fit now.
                 self.receivers.sessions.change(worker, |session| session.unpumped = true);
             }

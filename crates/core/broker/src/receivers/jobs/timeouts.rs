@@ -15,10 +15,10 @@ use crate::receivers::jobs::begun::CurrentJob;
 use crate::receivers::work_queue::key_queue::{KeyQueue, OpenJob, Stage};
 use crate::receivers::work_queue::rules::WorkRules;
 use crate::receivers::work_queue::{ALL_IDS, KeyQueueName, WorkQueue};
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::JobFailure;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
@@ -105,7 +105,7 @@ impl WorkQueues<'_> {
             *steps -= 1;
             match queue.key_queues.get(&key).map(|key_queue| key_queue.stage) {
                 Some(Stage::Open(open))
-                    if self.cluster.has(Capability::TimeoutFollowsAnswers)
+                    if !self.cluster.replays(OldRule::BeforeTimeoutFollowsAnswers)
                         && !mutant!(self.cluster.mutants, TimeoutWhileAnswering) =>
                 {
                     stuck.extend(self.check_worker_deadlines(slot, open.worker, steps, effects))
@@ -164,7 +164,7 @@ impl WorkQueues<'_> {
         if open.is_resumed {
             return self.finish_in_doubt(name, open.worker, effects);
         }
-        if self.cluster.has(Capability::LateAnswers)
+        if !self.cluster.replays(OldRule::BeforeLateAnswers)
             && !mutant!(self.cluster.mutants, LateAnswerIgnored)
             && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
         {

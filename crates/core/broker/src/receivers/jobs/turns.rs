@@ -18,8 +18,8 @@ use crate::receivers::work_queue::key_queue::Stage;
 use crate::receivers::work_queue::rules::{JobKey, MAX_DOUBLINGS};
 use crate::receivers::work_queue::worker::Worker;
 use crate::receivers::work_queue::{ALL_IDS, KeyQueueName, WorkQueue};
-use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 
 /// A silent worker keeps its connection for this many attempts of its current job. A reconnect would lose its late answers.
@@ -44,7 +44,7 @@ impl WorkQueues<'_> {
         let next = self.store.messages.next().number();
         if let Some(queue) = self.receivers.collectors.queue_mut(slot)
             && queue.rules.key != JobKey::All
-            && self.cluster.has(Capability::Progress)
+            && !self.cluster.replays(OldRule::BeforeProgress)
             && !mutant!(self.cluster.mutants, BadJobKeepsItsTurn)
         {
             queue.change(key, |key_queue| {

@@ -10,8 +10,8 @@ use crate::receivers::work_queue::worker::Worker;
 use crate::receivers::work_queue::{ALL_IDS, WorkQueue};
 use crate::stores::acl::Rights;
 use crate::stores::cluster::ClusterState;
-use crate::values::capability::Capability;
 use crate::values::digest::length;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{SessionSlot, worker_filter};
 use crate::values::subscription::Subscription;
 
@@ -32,7 +32,7 @@ impl Receivers {
             self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
         }
         if self.groups.len() > 0
-            && cluster.has(Capability::QueueReplacesShare)
+            && !cluster.replays(OldRule::BeforeQueueReplacesShare)
             && !mutant!(cluster.mutants, ShareBesideQueue)
         {
             for share in queue.shares() {
@@ -67,7 +67,8 @@ impl Receivers {
                 session.client(),
                 &queue.name,
                 &queue.rules.filter,
-                cluster.has(Capability::WorkerRights) && !mutant!(cluster.mutants, WorkerRightsPartial),
+                !cluster.replays(OldRule::BeforeWorkerRights)
+                    && !mutant!(cluster.mutants, WorkerRightsPartial),
             )
         })?;
         let mut worker = Worker {
@@ -78,7 +79,7 @@ impl Receivers {
             elsewhere: 0,
             timed_out: 0,
             timed_out_elsewhere: 0,
-            other_jobs: cluster.has(Capability::FairAttempts).then_some([0, 0]),
+            other_jobs: if cluster.replays(OldRule::BeforeFairAttempts) { None } else { Some([0, 0]) },
         };
         let [here_at_qos1, here_at_qos2] = queue.indexes.open_counts(slot);
         let here = here_at_qos1 + here_at_qos2;
@@ -93,14 +94,18 @@ impl Receivers {
                 session.outbound.inflight_totals().jobs_at_qos1.saturating_sub(here_at_qos1),
                 at_qos2 - here_at_qos2,
             ]));
-            if cluster.has(Capability::WindowPerQueue) && !mutant!(cluster.mutants, SecondQueueStarves) {
+            if !cluster.replays(OldRule::BeforeWindowPerQueue)
+                && !mutant!(cluster.mutants, SecondQueueStarves)
+            {
                 worker.elsewhere = at_qos1 + at_qos2 - here;
             }
-            if cluster.has(Capability::StuckWorkersClosed) && !mutant!(cluster.mutants, StuckWorkerKept) {
+            if !cluster.replays(OldRule::BeforeStuckWorkersClosed)
+                && !mutant!(cluster.mutants, StuckWorkerKept)
+            {
                 worker.timed_out = session.outbound.inflight_totals().jobs_at_qos1.saturating_sub(at_qos1);
             }
             if worker.timed_out > 0
-                && cluster.has(Capability::WindowPerQueue)
+                && !cluster.replays(OldRule::BeforeWindowPerQueue)
                 && !mutant!(cluster.mutants, TimeoutsOfOtherQueues)
             {
                 let others = self

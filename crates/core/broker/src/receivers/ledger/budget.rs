@@ -3,8 +3,8 @@
 use crate::receivers::ledger::Ledger;
 use crate::stores::budget::basis::BudgetBasis;
 use crate::stores::budget::{BacklogMeasure, BudgetState, NodeCapacity};
-use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
+use crate::values::old_rule::OldRule;
 
 /// The minimum initial budget of a restored or imported cluster, as a percentage of the bytes that it stores. 100 would drop messages,
 /// because a single queue may use only eight ninths of the budget.
@@ -59,13 +59,13 @@ impl Ledger<'_> {
     /// once shrinks the storage budget and could drop messages, so the value is raised to prevent that.
     #[must_use]
     pub fn disk_to_report(&self, disk: u64) -> u64 {
-        if self.cluster.has(Capability::BudgetBasis) { disk } else { disk.max(self.min_basis()) }
+        if self.cluster.replays(OldRule::BeforeBudgetBasis) { disk.max(self.min_basis()) } else { disk }
     }
 
     /// Whether computing the storage budget from a disk of `disk` bytes would raise it. A full disk (0 bytes) never qualifies, because a
     /// budget of 0 would drop every message.
     pub(crate) fn is_raised_by(&self, disk: u64) -> bool {
-        self.cluster.has(Capability::BudgetBasis)
+        !self.cluster.replays(OldRule::BeforeBudgetBasis)
             && disk > self.store.budget.basis.map_or(0, |basis| basis.disk)
     }
 

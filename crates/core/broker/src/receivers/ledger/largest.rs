@@ -6,8 +6,8 @@ use crate::receivers::ledger::Ledger;
 use crate::receivers::ledger::freeing::Claim;
 use crate::receivers::queue::Queue;
 use crate::receivers::work_queue::WorkQueue;
-use crate::values::capability::Capability;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
@@ -110,7 +110,7 @@ impl Ledger<'_> {
         let queue =
             self.longest().take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold).find(may_lose);
         let others = self.beyond_queues(1).filter(|_| {
-            self.cluster.has(Capability::EvictionBySize)
+            !self.cluster.replays(OldRule::BeforeEvictionBySize)
                 && !mutant!(self.cluster.mutants, SmallerStreamEvicted)
         });
         others.filter(|name| weight(name) > threshold && may_lose(name)).chain(queue).max_by_key(weight)

@@ -11,6 +11,7 @@ use crate::values::amount::{Amount, weight};
 use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{
     QueueName, ReceiverKind, RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id,
 };
@@ -110,9 +111,11 @@ impl Ledger<'_> {
             ReceiverKind::SideQueue => return self.side_queue_limits(rules, slot).unwrap_or(cluster),
             // In a cluster created before 0.4.0, `when_link_queue_full` is `Same` (use the clients' policy) although no operator chose
             // that. Jobs may be dropped only by an operator's choice, so treat it as `Keep`.
-            ReceiverKind::WorkQueue => {
-                of_links.or(self.cluster.has(Capability::CommonGates).then_some(WhenQueueFull::Keep))
-            }
+            ReceiverKind::WorkQueue => of_links.or(if self.cluster.replays(OldRule::BeforeCommonGates) {
+                None
+            } else {
+                Some(WhenQueueFull::Keep)
+            }),
             ReceiverKind::Stream => {
                 let (bytes, age) = self
                     .receivers
@@ -125,7 +128,7 @@ impl Ledger<'_> {
             }
         };
         let mut own = rules.of(RuleHolder::Session, &session.client_id);
-        if session.kind() == ReceiverKind::DeadLetters && self.cluster.has(Capability::Progress) {
+        if session.kind() == ReceiverKind::DeadLetters && !self.cluster.replays(OldRule::BeforeProgress) {
             own = with_rule_of_link(own, session.name(), rules, cluster);
         }
         let user = rules.of(RuleHolder::User, &session.principal.0);
@@ -263,7 +266,8 @@ impl Ledger<'_> {
                         .then(|| self.receivers.sessions.indexes().users().of(session.user))?;
                     // A connected session is checked against the user's connected sessions only, so abandoned sessions cannot fill its
                     // quota.
-                    let is_in_use = session.connection.is_some() && self.cluster.has(Capability::Backlogs);
+                    let is_in_use =
+                        session.connection.is_some() && !self.cluster.replays(OldRule::BeforeBacklogs);
                     let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
                     QueueLoad { count: load.count + others, ..load }.over(
                         Limit::UserQueue,
@@ -356,7 +360,8 @@ impl Ledger<'_> {
         settings.when_queue_full == WhenQueueFull::Keep
             || (settings.when_link_queue_full == WhenLinkQueueFull::Keep && !self.receivers.links.is_empty())
             || !self.receivers.queue_rules.is_empty()
-            || (self.cluster.has(Capability::CommonGates) && self.receivers.collectors.sums().queues > 0)
+            || (!self.cluster.replays(OldRule::BeforeCommonGates)
+                && self.receivers.collectors.sums().queues > 0)
             || self.streams_keep()
     }
 

@@ -10,8 +10,8 @@ use crate::receivers::link::notes::LinkNote;
 use crate::receivers::link::notes::kinds::{NoteKey, SLOW_NOTE, TALLY_NOTES, TOTAL_NOTE, Tally};
 use crate::receivers::queue::rules::{QueueLimits, QueueRules};
 use crate::values::amount::{Amount, weight};
-use crate::values::capability::Capability;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot, dead_letter_queue_name};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::{Tenant, TenantId};
@@ -98,7 +98,7 @@ impl Ledger<'_> {
     pub(crate) fn is_moved_to(&self, side: SessionSlot) -> bool {
         let link = self.receivers.link_of(side);
         link != side
-            && self.cluster.has(Capability::Moves)
+            && !self.cluster.replays(OldRule::BeforeMoves)
             && self.receivers.isolation(link).is_some_and(|isolation| isolation.direction != Direction::In)
     }
 

@@ -12,8 +12,8 @@ use crate::receivers::ledger::freeing::Claim;
 use crate::receivers::ledger::largest::{MAX_CANDIDATES, by_size};
 use crate::receivers::ledger::limits::{Excess, LEFT_FOR_OTHERS, QueueLoad};
 use crate::values::amount::{Amount, weight};
-use crate::values::capability::Capability;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, Receiver, ReceiverKind};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
@@ -64,7 +64,7 @@ impl Ledger<'_> {
 
     /// The bytes that the sizes of a tenant's queues count more than once.
     pub(crate) fn surplus_of(&self, tenant: TenantId) -> u64 {
-        if !self.cluster.has(Capability::TenantIsolation) {
+        if self.cluster.replays(OldRule::BeforeTenantIsolation) {
             return 0;
         }
         self.receivers.sessions.indexes().tenants().copies.surplus(tenant)
@@ -73,7 +73,7 @@ impl Ledger<'_> {
 
     /// Whether no eviction can make room for `size` bytes within the quota of this tenant.
     pub(crate) fn is_beyond_quota(&self, tenant: Option<TenantId>, size: u32) -> bool {
-        let tenant = tenant.filter(|_| self.cluster.has(Capability::TenantIsolation));
+        let tenant = tenant.filter(|_| !self.cluster.replays(OldRule::BeforeTenantIsolation));
         let Some((tenant, quota)) = tenant.and_then(|tenant| Some((tenant, self.stored_quota(tenant)?)))
         else {
             return false;

@@ -13,9 +13,9 @@ use crate::receivers::all::Receivers;
 use crate::receivers::link::spans::DropNote;
 use crate::receivers::queues::Queues;
 use crate::stores::counts::Accounts;
-use crate::values::capability::Capability;
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::undelivered::{Undelivered, UndeliveredCounts};
 
@@ -40,7 +40,11 @@ impl Queues<'_> {
     }
 
     fn accounts(&mut self) -> Option<&mut Accounts> {
-        self.cluster.has(Capability::Accounts).then_some(&mut self.counts.counters.accounts)
+        if self.cluster.replays(OldRule::BeforeAccounts) {
+            None
+        } else {
+            Some(&mut self.counts.counters.accounts)
+        }
     }
 
     pub(crate) fn count_matched(&mut self, count: u64) {

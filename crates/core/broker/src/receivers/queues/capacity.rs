@@ -4,9 +4,9 @@
 use crate::receivers::ledger::limits::{Excess, QueueLoad};
 use crate::receivers::queues::Queues;
 use crate::values::amount::Amount;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::QueueName;
 
 /// The maximum number of evictions for one new message. If more are needed, later messages continue the work.
@@ -37,10 +37,10 @@ impl Queues<'_> {
             if evictions == 0 && self.take_expiry_step(&mut steps) && expires(self, effects) {
                 continue;
             }
-            if !self.cluster.has(Capability::Backlogs) || !self.ledger().could_take(name, load) {
+            if self.cluster.replays(OldRule::BeforeBacklogs) || !self.ledger().could_take(name, load) {
                 return Some(excess.limit);
             }
-            if excess.limit == Limit::TenantStorage && self.cluster.has(Capability::TenantIsolation) {
+            if excess.limit == Limit::TenantStorage && !self.cluster.replays(OldRule::BeforeTenantIsolation) {
                 let (ledger, bytes) = (self.ledger(), self.ledger().size_charged_to(name).bytes);
                 if ledger.is_beyond_quota(ledger.tenant_of(name), load.size) {
                     return Some(excess.limit);
@@ -57,7 +57,7 @@ impl Queues<'_> {
                 }
             }
             if !self.evict_for(name, excess, effects) {
-                let is_taken = self.cluster.has(Capability::SharedBytes)
+                let is_taken = !self.cluster.replays(OldRule::BeforeSharedBytes)
                     && self.takes_newest_anyway(name, excess, load.size, effects);
                 return (!is_taken).then_some(excess.limit);
             }

@@ -8,10 +8,10 @@ use crate::receivers::queues::Queues;
 use crate::receivers::session::cursors::Loss;
 use crate::values::amount::Amount;
 use crate::values::backlog::{Backlog, Removed};
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange};
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
@@ -21,13 +21,13 @@ impl Queues<'_> {
     /// Evicts some messages, from any eligible receiver, to make space for the queue `name`. Returns false if nothing can be evicted.
     pub(crate) fn evict_for(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
-            && (!self.cluster.has(Capability::EvictionBySize)
+            && (self.cluster.replays(OldRule::BeforeEvictionBySize)
                 || mutant!(self.cluster.mutants, SmallerStreamEvicted))
             && self.trim_largest_stream(None, excess.by.bytes, self.stream_eviction_threshold(name))
         {
             return true;
         }
-        if excess.limit == Limit::BacklogBudget && self.cluster.has(Capability::SharedBytes) {
+        if excess.limit == Limit::BacklogBudget && !self.cluster.replays(OldRule::BeforeSharedBytes) {
             return self.free_budget_for(name, excess, effects);
         }
         let drops_own =
@@ -48,7 +48,7 @@ impl Queues<'_> {
         let claim = self.ledger().claim(tenant, weight, false);
         let victim = match tenant.filter(|_| excess.limit == Limit::TenantStorage) {
             Some(tenant) => self.ledger().largest_of(tenant, claim.above),
-            None if self.cluster.has(Capability::SharedBytes) => {
+            None if !self.cluster.replays(OldRule::BeforeSharedBytes) => {
                 return self.free_budget(claim, excess, effects);
             }
             None => self.ledger().largest_above(claim.above),
@@ -106,7 +106,7 @@ impl Queues<'_> {
         wanted: Amount,
         effects: &mut Effects,
     ) -> Option<u64> {
-        if !self.cluster.has(Capability::KeyQueuesCharged)
+        if self.cluster.replays(OldRule::BeforeKeyQueuesCharged)
             || mutant!(self.cluster.mutants, KeyQueuesUncounted)
             || !(is_oldest || self.receivers.queue(QueueName::Session(slot))?.is_empty())
         {
@@ -121,7 +121,9 @@ impl Queues<'_> {
     /// Evicts one message that a consumer has returned to its shared subscription. Returns `None` if the caller should evict from the
     /// subscription's queue instead.
     fn evict_returned(&mut self, id: GroupId, is_oldest: bool, effects: &mut Effects) -> Option<u64> {
-        if !self.cluster.has(Capability::ReturnedCharged) || mutant!(self.cluster.mutants, ReturnedUnowned) {
+        if self.cluster.replays(OldRule::BeforeReturnedCharged)
+            || mutant!(self.cluster.mutants, ReturnedUnowned)
+        {
             return None;
         }
         self.store.messages.release(self.receivers.groups.remove_returned(id, is_oldest)?, effects);

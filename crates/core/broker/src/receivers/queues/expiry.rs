@@ -11,11 +11,11 @@ use crate::receivers::queues::Queues;
 use crate::stores::cluster::ClusterState;
 use crate::values::amount::Amount;
 use crate::values::backlog::Backlog;
-use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange};
 use crate::values::limit::Limit;
 use crate::values::message::MessageHandle;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
@@ -24,7 +24,7 @@ impl Receivers {
     pub(crate) fn next_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
         let first = self.sessions.first_expiry().map(|(at, _)| at);
         let first = first.into_iter().chain(self.groups.first_expiry().map(|(at, _)| at)).min();
-        first.filter(|_| cluster.has(Capability::EarlyExpiry))
+        first.filter(|_| !cluster.replays(OldRule::BeforeEarlyExpiry))
     }
 }
 
@@ -52,7 +52,7 @@ impl Queues<'_> {
 
     /// Removes the message of a session's queue that expired first; false if none has expired.
     pub(crate) fn expire_of_session(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        if !self.cluster.has(Capability::EarlyExpiry) {
+        if self.cluster.replays(OldRule::BeforeEarlyExpiry) {
             return false;
         }
         if self.receivers.sessions.backlog_has_expired(slot, self.cluster.time) {
@@ -68,7 +68,7 @@ impl Queues<'_> {
 
     /// Removes the message of a shared subscription that expired first. Returns false if none has expired.
     pub(crate) fn expire_of_group(&mut self, id: GroupId, effects: &mut Effects) -> bool {
-        if !self.cluster.has(Capability::EarlyExpiry) {
+        if self.cluster.replays(OldRule::BeforeEarlyExpiry) {
             return false;
         }
         if self.receivers.groups.backlog_has_expired(id, self.cluster.time) {
@@ -93,7 +93,7 @@ impl Queues<'_> {
             Amount::default(),
             &self.cluster.settings,
         )?;
-        if !self.cluster.has(Capability::EarlyExpiry) {
+        if self.cluster.replays(OldRule::BeforeEarlyExpiry) {
             return Some(limit);
         }
         // One removal is always allowed, which is enough for a new message of the same size. A larger message needs more removals, which
@@ -143,6 +143,7 @@ impl Queues<'_> {
 impl ClusterState {
     /// Whether a message has already expired, and so must be dropped instead of queued.
     pub(crate) fn expires_at_once(&self, expires_at: Option<Timestamp>) -> bool {
-        Capability::EarlyExpiry.is_in(self.cluster_version) && expires_at.is_some_and(|at| at <= self.time)
+        !OldRule::BeforeEarlyExpiry.holds_at(self.cluster_version)
+            && expires_at.is_some_and(|at| at <= self.time)
     }
 }

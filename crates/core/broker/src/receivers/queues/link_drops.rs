@@ -7,7 +7,7 @@
 use crate::receivers::link::notes::kinds::RESERVED_NOTE;
 use crate::receivers::link::spans::DropNote;
 use crate::receivers::queues::Queues;
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 
 impl Queues<'_> {
@@ -37,15 +37,18 @@ impl Queues<'_> {
         if let (QueueName::Session(slot), DropNote::Oldest | DropNote::Newest) = (receiver, note) {
             self.skip_reserved_positions(slot);
         }
-        let needed =
-            if matches!(note, DropNote::Birth(_)) { Capability::LinkNotes } else { Capability::LinkHistory };
+        let without_note = if matches!(note, DropNote::Birth(_)) {
+            OldRule::BeforeLinkNotes
+        } else {
+            OldRule::BeforeLinkHistory
+        };
         if let QueueName::Session(slot) = receiver
             && let Some(link) = self
                 .receivers
                 .sessions
                 .get(slot)
                 .filter(|session| session.kind().has_runner() && !session.ending)
-            && self.cluster.has(needed)
+            && !self.cluster.replays(without_note)
         {
             let (key, at) = (
                 note.key(),

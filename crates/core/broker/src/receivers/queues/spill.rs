@@ -5,11 +5,11 @@ use crate::receivers::queue::Queue;
 use crate::receivers::queues::Queues;
 use crate::values::amount::{Amount, ITEM_BYTES};
 use crate::values::backlog::Removed;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::message::MessageHandle;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::QueueName;
 
 /// The assumed average message size, which converts `Settings::queued_in_memory` from messages to a limit in bytes.
@@ -29,7 +29,9 @@ impl Ledger<'_> {
         let usual = (self.cluster.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
         let last_expires =
             || self.receivers.backlog(name).and_then(|backlog| backlog.runs().last()?.expires_by);
-        if self.cluster.has(Capability::SharedBytes) && delivery.expires_at.or_else(last_expires).is_some() {
+        if !self.cluster.replays(OldRule::BeforeSharedBytes)
+            && delivery.expires_at.or_else(last_expires).is_some()
+        {
             usual.min(self.limits(name).messages / EXPIRED_PART)
         } else {
             usual
@@ -38,7 +40,8 @@ impl Ledger<'_> {
 
     /// Whether the next message for this queue must be stored on disk rather than in memory.
     pub(crate) fn spills(&self, name: QueueName) -> bool {
-        let Some(queue) = self.receivers.queue(name).filter(|_| self.cluster.has(Capability::Backlogs))
+        let Some(queue) =
+            self.receivers.queue(name).filter(|_| !self.cluster.replays(OldRule::BeforeBacklogs))
         else {
             return false;
         };

@@ -5,11 +5,11 @@ use crate::receivers::ledger::limits::{Excess, QueueLoad};
 use crate::receivers::queues::Queues;
 use crate::receivers::stream::MessageStream;
 use crate::values::amount::{Amount, ITEM_BYTES};
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::tenant::TenantId;
 
@@ -49,7 +49,7 @@ impl Queues<'_> {
         if self.cluster.settings.wait_for_room {
             return;
         }
-        if self.cluster.has(Capability::EvictionBySize)
+        if !self.cluster.replays(OldRule::BeforeEvictionBySize)
             && !mutant!(self.cluster.mutants, SmallerStreamEvicted)
         {
             self.evict_after_append(slot, effects);

@@ -44,8 +44,8 @@ use crate::values::faults::{FaultKind, Faults};
 /// duplicates of them are not recognised.
 pub(crate) const MAX_IN_DOUBT: usize = 2048;
 
-/// What a session remembers of an incoming QoS 2 message, in order to recognise a repetition. A message that arrived before the cluster had
-/// `Capability::Deduplication` has the default value.
+/// What a session remembers of an incoming QoS 2 message, in order to recognise a repetition. A message that arrived before cluster version
+/// 4 has the default value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KnownMessage {
     /// The hash of the message's content.

@@ -71,7 +71,7 @@ pub(crate) struct Arriving {
     pub(crate) may_repeat: bool,
     /// Whether `may_repeat` holds only for a client that has counted its identifiers densely.
     pub(crate) needs_dense_count: bool,
-    /// Whether the cluster has `Capability::StandardFirst`.
+    /// False only under `OldRule::BeforeStandardFirst`.
     pub(crate) is_standard_first: bool,
     /// Whether the session may be resumed by another connection.
     pub(crate) may_return: bool,

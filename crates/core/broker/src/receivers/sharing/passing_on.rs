@@ -13,9 +13,9 @@ use crate::receivers::ledger::limits::QueueLoad;
 use crate::receivers::sharing::SharedGroups;
 use crate::receivers::subscriptions::share::large_enough;
 use crate::stores::cluster::ClusterState;
-use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::{NEVER, Timestamp};
@@ -27,7 +27,7 @@ impl Receivers {
     pub(crate) fn next_return(&self, cluster: &ClusterState) -> Option<(Timestamp, SessionSlot)> {
         let (left_at, slot) = self.sessions.indexes().first_consumer_away()?;
         let seconds = cluster.settings.return_shared_messages_after;
-        (seconds != NEVER && cluster.has(Capability::PassingOn))
+        (seconds != NEVER && !cluster.replays(OldRule::BeforePassingOn))
             .then(|| (left_at.plus_seconds(seconds), slot))
     }
 }
@@ -132,7 +132,7 @@ impl SharedGroups<'_> {
     ) -> bool {
         let load = QueueLoad::new(1, delivery.size);
         // The message is stored already, so a queue that drops nothing takes it beyond its limit.
-        let keeps = self.cluster.has(Capability::KeepDropsNothing)
+        let keeps = !self.cluster.replays(OldRule::BeforeKeepDropsNothing)
             && self.ledger().limits(QueueName::Session(slot)).when_full == WhenQueueFull::Keep;
         if !keeps && let Some(limit) = self.queues().queue_limit(QueueName::Session(slot), load, 0, effects) {
             self.queues().count_overflow(QueueName::Session(slot), limit, 1);

@@ -8,8 +8,8 @@ use alloc::format;
 use quartet_acl::{AccessList, Action, Decision, Subject};
 use quartet_packet::{Topic, TopicFilter, sparkplug};
 
-use crate::values::capability::Capability;
 use crate::values::delay::Delay;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::QUEUE_PREFIX;
 use crate::values::stream_request::{SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
 
@@ -38,7 +38,7 @@ impl ClientRights<'_> {
     #[must_use]
     pub fn publish(self, topic: &Topic) -> Decision {
         let decide = |topic| self.list.decide(self.subject, Action::Publish, topic);
-        match &Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version)) {
+        match &Delay::of(topic).filter(|_| !OldRule::BeforeCollectors.holds_at(self.cluster_version)) {
             Some(delay) => self.denying_rule(Action::Publish, topic).unwrap_or_else(|| decide(&delay.topic)),
             None => decide(topic),
         }
@@ -78,11 +78,11 @@ impl ClientRights<'_> {
         let respelt = filter
             .as_str()
             .strip_prefix(SHARED_STREAM_PREFIX)
-            .filter(|_| Capability::CommonGates.is_in(self.cluster_version))
+            .filter(|_| !OldRule::BeforeCommonGates.holds_at(self.cluster_version))
             .map(|rest| format!("{STREAM_PREFIX}{rest}"));
         let stream =
             StreamRequest::parse_with(respelt.as_deref().unwrap_or(filter.as_str()), |_| Some(Start::Latest))
-                .filter(|_| Capability::Collectors.is_in(self.cluster_version));
+                .filter(|_| !OldRule::BeforeCollectors.holds_at(self.cluster_version));
         let topics = stream.as_ref().and_then(|stream| TopicFilter::try_from(stream.filter).ok());
         let denial = stream.and_then(|stream| self.rule_against_stream(stream.name));
         denial.unwrap_or_else(|| {
@@ -124,8 +124,7 @@ impl ClientRights<'_> {
     /// Returns the denial if an explicit rule denies the topic. The list's default is ignored: otherwise every ACL that names only
     /// ordinary topics would deny delayed messages, streams and work queues.
     fn denying_rule(self, action: Action, topic: &Topic) -> Option<Decision> {
-        let decision = Capability::CommonGates
-            .is_in(self.cluster_version)
+        let decision = (!OldRule::BeforeCommonGates.holds_at(self.cluster_version))
             .then(|| self.list.decide(self.subject, action, topic))?;
         (!decision.allowed && decision.rule.is_some()).then_some(decision)
     }

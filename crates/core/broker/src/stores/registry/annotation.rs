@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::stores::registry::Registry;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
-use crate::values::capability::Capability;
+use crate::values::old_rule::OldRule;
 use crate::values::receiver::RuleHolder;
 
 /// Bounds the table of annotations, which may hold two per user, one per tenant, and this many more. That is enough for all bridges,
@@ -140,7 +140,7 @@ impl Registry {
 
     /// Whether this many more annotations fit. From cluster version 7 on, each user and tenant may have twice as many.
     pub(crate) fn has_room_for(&self, more: usize, cluster_version: u16) -> bool {
-        let factor = if Capability::Switches.is_in(cluster_version) { 2 } else { 1 };
+        let factor = if OldRule::BeforeSwitches.holds_at(cluster_version) { 1 } else { 2 };
         self.annotations.len() - self.users.stage.len() + more
             <= factor * (2 * self.users.len() + self.tenants.len()) + MAX_OTHER_ANNOTATIONS
     }

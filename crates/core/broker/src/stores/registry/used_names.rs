@@ -9,8 +9,8 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::registry::Registry;
 use crate::stores::registry::admission::Login;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
-use crate::values::capability::Capability;
 use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::old_rule::OldRule;
 
 /// The maximum number of names, which take a few megabytes. Beyond this limit the least recently used name is forgotten.
 const MAX_NAMES: usize = 65_536;
@@ -60,7 +60,7 @@ impl Registry {
     ) {
         let scoped = || self.tokens().filter(|token| token.is_scoped());
         if name.is_empty()
-            || !cluster.has(Capability::Annotations)
+            || cluster.replays(OldRule::BeforeAnnotations)
             || scoped().all(|token| !token.prefix.is_empty())
         {
             return;

@@ -8,9 +8,9 @@
 //! | 3 | the same, and five words for six policies, unless all have their old values |
 //! | 4 and later | number and value of each setting that does not have its old value |
 
-use crate::values::capability::Capability;
 use crate::values::cluster_version::FIRST_CLUSTER_VERSION;
 use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::old_rule::OldRule;
 use crate::values::settings::table::Setting;
 use crate::values::settings::{SETTINGS, Settings, WhenQueueFull};
 
@@ -41,7 +41,7 @@ impl Settings {
         for setting in SETTINGS.iter().filter(|setting| setting.since > cluster_version) {
             (setting.set)(&mut self, (setting.get)(&old));
         }
-        if !Capability::Backlogs.is_in(cluster_version) {
+        if OldRule::BeforeBacklogs.holds_at(cluster_version) {
             self.when_queue_full = match self.when_queue_full {
                 WhenQueueFull::Drop | WhenQueueFull::DropOldest => WhenQueueFull::Drop,
                 WhenQueueFull::Refuse | WhenQueueFull::Keep => WhenQueueFull::Refuse,
@@ -58,7 +58,7 @@ impl Settings {
         let is_lifted = |key: &str| key.contains("_queued_") || key == "maximum_user_connections";
         for limit in SETTINGS
             .iter()
-            .filter(|limit| !Capability::Backlogs.is_in(cluster_version) && is_lifted(limit.key))
+            .filter(|limit| OldRule::BeforeBacklogs.holds_at(cluster_version) && is_lifted(limit.key))
         {
             if (limit.get)(&self) == limit.max {
                 (limit.set)(&mut self, (limit.get)(&old));
@@ -91,7 +91,7 @@ impl Settings {
     /// `None` if a value is invalid.
     pub fn unpack_policies(&mut self, [first, second, third, fourth, flags]: [u64; 5]) -> Option<()> {
         let values = [first, second, third, fourth, flags & 1, flags >> 1];
-        introduced_in(Capability::Policies.first_version())
+        introduced_in(OldRule::BeforePolicies.ended_at())
             .zip(values)
             .try_for_each(|(setting, value)| (setting.set)(self, value))
     }
@@ -101,9 +101,8 @@ impl Settings {
     pub(crate) fn digest_part(&self) -> u64 {
         let row = Setting::in_fixed_layout().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
-        let later = self
-            .changed()
-            .filter(|(setting, _)| setting.since >= Capability::NumberedSettings.first_version());
+        let later =
+            self.changed().filter(|(setting, _)| setting.since >= OldRule::BeforeNumberedSettings.ended_at());
         let later = later.flat_map(|(setting, value)| [setting.number.into(), value]);
         let words = row.chain(policies.into_iter().flatten()).chain(later);
         words.fold(DigestHasher::new(DigestKind::Settings), DigestHasher::word).finish()
@@ -119,7 +118,7 @@ mod tests {
     #[test]
     fn settings_hashes_match_release_0_3_0() {
         assert_eq!(Settings::default().digest_part(), 0x6b54_0efc_0ba7_2c97);
-        let formed = Settings::defaults_at(Capability::Policies.first_version());
+        let formed = Settings::defaults_at(OldRule::BeforePolicies.ended_at());
         assert_eq!(formed.digest_part(), 0x91f4_51ba_69e3_443a);
         assert_eq!(Settings { events: true, ..Settings::default() }.digest_part(), 0x05e4_112b_d01c_ec3f);
     }

@@ -293,10 +293,6 @@ impl History {
 
     /// Applies a command, and checks what the clients receive. Before that check, `on_result` is told whether the command was accepted.
     fn run_with(&mut self, command: Command, on_result: impl FnOnce(&mut Self, bool) -> Outcome) -> Outcome {
-        let command = match command {
-            Command::Connection(command) => command.known_to(self.model.cluster_version).into_owned().into(),
-            Command::Cluster(_) => command,
-        };
         if self.is_traced {
             eprintln!("{}: {}", self.model.now, format!("{command:?}").replace("\\0", ""));
         }
@@ -319,14 +315,9 @@ impl History {
         }
         for (client, seen) in all {
             match seen {
-                Seen::Accepted(_) => {}
+                Seen::Accepted(_) | Seen::AwaitsRetained => {}
                 Seen::Closed(_) if self.closing == Some(client) => self.closing = None,
                 Seen::Replaying => self.replaying.push(self.peers[client]),
-                Seen::AwaitsRetained => require(
-                    self.cluster_has(Capability::RetainedFirst),
-                    "nothing new happens before the upgrade",
-                    (client, seen),
-                )?,
                 Seen::Connected(slot) => self.peers[client].1 = slot,
                 Seen::Message(sent, is_withheld) => {
                     let first = *self.seen_ids.entry(sent.message_id).or_insert((sent.number, sent.topic));

@@ -11,10 +11,10 @@ use crate::gate::fan_out::FanOut;
 use crate::gate::idempotency::Keyed;
 use crate::mutant;
 
-use crate::values::capability::Capability;
 use crate::values::effect::ServerPacket;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
+use crate::values::old_rule::OldRule;
 use crate::values::publish::{KeyRefusal, Publish};
 
 impl Publish {
@@ -44,7 +44,7 @@ impl Publish {
         let is_duplicate = self.is_duplicate_awaiting_pubrel(packet_id, keyed, session, broker);
         if first_deferred.is_some_and(|first| first != packet_id) {
             // A duplicate never waits. Its PUBREL could overtake it, and it would then be a new message.
-            if is_duplicate && broker.cluster.has(Capability::StandardFirst) {
+            if is_duplicate && !broker.cluster.replays(OldRule::BeforeStandardFirst) {
                 return false;
             }
             if !mutant!(broker.cluster.mutants, DeferredOvertaken) {

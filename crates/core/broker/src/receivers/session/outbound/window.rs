@@ -17,8 +17,8 @@ use core::num::NonZeroU16;
 
 use crate::receivers::session::outbound::Outbound;
 use crate::stores::cluster::ClusterState;
-use crate::values::capability::Capability;
 use crate::values::digest::{DigestHasher, length};
+use crate::values::old_rule::OldRule;
 use crate::values::tenant::{Quota, Tenant};
 
 /// The initial and minimum number of open QoS 2 handshakes in a send window that adapts to the client's speed.
@@ -69,7 +69,7 @@ pub(crate) struct WindowTerms {
 impl WindowTerms {
     /// The window parameters for an MQTT client, from its Receive Maximum, the cluster's settings and its tenant's quota.
     pub(crate) fn new(cluster: &ClusterState, receive_maximum: u16, tenant: Option<&Tenant>) -> Self {
-        let notes_resumed = cluster.has(Capability::ResumedHandshakes);
+        let notes_resumed = !cluster.replays(OldRule::BeforeResumedHandshakes);
         let follows_reader = notes_resumed && cluster.settings.window_follows_reader;
         Self {
             window: cluster.settings.window(receive_maximum),

@@ -104,14 +104,8 @@ impl History {
             30..=37 if self.has(Extra::Removals) => self.resolve_current(),
             38..=41 if self.has(Extra::Conflicts) && is_connected => self.reuse_key(client),
             42 if self.has(Extra::Shortage) => self.run_disk_shortage(),
-            43..=50 if self.has(Extra::Superseded) && self.cluster_has(Capability::SupersededPublishes) => {
-                self.publish_superseded(client)
-            }
-            51..=54
-                if self.has(Extra::AnswerWindows)
-                    && self.cluster_has(Capability::AnswerWindow)
-                    && is_connected =>
-            {
+            43..=50 if self.has(Extra::Superseded) => self.publish_superseded(client),
+            51..=54 if self.has(Extra::AnswerWindows) && is_connected => {
                 let window = self.pick(&[1, 2, u16::MAX]);
                 self.model.sessions[client].has_answer_window = true;
                 self.run(commands::answer_window(self.peers[client], window))

@@ -28,10 +28,6 @@ impl History {
         }
     }
 
-    pub(super) fn cluster_has(&self, capability: Capability) -> bool {
-        capability.is_in(self.model.cluster_version)
-    }
-
     pub(super) fn is_upgrade_due(&self, step: usize) -> bool {
         self.model.cluster_version < NEWEST_CLUSTER_VERSION
             && self.upgrades_from.is_some_and(|from| step >= from)
