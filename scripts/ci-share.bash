@@ -6,10 +6,10 @@
 seed_parts=10
 all_seeds=10000 all_node_seeds=500
 
-# For each part: a check that compiles much, or the earlier release that its tests of the upgrade need. Then the parts of the tests on
+# For each part: a check that takes long, or none. Then the parts of the tests on
 # Kubernetes, in the order of its run.sh. `production` takes longest, so it goes with the shortest check. The lines of
 # .config/long-tests.txt are dealt out to the parts in turn.
-part_extras=(0.3.0 0.4.0 0.5.0 rustdoc planted-bugs tenants)
+part_extras=(none none none rustdoc planted-bugs tenants)
 part_on_kubernetes=("one-node written" "one-machine upgrades" listener values production proof)
 parts=${#part_extras[@]}
 
@@ -42,7 +42,6 @@ describe_share() {
     rustdoc) echo "  rustdoc" ;;
     planted-bugs) echo "  the check that no node compiles with planted bugs" ;;
     tenants) echo "  the protocol as two tenants on one node, and across a kill" ;;
-    *) echo "  the tests that need a build of $share_extra" ;;
   esac
   echo "  on Kubernetes: ${share_on_kubernetes[*]}"
   echo "  $share_seeds seeds of the core from $share_first_seed on, and $share_node_seeds of whole nodes from $share_first_node_seed on"

@@ -42,10 +42,6 @@ choose_tests() {
   while read -r name; do
     needs "test($name)" "another share" runs_long_test "$name"
   done < <(long_tests)
-  needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with|skipped_release::)/)" "the share that builds 0.3.0" runs_extra 0.3.0
-  needs "test(/^upgrade::faults_of_0_4::/)" "the share that builds 0.4.0" runs_extra 0.4.0
-  needs "test(/^upgrade::(keys|sparkplug|tenants|tokens)::/) | test(old_nodes_report_unsupported)" \
-    "the share that builds 0.5.0" runs_extra 0.5.0
 }
 
 no_node_has_planted_bugs() {
@@ -130,9 +126,6 @@ set_up=$!
 required_step "the program" cargo build --locked --bin quartet
 required_step "the test programs" cargo test --locked --no-run --test protocol "${with_processes[@]}"
 step "the last release" tests/upgrade/setup.sh
-for version in 0.3.0 0.4.0 0.5.0; do
-  if runs_extra $version; then step "release $version" tests/upgrade/setup.sh $version; fi
-done
 wait $set_up
 [[ ! -s $steps/failed ]] || report
 

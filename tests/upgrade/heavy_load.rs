@@ -27,7 +27,7 @@ fn last_release_reads_the_log_that_was_written_under_a_heavy_load() -> Result<()
     story(LIMIT, async {
         let (version, old) = last_release()?;
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
-        start_all(&mut cluster, &version).await?;
+        start_all(&mut cluster).await?;
         let mut reader = Subscriber::new(Connect::kept(Version::V5, "away"));
         reader.join(cluster.address(0)).await?;
         reader.subscribe("t", 2).await?;

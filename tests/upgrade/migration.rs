@@ -7,6 +7,7 @@ use quartet_tests::{
     AckKind, Client, Cluster, ClusterOptions, Connect, Finished, LIMIT, Version, frame, story, until,
 };
 
+use super::stored::THIRD;
 use super::{cluster_version, release, replace_all, start, start_all, stop, upgraded};
 
 /// The last release whose queues drop by default.
@@ -15,7 +16,7 @@ const OLD: &str = "0.8.0";
 async fn old_cluster(settings: &str) -> Result<Cluster> {
     let toml = format!("[settings]\n{settings}\n");
     let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })?;
-    start_all(&mut cluster, OLD).await?;
+    start_all(&mut cluster).await?;
     Ok(cluster)
 }
 
@@ -127,10 +128,7 @@ messages = 10
 #[test]
 fn limits_from_before_0_4_0_are_lifted_and_an_export_does_not_bring_them_back() -> Result<()> {
     story(LIMIT, async {
-        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
-        start_all(&mut cluster, "0.3.0").await?;
-        stop(&mut cluster, 0).await?;
-        start_all(&mut cluster, OLD).await?;
+        let mut cluster = THIRD.run_in_last_release().await?;
         run_old(&cluster, "cluster upgrade").await?;
         let exported = run_old(&cluster, "export").await?;
         ensure!(exported.contains("maximum_queued_messages = 100000"), "{exported}");
@@ -170,7 +168,7 @@ fn retired_names_stop_no_node_and_hold_until_the_upgrade() -> Result<()> {
 
         // Only the old program shows what the cluster has for the retired settings.
         stop(&mut cluster, 0).await?;
-        start_all(&mut cluster, OLD).await?;
+        start_all(&mut cluster).await?;
         let exported = run_old(&cluster, "export").await?;
         let is_unchanged = exported.contains("\"refuse\"") && exported.contains("\"same\"");
         ensure!(is_unchanged && !exported.contains("wait_for_room"), "{exported}");

@@ -8,10 +8,11 @@
 //! ```
 //!
 //! The file `last-release` names the last release, and `setup.sh` builds it. The module `stored` tests the data written by every earlier
-//! release.
+//! release. No test runs an earlier program than the last release.
 
 mod collectors;
 mod faults_of_0_4;
+mod floor;
 mod handshakes;
 mod heavy_load;
 mod keys;
@@ -19,7 +20,6 @@ mod migration;
 mod packets;
 mod queues;
 mod shared_key;
-mod skipped_release;
 mod sparkplug;
 mod stored;
 mod stored_full_queues;
@@ -28,9 +28,7 @@ mod stored_since_0_6;
 mod stored_since_0_7;
 mod stored_tails;
 mod tenants;
-mod tokens;
 mod traveller;
-mod users;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -80,17 +78,17 @@ fn start(cluster: &mut Cluster, node: usize, binary: Option<PathBuf>) -> Result<
     cluster.restart(node)
 }
 
-/// Starts all nodes from a release, and waits until they serve.
-async fn start_all(cluster: &mut Cluster, version: &str) -> Result<()> {
-    let old = release(version)?;
+/// Starts all nodes from the last release, and waits until they serve.
+async fn start_all(cluster: &mut Cluster) -> Result<()> {
+    let (_, old) = last_release()?;
     (0..cluster.size()).try_for_each(|node| start(cluster, node, Some(old.clone())))?;
     cluster.serves().await
 }
 
 /// Stops all nodes and restarts them with the binary under test, as an upgrade that skips a release must. Checks that the cluster version
-/// is unchanged.
+/// is that of the last release.
 async fn replace_all(cluster: &mut Cluster) -> Result<()> {
-    let (nodes, before) = (0..cluster.size(), cluster_version(cluster).await?.into_iter().max());
+    let nodes = 0..cluster.size();
     nodes.clone().try_for_each(|node| cluster.node(node).signal(Signal::SIGTERM))?;
     for node in nodes.clone() {
         stopped(cluster, node).await?;
@@ -98,7 +96,7 @@ async fn replace_all(cluster: &mut Cluster) -> Result<()> {
     nodes.into_iter().try_for_each(|node| start(cluster, node, None))?;
     cluster.serves().await?;
     let after = cluster_version(cluster).await?;
-    ensure!(after.iter().all(|one| Some(*one) == before), "the behaviour was {before:?}, and is {after:?}");
+    ensure!(after.iter().all(|one| *one == LAST), "the behaviour is {after:?}");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Checks for what changed with cluster version 3: large packets are accepted, and topics with control characters are rejected.
+//! Checks that large packets pass in every cluster, and that stored topics with control characters, which 0.2.0 accepted, are held back.
 
 use std::net::SocketAddr;
 
@@ -7,11 +7,7 @@ use quartet_tests::{AckKind, Client, Cluster, Connect, Version, frame, http, uni
 
 use super::handshakes::{for_ever, leave};
 
-/// The largest packet, in bytes, that a 0.2.0 node accepts with the configuration `NARROW`: a 2 MiB batch minus a packet's overhead in the
-/// log.
-const UNTIL_THEN: u32 = (2 << 20) - (128 << 10);
-
-/// Limits messages between nodes to the size that 0.2.0 accepts. The line is appended to `[cluster]`, the configuration's last section.
+/// Limits messages between nodes to less than the largest packet. The line is appended to `[cluster]`, the configuration's last section.
 pub(super) const NARROW: &str = "maximum_message_size = \"3 MiB\"\n";
 
 const REFUSED_TOPIC: &str = "fan/7\r";
@@ -20,28 +16,17 @@ async fn connect(address: SocketAddr, name: &str) -> Result<Client> {
     Client::connect(address, &Connect::clean(Version::V5, unique(name))).await
 }
 
-/// Checks that CONNACK announces the Maximum Packet Size `limit`, and that a payload of `size` bytes is delivered. Returns the publisher.
-async fn pass(from: SocketAddr, to: SocketAddr, limit: u32, size: u32) -> Result<Client> {
+/// Checks that CONNACK announces the default Maximum Packet Size, and that a payload of almost that size is delivered.
+pub(super) async fn large_packets_pass(from: SocketAddr, to: SocketAddr) -> Result<()> {
     let mut reader = connect(to, "reader").await?;
     reader.subscribe(1, &[("large", 1)]).await?;
     let mut writer = connect(from, "writer").await?;
     let told = writer.connack().and_then(|connack| connack.connack_number(0x27));
-    ensure!(told.context("CONNACK does not tell it")? == limit, "it tells {told:?}");
-    let payload = vec![b'x'; usize::try_from(size)?];
+    ensure!(told.context("CONNACK does not tell it")? == 10 << 20, "it tells {told:?}");
+    let payload = vec![b'x'; 10_000_000];
     writer.publish("large", &payload, 1, 1).await?;
     ensure!(reader.receive_publish().await?.payload == payload);
-    Ok(writer)
-}
-
-pub(super) async fn large_packets_wait(address: SocketAddr) -> Result<()> {
-    let mut writer = pass(address, address, UNTIL_THEN, UNTIL_THEN - 100).await?;
-    writer.send(&frame::publish(Version::V5, "large", vec![b'x'; 4 << 20], 1, Some(2), false)).await?;
-    ensure!(writer.closed().await? == Some(0x95), "a packet that is too large for an old node is taken");
     Ok(())
-}
-
-pub(super) async fn large_packets_pass(from: SocketAddr, to: SocketAddr) -> Result<()> {
-    pass(from, to, 10 << 20, 10_000_000).await.map(drop)
 }
 
 /// Makes an old node store a topic with a control character, which newer releases reject: in a queue, as a retained message, and as a

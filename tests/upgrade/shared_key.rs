@@ -20,7 +20,7 @@ async fn admits_unproved(cluster: &Cluster, node: usize) -> bool {
 fn behaviour_9_waits_for_the_same_key_and_then_closes_the_port() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::patient())?;
-        start_all(&mut cluster, OLD).await?;
+        start_all(&mut cluster).await?;
         // Each is a machine of its own. The last has its data directory as its home, as a service does.
         let homes = [cluster.node_directory(0), cluster.node_directory(1), cluster.data_directory(2)];
         for (node, home) in homes.iter().enumerate() {

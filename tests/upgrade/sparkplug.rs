@@ -1,10 +1,11 @@
-//! Tests the upgrade of a Sparkplug link created by 0.5.0, whose filter matches data messages but not the births that define their metric
+//! Tests the upgrade of a Sparkplug link of cluster version 5, whose filter matches data messages but not the births that define their metric
 //! names.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, unique, until};
+use quartet_tests::{Client, Cluster, Connect, LIMIT, Version, story, unique, until};
 
-use super::{release, start, stop, upgrade};
+use super::replace_all;
+use super::stored::FIFTH;
 
 /// Publishes a Sparkplug message with the sequence number `seq`. With a `name`, it is an NBIRTH that maps alias 1 to that name; with
 /// `None`, an NDATA that uses alias 1.
@@ -27,9 +28,7 @@ async fn next_topic(cluster: &Cluster, seq: u8) -> Result<String> {
 #[test]
 fn upgraded_sparkplug_link_uses_the_latest_birth_and_detects_sequence_gaps() -> Result<()> {
     story(LIMIT, async {
-        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
-        start(&mut cluster, 0, Some(release("0.5.0")?))?;
-        cluster.serves().await?;
+        let mut cluster = FIFTH.run_in_last_release().await?;
         let add = "link add tags --decode sparkplug --filter spBv1.0/g/NDATA/# --to local:// --topic tags/{.kind}/{.name}";
         let run = async |cluster: &Cluster, words: &str| {
             anyhow::Ok(cluster.run(0, &Vec::from_iter(words.split(' '))).await?.expect_code(0)?.stdout)
@@ -40,13 +39,11 @@ fn upgraded_sparkplug_link_uses_the_latest_birth_and_detects_sequence_gaps() -> 
         for name in ['a', 'b'] {
             send(&cluster, Some(name), 0).await?;
         }
-        ensure!(next_topic(&cluster, 1).await? == "tags/NDATA/a", "0.5.0 keeps the first birth");
+        ensure!(next_topic(&cluster, 1).await? == "tags/NDATA/b");
+        ensure!(!run(&cluster, "session show $link/tags").await?.contains("spBv1.0/g/+/#"));
 
-        stop(&mut cluster, 0).await?;
-        start(&mut cluster, 0, None)?;
-        cluster.serves().await?;
+        replace_all(&mut cluster).await?;
         ensure!(next_topic(&cluster, 2).await? == "tags/NDATA/b");
-        upgrade(&cluster).await?;
         until("the link gets all messages of its edge nodes", || async {
             Ok(run(&cluster, "session show $link/tags").await?.matches("spBv1.0/g/+/#").count() == 2)
         })

@@ -26,8 +26,8 @@ use serde_json::Value;
 
 use super::handshakes::Handshakes;
 use super::{
-    NEWEST, cluster_version, packets, release, start, stored_since_0_4, stored_since_0_6, stored_since_0_7,
-    stored_tails, upgrade,
+    LAST, NEWEST, cluster_version, packets, release, start, start_all, stored_since_0_4, stored_since_0_6,
+    stored_since_0_7, stored_tails, upgrade,
 };
 
 /// Labels for the two halves of the recorded state: one is in the checkpoint, and the other only in the log after it (the tail).
@@ -56,13 +56,13 @@ fn all_handshakes() -> impl Iterator<Item = Handshakes> {
     PARTS.into_iter().flat_map(|part| BOTH.map(|version| Handshakes::new(part, version)))
 }
 
-/// Prepares a single-node cluster without starting it.
-fn prepare() -> Result<Cluster> {
+/// Prepares a cluster without starting it.
+fn prepare(nodes: usize) -> Result<Cluster> {
     let toml = format!(
         "{}[storage]\ncheckpoint_after = \"{CHECKPOINT_AFTER} KiB\"\nlog_kept = \"0 KiB\"\n",
         packets::NARROW
     );
-    Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })
+    Cluster::prepare(&ClusterOptions { nodes, toml, ..ClusterOptions::default() })
 }
 
 /// Runs a `quartet` command with the binary under test, requires success, and returns its stdout.
@@ -128,7 +128,7 @@ async fn check_replayed(cluster: &Cluster, index: f64) -> Result<()> {
     Ok(())
 }
 
-struct Release {
+pub(super) struct Release {
     version: &'static str,
     cluster_version: u64,
 }
@@ -139,7 +139,7 @@ impl Release {
     }
 
     async fn record(&self) -> Result<()> {
-        let (program, mut cluster) = (release(self.version)?, prepare()?);
+        let (program, mut cluster) = (release(self.version)?, prepare(1)?);
         start(&mut cluster, 0, Some(program.clone()))?;
         cluster.serves().await?;
         let (address, peer, directory) = (cluster.address(0), cluster.any_peer()?, cluster.node_directory(0));
@@ -207,16 +207,27 @@ impl Release {
         Ok(())
     }
 
-    /// Prepares a single node, without starting it, and unpacks this release's recorded archive into its directory.
-    fn unpack(&self) -> Result<Cluster> {
-        let mut cluster = prepare()?;
+    /// Runs the last release on this release's recorded data. It keeps the recorded cluster version, and stores what it is given in that
+    /// version's way.
+    pub(super) async fn run_in_last_release(&self) -> Result<Cluster> {
+        let mut cluster = self.unpack(1)?;
+        start_all(&mut cluster).await?;
+        ensure!(cluster_version(&cluster).await? == [self.cluster_version]);
+        Ok(cluster)
+    }
+
+    /// Prepares a cluster without starting it, and unpacks this release's recorded archive into the directory of its first node.
+    pub(super) fn unpack(&self, nodes: usize) -> Result<Cluster> {
+        let mut cluster = prepare(nodes)?;
         // Simulate 1 TiB of free disk. The stored backlog budget is half of the recording machine's disk, and a node with less space would
         // rightly be unhealthy.
         let room = cluster.directory().join("room");
         fs::write(&room, (1_u64 << 40).to_string())?;
-        cluster
-            .node(0)
-            .set_environment(vec![("QUARTET_TEST_DISK_ROOM".to_owned(), room.display().to_string())]);
+        for node in 0..nodes {
+            cluster
+                .node(node)
+                .set_environment(vec![("QUARTET_TEST_DISK_ROOM".to_owned(), room.display().to_string())]);
+        }
         tar::Archive::new(GzDecoder::new(File::open(self.archive())?)).unpack(cluster.node_directory(0))?;
         Ok(cluster)
     }
@@ -233,13 +244,10 @@ impl Release {
         stored_tails::take(self.cluster_version, cluster.address(0)).await
     }
 
-    /// Checks that the node is healthy, and still has the old cluster version and the recorded state.
+    /// Checks that the node is healthy, has the cluster version of the last release, and has the recorded state.
     async fn check_opened(&self, cluster: &Cluster) -> Result<()> {
         cluster.healthy().await?;
-        ensure!(
-            cluster_version(cluster).await? == [self.cluster_version],
-            "a newer behaviour is in force by itself"
-        );
+        ensure!(cluster_version(cluster).await? == [LAST], "the behaviour is not that of the last release");
         self.check(cluster, 2).await
     }
 
@@ -306,32 +314,22 @@ impl Release {
             if std::env::var_os("QUARTET_RECORD").is_some() {
                 self.record().await?;
             }
-            let mut cluster = self.unpack()?;
+            let mut cluster = self.unpack(1)?;
             self.replay_tail(&mut cluster).await?;
             self.check_opened(&cluster).await?;
             for handshakes in all_handshakes() {
                 handshakes.finish(cluster.address(0), self.cluster_version).await?;
             }
             let nowhere = format!("mqtt://{}:1", cluster.address(0).ip());
-            let link = ["link", "add", "late", "--filter", "late", "--to", &nowhere];
+            run(&cluster, &["link", "add", "late", "--filter", "late", "--to", &nowhere]).await?;
             if self.cluster_version < 3 {
-                let refused = cluster.run(0, &["settings", "set", "maximum_users=1234"]).await?;
-                let refused = refused.expect_code(1)?;
-                ensure!(refused.stderr.contains("quartet cluster upgrade"), "nobody says why: {refused:?}");
-                let refused = cluster.run(0, &link).await?.expect_code(1)?;
-                ensure!(
-                    refused.stderr.contains("links wait for behaviour 3"),
-                    "nobody says why: {refused:?}"
-                );
                 packets::refused_topics_are_held_back(&cluster).await?;
-                packets::large_packets_wait(cluster.address(0)).await?;
             }
 
             self.upgrade_and_restart(&mut cluster).await?;
             for handshakes in all_handshakes() {
                 handshakes.go_on(cluster.address(0)).await?;
             }
-            cluster.run(0, &link).await?.expect_code(0)?;
             packets::large_packets_pass(cluster.address(0), cluster.address(0)).await
         })
     }
@@ -339,7 +337,7 @@ impl Release {
     /// Tests restoring this release's recorded backup. The open handshakes are completed only after the cluster version is raised.
     fn backup_opens(&self) -> Result<()> {
         story(LIMIT, async {
-            let mut cluster = self.unpack()?;
+            let mut cluster = self.unpack(1)?;
             fs::remove_dir_all(cluster.data_directory(0))?;
             let [file, config] = ["backup", "quartet.toml"]
                 .map(|name| cluster.node_directory(0).join(name).display().to_string());
@@ -349,7 +347,7 @@ impl Release {
             self.check_opened(&cluster).await?;
             self.upgrade_and_restart(&mut cluster).await?;
             for mut handshakes in all_handshakes() {
-                handshakes.is_restored = self.cluster_version >= 5;
+                handshakes.is_restored = true;
                 handshakes.finish(cluster.address(0), self.cluster_version).await?;
                 handshakes.go_on(cluster.address(0)).await?;
             }
@@ -374,11 +372,11 @@ fn append(archive: &mut tar::Builder<GzEncoder<File>>, root: &Path, path: &Path)
 
 const FIRST: Release = Release { version: "0.1.0", cluster_version: 1 };
 const SECOND: Release = Release { version: "0.2.0", cluster_version: 2 };
-const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
-const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
-const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
+pub(super) const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
+pub(super) const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
+pub(super) const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
 const SIXTH: Release = Release { version: "0.6.0", cluster_version: 6 };
-const SEVENTH: Release = Release { version: "0.7.0", cluster_version: 7 };
+pub(super) const SEVENTH: Release = Release { version: "0.7.0", cluster_version: 7 };
 const EIGHTH: Release = Release { version: "0.8.0", cluster_version: 8 };
 
 /// Release 0.1.0 could not make backups, so only its data directory is tested.

@@ -1,43 +1,24 @@
-//! Tests that tenants become available only with cluster version 6, and cannot claim names that clients of 0.5.0 already use.
+//! Tests that tenants cannot claim names that clients of 0.5.0 already use.
 //! The upgrade to version 9 cuts off no client that reads them from outside.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, until};
 
-use super::{release, start, stop, upgrade};
+use super::stored::FIFTH;
+use super::{release, replace_all, start, stop};
 
 #[test]
-fn tenants_need_the_cluster_upgrade_and_cannot_claim_a_prefix_already_in_use() -> Result<()> {
+fn tenant_cannot_claim_a_prefix_that_clients_of_0_5_use() -> Result<()> {
     story(LIMIT, async {
-        let (mut cluster, old) = (Cluster::prepare(&ClusterOptions::patient())?, release("0.5.0")?);
-        (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
-        cluster.healthy().await?;
+        let mut cluster = FIFTH.run_in_last_release().await?;
         let run =
             async |cluster: &Cluster, words: &str| cluster.run(0, &Vec::from_iter(words.split(' '))).await;
-        let (plc, rules) = (Connect::kept(Version::V5, "hall/plc"), cluster.directory().join("rules"));
-        std::fs::write(&rules, "allow any-tenant all #\nallow anonymous all hall/#\n")?;
-        let new = ["tenant add acme".to_owned(), format!("acl load {}", rules.display())];
+        let plc = Connect::kept(Version::V5, "hall/plc");
         Client::connect(cluster.address(0), &plc).await?;
-        for node in 0..3 {
-            stop(&mut cluster, node).await?;
-            start(&mut cluster, node, None)?;
-            cluster.healthy().await?;
-            // Every tenant command must fail until the upgrade. Otherwise an older node might add this user and ignore its tenant.
-            for words in [
-                &new[0],
-                &new[1],
-                "user add ann --tenant acme",
-                "stream add acme:log --filter acme/# --keep 7d",
-            ] {
-                run(&cluster, words).await?.expect_code(1)?;
-            }
-        }
-        upgrade(&cluster).await?;
-        for words in &new {
-            run(&cluster, words).await?.expect_code(0)?;
-        }
+        replace_all(&mut cluster).await?;
+        run(&cluster, "tenant add acme").await?.expect_code(0)?;
         run(&cluster, "tenant add hall").await?.expect_code(1)?.says(&["hall/plc"])?;
-        ensure!(Client::connect(cluster.address(1), &plc).await?.session_present());
+        ensure!(Client::connect(cluster.address(0), &plc).await?.session_present());
         Ok(())
     })
 }

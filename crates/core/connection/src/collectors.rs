@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use quartet_broker::{
-    Capability, Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
+    Delay, QUEUE_PREFIX, SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest, Timestamp,
 };
 use quartet_packet::{ReasonCode, Topic, TopicFilter, UserProperties, Utf8String};
 
@@ -27,9 +27,6 @@ impl Connection {
     /// Normalizes a filter of a SUBSCRIBE, merging in stream options from the packet's User Properties. Returns a reason code if the
     /// request is invalid.
     pub(crate) fn wish(&self, filter: TopicFilter, properties: &UserProperties) -> Result<Wish, ReasonCode> {
-        if !self.facts.has(Capability::Collectors) {
-            return Ok(Wish { filter, topics: None });
-        }
         let invalid = ReasonCode::TopicFilterInvalid;
         let property =
             |name: &str| properties.iter().find(|(other, _)| other.as_str() == name).map(|(_, value)| value);
@@ -60,7 +57,7 @@ impl Connection {
 
     /// Converts a filter of an UNSUBSCRIBE to the form in which the broker has stored the subscription.
     pub(crate) fn unwished(&self, filter: &Utf8String) -> Utf8String {
-        let respelled = respelled(filter.as_str()).filter(|_| self.facts.has(Capability::Collectors));
+        let respelled = respelled(filter.as_str());
         let text: Utf8String =
             respelled.and_then(|text| text.try_into().ok()).unwrap_or_else(|| filter.clone());
         let stored = TopicFilter::from_utf8(text.clone())
@@ -71,10 +68,10 @@ impl Connection {
 
     /// Returns the topic on which a message to `$delayed/…` is eventually published. `None` if the message is not delayed.
     pub(crate) fn delayed_topic(&self, topic: &Topic) -> Option<Topic> {
-        (self.facts.has(Capability::Collectors) && topic.is_dollar())
-            .then(|| Delay::of(topic))
-            .flatten()
-            .map(|delay| delay.topic)
+        if !topic.is_dollar() {
+            return None;
+        }
+        Some(Delay::of(topic)?.topic)
     }
 }
 

@@ -203,7 +203,7 @@ impl Connection {
             }
             Input::Arriving { bytes } => self.note_arrival(now, bytes),
             Input::Delivered { packet, message } => self.deliver(now, packet, message, outputs),
-            Input::Withheld(packet, by) => self.withhold_denied(&packet, by, outputs),
+            Input::Withheld(packet) => self.withhold_denied(&packet, outputs),
             Input::AuthenticationResult(answer) => self.authenticated(now, answer, outputs),
             Input::ConnectDeferred => self.defer_connect(now),
             Input::ConnectProposed => {

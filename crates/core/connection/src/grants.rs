@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use quartet_acl::{AccessList, Action, Subject};
-use quartet_broker::{AckKind, Capability, ConnectionCommand, DeniedBy, ServerPacket, SetGrants};
+use quartet_broker::{AckKind, ConnectionCommand, ServerPacket, SetGrants};
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::phase::Phase;
@@ -18,15 +18,12 @@ pub(crate) struct CredentialLimits {
     /// When the credentials expire.
     pub(crate) until: Option<MonotonicTime>,
     list: AccessList,
-    /// Whether `list` was proposed in a `SetGrants` command, so that the broker surely gets it. CONNECT is not enough, because before
-    /// cluster version 6 its grants are stripped.
-    is_proposed: bool,
 }
 
 impl CredentialLimits {
     pub(crate) fn new(now: MonotonicTime, identity: &ClientIdentity) -> Self {
         let until = identity.lifetime.map(|lifetime| now.plus(lifetime));
-        Self { until, list: identity.grants.clone(), is_proposed: false }
+        Self { until, list: identity.grants.clone() }
     }
 }
 
@@ -53,25 +50,12 @@ impl Connection {
 
     /// Drops a message that failed the permission check just before delivery. A message of a shared subscription goes back to the other
     /// members.
-    pub(crate) fn withhold_denied(&mut self, packet: &ServerPacket, by: DeniedBy, outputs: &mut Vec<Output>) {
-        if by == DeniedBy::Grants {
-            self.propose_grants(outputs);
-        }
-        // If the broker does not know this client's grants, it would assign a returned message to the same client again and again. So
-        // discard the message in that case.
-        let may_return = by == DeniedBy::Acl || self.grants.is_proposed;
-        self.drop_denied_publish(
-            packet,
-            if may_return { AckKind::Withheld } else { AckKind::Discard },
-            outputs,
-        );
+    pub(crate) fn withhold_denied(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
+        self.drop_denied_publish(packet, AckKind::Withheld, outputs);
     }
 
     fn propose_grants(&mut self, outputs: &mut Vec<Output>) {
-        if let Phase::Connected { session } = self.phase
-            && self.facts.has(Capability::Grants)
-            && !core::mem::replace(&mut self.grants.is_proposed, true)
-        {
+        if let Phase::Connected { session } = self.phase {
             let set = SetGrants { connection: self.id, session, grants: self.grants.list.clone() };
             self.propose(session, ConnectionCommand::SetGrants(set), outputs);
         }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 use quartet_acl::{AccessList, Subject};
-use quartet_broker::{AccessState, Cleared, CloseReason, DeniedBy, LogIndex, Message, ServerPacket};
+use quartet_broker::{AccessState, Cleared, CloseReason, LogIndex, Message, ServerPacket};
 use quartet_packet::Utf8String;
 
 use crate::AuthenticationResult;
@@ -35,7 +35,7 @@ pub enum Input<'a> {
         message: Option<Cleared>,
     },
     /// The broker has a PUBLISH for this client, but the client is no longer authorized to receive it.
-    Withheld(ServerPacket, DeniedBy),
+    Withheld(ServerPacket),
     /// The answer to the last [`Authenticate`](crate::Output::Authenticate) or [`Identify`](crate::Output::Identify). If it is late, it has
     /// no effect.
     AuthenticationResult(AuthenticationResult),
@@ -57,7 +57,7 @@ pub enum Input<'a> {
     /// The node stops, and its clients should use these servers: 5.0 clients get 0x9C with a Server Reference, others are treated as with
     /// [`StopReason::ServerStopping`].
     UseAnother(&'a Utf8String),
-    /// The node stops. A connected client may finish its open handshakes first. The cluster must have `Capability::WindDown`.
+    /// The node stops. A connected client may finish its open handshakes first.
     WindDown {
         /// The connection ends after this time at the latest.
         timeout: Duration,
@@ -135,7 +135,7 @@ impl Input<'_> {
             .transpose()
         {
             Ok(message) => Self::Delivered { packet, message },
-            Err(by) => Self::Withheld(packet, by),
+            Err(_) => Self::Withheld(packet),
         }
     }
 }

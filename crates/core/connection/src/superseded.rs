@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Capability, CloseReason, Connect, ConnectionCommand, Login, Message, PublishSuperseded, PublishedBy,
+    CloseReason, Connect, ConnectionCommand, Login, Message, PublishSuperseded, PublishedBy,
 };
 use quartet_packet::{Packet, QoS, ReasonCode};
 
@@ -63,8 +63,7 @@ impl Connection {
     }
 
     fn may_continue_without_session(&self, connect: &Connect) -> bool {
-        (connect.clean_start || connect.session_expiry == 0)
-            && self.facts.has(Capability::SupersededPublishes)
+        connect.clean_start || connect.session_expiry == 0
     }
 
     /// Whether the client has left, and would lose nothing without a session: all that it has sent is in `buffer`, and is QoS 0.

@@ -25,7 +25,7 @@ pub(crate) mod voters;
 
 use alloc::vec::Vec;
 
-use quartet_broker::{Capability, ClusterCommand, SetDate, Timestamp, mutant};
+use quartet_broker::{ClusterCommand, FLOOR_CLUSTER_VERSION, SetDate, Timestamp, Upgrade, mutant};
 use quartet_codec::batch::{BatchWriter, SEGMENT_HEAD};
 
 use crate::leader::date::Clocks;
@@ -94,15 +94,13 @@ impl Leader {
         config: &Config,
         outputs: &mut Vec<Output>,
     ) {
-        if Capability::Calendar.is_in(facts.cluster_version) {
-            let mut wall_clocks = Vec::new();
-            for voter in report.members.iter().filter(|member| member.is_voter) {
-                let is_own = voter.node == config.node || mutant!(config.mutants, LocalClockTrusted);
-                wall_clocks.push(if is_own { Some(report.wall) } else { peers.wall_of(voter.node, now) });
-            }
-            let clocks = Clocks::of(wall_clocks);
-            self.sync_with_wall_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
+        let mut wall_clocks = Vec::new();
+        for voter in report.members.iter().filter(|member| member.is_voter) {
+            let is_own = voter.node == config.node || mutant!(config.mutants, LocalClockTrusted);
+            wall_clocks.push(if is_own { Some(report.wall) } else { peers.wall_of(voter.node, now) });
         }
+        let clocks = Clocks::of(wall_clocks);
+        self.sync_with_wall_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
         self.growth.note_last_index(now, report.last, config.beat() * MAX_DELAY_BEATS);
         let time = self.clock.as_mut().map_or(facts.time, |clock| clock.stamp(now));
         self.duties.advance_time_if_due(now, time, facts, &mut self.queues);
@@ -204,6 +202,12 @@ impl Leader {
             (self.queues.bytes() + SEGMENT_HEAD * self.queues.segments()).min(config.batch_bytes) + 128;
         let mut batch = BatchWriter::new(self.clock.as_mut()?.stamp(now), capacity);
         let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, facts.reach);
+        // So nothing that this leader proposes is applied by the rules that only old logs need. Every member knows that version.
+        if facts.is_below_floor() {
+            batch.add_cluster_command(&ClusterCommand::Upgrade(Upgrade {
+                cluster_version: FLOOR_CLUSTER_VERSION,
+            }));
+        }
         while let Some(command) = self.queues.pop_cluster(&mut entry) {
             batch.add_encoded_cluster_command(&command);
         }

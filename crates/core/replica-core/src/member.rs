@@ -4,8 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use quartet_broker::{
-    AdvanceTime, Boot, Broker, Capability, ClusterCommand, CommandNumber, LogIndex, NodeId, Origin,
-    Timestamp, mutant,
+    AdvanceTime, Boot, Broker, ClusterCommand, CommandNumber, LogIndex, NodeId, Origin, Timestamp, mutant,
 };
 
 use crate::backlog::BacklogReads;
@@ -321,6 +320,11 @@ impl Member {
     }
 
     fn propose(&mut self, command: &ClusterCommand) {
+        // A leader of the last release may keep an older cluster version for a while, whose format lacks much of what we would propose.
+        // Whoever proposes does so again.
+        if self.facts.is_below_floor() && !is_safe_below_floor(command) {
+            return;
+        }
         self.cluster.push(QueuedCommand::of(command));
         self.needs_turn = true;
     }
@@ -431,14 +435,13 @@ impl Member {
             .iter()
             .filter_map(|(_, reached)| *reached)
             .filter(|reached| *reached >= report.purged);
-        let records_lag = Capability::RankedForks.is_in(self.facts.cluster_version);
-        let reached = served.min().filter(|_| is_known || !records_lag);
+        let reached = served.min().filter(|_| is_known);
         self.standby.update(
             !report.standbys.is_empty(),
             reached.or(leader.and_then(|leader| leader.standby_reached)),
         );
         self.checkpoints.standby_reached = self.standby.kept_after(report.purged);
-        if let Some(time) = self.time(now).filter(|_| records_lag && self.leader.is_some()) {
+        if let Some(time) = self.time(now).filter(|_| self.leader.is_some()) {
             self.standby
                 .notes(&report.standbys, time)
                 .into_iter()
@@ -459,6 +462,7 @@ impl Member {
         LocalState {
             applied: self.facts.applied,
             is_live: self.boot.is_live,
+            is_below_floor: self.facts.is_below_floor(),
             downloading_for,
             is_stalled: self.window.time_without_progress(now) >= self.config.silence,
             stall: self.stream.as_ref().map_or(Duration::ZERO, |stream| stall.min(now - stream.since)),
@@ -507,9 +511,7 @@ impl Member {
             outputs.push(Output::EndPeerStreams);
         }
         if leads && self.leader.is_none() {
-            let awaits_date = self.heard.is_none()
-                && Capability::Calendar.is_in(self.facts.cluster_version)
-                && self.facts.time > Timestamp(0);
+            let awaits_date = self.heard.is_none() && self.facts.time > Timestamp(0);
             let clock = (!awaits_date).then(|| {
                 let (clock, cut) = ReplicatedClock::begin(self.facts.time, self.heard, now, wall);
                 outputs.extend(cut.map(|cut| Output::Notice(Notice::ClockJumped(cut))));
@@ -601,4 +603,10 @@ impl Member {
             outputs,
         );
     }
+}
+
+/// Whether a member needs this command to take part in a cluster at all. Every cluster version applies these alike.
+fn is_safe_below_floor(command: &ClusterCommand) -> bool {
+    use ClusterCommand::{NodeDown, NodeUp, Upgrade, VoteDigest};
+    matches!(command, NodeUp(_) | NodeDown(_) | VoteDigest(_) | Upgrade(_))
 }

@@ -47,6 +47,8 @@ pub enum Serving {
     Stalled,
     /// The `NodeUp` command that announces this node's start to the cluster is not applied yet.
     BootNotApplied,
+    /// The cluster version is older than that of the last release, because a leader of that release has not raised it yet.
+    BelowFloor,
     /// The node has just started, and asks the other members whether a site failover or a recovery has replaced its cluster.
     AskingMembers,
     /// A site failover or a recovery has replaced this cluster with a new one, which the node is about to join.
@@ -85,6 +87,9 @@ impl Serving {
             Self::Behind => "behind in applying the log",
             Self::Stalled => "the requests of its clients are not committed",
             Self::BootNotApplied => "the start of this node is not committed yet",
+            Self::BelowFloor => {
+                "the last upgrade of this cluster is not finished: run quartet cluster upgrade"
+            }
             Self::AskingMembers => "asking the other members whether this cluster has been replaced",
             Self::Replaced => "its cluster has given way to another, which it joins when it can",
             Self::InitialSettings => "the first settings of this cluster are not committed yet",
@@ -100,6 +105,7 @@ impl Serving {
 pub(crate) struct LocalState {
     pub(crate) applied: LogIndex,
     pub(crate) is_live: bool,
+    pub(crate) is_below_floor: bool,
     /// How long this node's proposals have made no progress. See [`Vitals::stall`].
     pub(crate) stall: Duration,
     /// Whether that has lasted too long, under this leader and earlier ones.
@@ -177,7 +183,7 @@ impl ServingRule {
         &mut self,
         now: Moment,
         report: &Report,
-        LocalState { applied, is_live, stall, is_stalled, downloading_for, leader }: LocalState,
+        LocalState { applied, is_live, is_below_floor, stall, is_stalled, downloading_for, leader }: LocalState,
         outputs: &mut Vec<Output>,
     ) -> Duration {
         let had_leader = self.led.is_some_and(|led| self.checked - led < self.leaderless);
@@ -224,6 +230,8 @@ impl ServingRule {
             Serving::Stalled
         } else if !is_live {
             Serving::BootNotApplied
+        } else if is_below_floor {
+            Serving::BelowFloor
         } else {
             report.awaited.unwrap_or(if stands_by { Serving::Standby } else { Serving::Yes })
         };

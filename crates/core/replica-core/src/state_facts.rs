@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use quartet_broker::{Boot, Broker, Capability, LogIndex, NodeId, Origin, Timestamp};
+use quartet_broker::{Boot, Broker, FLOOR_CLUSTER_VERSION, LogIndex, NodeId, Origin, Timestamp};
 
 /// Values copied from the replicated state after the last applied entry.
 #[derive(Debug, Default)]
@@ -33,10 +33,14 @@ impl StateFacts {
         // entry is applied, so set an immediate deadline to force an entry.
         self.deadline =
             if crate::backlog::awaits_disk_read(broker) { Some(self.time) } else { broker.next_deadline() };
-        self.may_rest = Capability::QuietLog.is_in(self.cluster_version) && !broker.has_system_subscriber();
+        self.may_rest = !broker.has_system_subscriber();
         (self.reach, self.date) = (broker.max_receivers(), broker.date());
         self.boots.clear();
         self.boots.extend(broker.boots());
+    }
+
+    pub(crate) fn is_below_floor(&self) -> bool {
+        self.cluster_version < FLOOR_CLUSTER_VERSION
     }
 
     pub(crate) fn highest_boot(&self, node: NodeId) -> Option<(Boot, bool)> {

@@ -4,7 +4,8 @@ use core::time::Duration;
 
 use quartet_broker::{
     Boot, Broker, ClusterCommand, CommandNumber, ConnectionCommand, ConnectionId, Disconnect, Effects,
-    LogIndex, NodeDown, NodeId, NodeUp, Origin, SessionSlot, Settings, Timestamp,
+    FLOOR_CLUSTER_VERSION, LogIndex, NodeDown, NodeId, NodeUp, Origin, SessionSlot, Settings, Timestamp,
+    Upgrade,
 };
 use quartet_codec::batch::{BatchReader, Segment};
 use quartet_codec::command::decode_cluster_command;
@@ -25,6 +26,10 @@ struct Fixture {
 impl Fixture {
     /// Creates a member whose `NodeUp` is applied, and whose proposal stream to `leader` is open.
     fn led_by(leader: NodeId) -> Self {
+        Self::at_version(FLOOR_CLUSTER_VERSION, leader)
+    }
+
+    fn at_version(cluster_version: u16, leader: NodeId) -> Self {
         let seconds = Duration::from_secs;
         let config = Config {
             node: LOCAL.node,
@@ -43,7 +48,8 @@ impl Fixture {
             log_kept: 0,
             mutants: Default::default(),
         };
-        let broker = Broker::new(1, Settings::default());
+        let mut broker = Broker::new(1, Settings::default());
+        broker.apply(ClusterCommand::Upgrade(Upgrade { cluster_version }), &mut Effects::all());
         let member = Member::new(config, LOCAL.boot, &broker);
         let mut fixture = Self { member, broker, outbox: Outbox::default(), now: Moment(seconds(1)) };
         for origin in [OTHER, LOCAL] {
@@ -142,6 +148,16 @@ impl Fixture {
 
 fn connection(Origin { node, boot }: Origin) -> ConnectionId {
     ConnectionId { node, boot, serial: 7 }
+}
+
+fn voter(node: NodeId) -> MemberReport {
+    MemberReport {
+        is_voter: true,
+        rank: Default::default(),
+        node,
+        silent: Some(Duration::ZERO),
+        cluster_version: None,
+    }
 }
 
 fn led() -> Report {
@@ -403,16 +419,9 @@ fn checkpoint_is_due_when_replaying_a_small_log_would_be_slow() {
 
 #[test]
 fn idle_leader_proposes_few_entries_until_a_client_sends_a_command() {
-    use quartet_broker::{NEWEST_CLUSTER_VERSION, Upgrade, VoteDigest};
+    use quartet_broker::VoteDigest;
     let mut fixture = Fixture::led_by(LOCAL.node);
     let entries_in = |fixture: &mut Fixture, seconds: u64| {
-        let voter = |node| MemberReport {
-            is_voter: true,
-            rank: Default::default(),
-            node,
-            silent: Some(Duration::ZERO),
-            cluster_version: None,
-        };
         let has_entry = |tick: &u64| {
             fixture.advance_millis(500);
             if tick.is_multiple_of(20) {
@@ -430,12 +439,51 @@ fn idle_leader_proposes_few_entries_until_a_client_sends_a_command() {
         };
         (0..2 * seconds).filter(has_entry).count()
     };
-    assert!(
-        entries_in(&mut fixture, 60) >= 15,
-        "nodes of older releases take an old entry for a wrong clock"
-    );
-    fixture.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
+    assert!(entries_in(&mut fixture, 60) < 6);
     assert_eq!(entries_in(&mut fixture, 300), 10);
     fixture.propose(1);
     assert_eq!(entries_in(&mut fixture, 10), 4, "the command, the vote, and one in four seconds");
+}
+
+#[test]
+fn leader_begins_each_entry_with_an_upgrade_until_the_floor_is_reached() {
+    let upgrade = ClusterCommand::Upgrade(Upgrade { cluster_version: FLOOR_CLUSTER_VERSION });
+    let down = ClusterCommand::NodeDown(NodeDown { origin: OTHER });
+    let next_entry = |fixture: &mut Fixture| {
+        fixture.handle(Input::Cluster(&down));
+        let mut commands = Vec::new();
+        for output in fixture.turn() {
+            let Output::Append { batch, .. } = output else { continue };
+            for segment in BatchReader::new(batch).unwrap() {
+                let Ok(Segment::Cluster(command)) = segment else { panic!("{segment:?}") };
+                commands.push(command);
+            }
+        }
+        commands
+    };
+    let mut fixture = Fixture::at_version(3, LOCAL.node);
+    fixture.handle(Input::Check(&Report { members: alloc::vec![voter(LOCAL.node)], ..led() }));
+    for _ in 0..2 {
+        let commands = next_entry(&mut fixture);
+        assert_eq!((commands.first(), commands.last()), (Some(&upgrade), Some(&down)));
+    }
+    fixture.apply(upgrade);
+    assert_eq!(next_entry(&mut fixture), core::slice::from_ref(&down));
+}
+
+#[test]
+fn below_the_floor_a_follower_serves_nobody_and_proposes_only_what_a_member_must() {
+    let mut fixture = Fixture::at_version(FLOOR_CLUSTER_VERSION - 1, OTHER.node);
+    let down = ClusterCommand::NodeDown(NodeDown { origin: OTHER });
+    let configure =
+        ClusterCommand::Configure(quartet_broker::Configure::new(Settings::default(), FLOOR_CLUSTER_VERSION));
+    fixture.handle(Input::Cluster(&configure));
+    fixture.handle(Input::Cluster(&down));
+    assert_eq!(fixture.sent_cluster(), [down]);
+    assert!(fixture.handle(Input::Check(&led())).contains(&Output::Serving(Serving::BelowFloor)));
+
+    fixture.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: FLOOR_CLUSTER_VERSION }));
+    fixture.handle(Input::Cluster(&configure));
+    assert_eq!(fixture.sent_cluster(), [configure]);
+    assert!(fixture.handle(Input::Check(&led())).contains(&Output::Serving(Serving::Yes)));
 }

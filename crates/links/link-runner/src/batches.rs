@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::FutureExt;
-use quartet_broker::{Capability, RESERVED_NOTE, RelaySink, RelaySource, RelayStep, SEARCH_WINDOW};
+use quartet_broker::{RESERVED_NOTE, RelaySink, RelaySource, RelayStep, SEARCH_WINDOW};
 use quartet_link::error::ContentError;
 use quartet_link::{
     Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Part, Record, Refusal, Rejection,
@@ -195,7 +195,7 @@ impl Carrier<'_> {
     async fn run(&mut self, target: &mut impl BatchTarget, is_wide: bool) -> Result<(), Failure> {
         let (progress, mut began, mut was_full) = (&*self.runner.progress, Instant::now(), false);
         loop {
-            if self.may_expire && Capability::Progress.is_in(self.session.cluster_version()) {
+            if self.may_expire {
                 self.batches.expire(self.session.date());
             }
             self.batches.set_time(progress.age());
@@ -314,7 +314,7 @@ impl Carrier<'_> {
         }
         // What this target takes is final, so the positions must come true, or else be given to no other message.
         let last = view.last_position + view.queued;
-        if last <= after || !Capability::Progress.is_in(self.session.cluster_version()) {
+        if last <= after {
             return Ok(Vec::new());
         }
         losses::commit(self.runner, self.session, None, vec![RelaySource::Note(RESERVED_NOTE.note(&last))])
@@ -338,15 +338,10 @@ impl Carrier<'_> {
         }
     }
 
-    fn has_lossless_moves(&self) -> bool {
-        Capability::Moves.is_in(self.session.cluster_version())
-    }
-
     async fn add(&mut self, events: Vec<SessionEvent>) -> Result<(), Failure> {
         let records = self.intake.records(self.session, events).await?;
         if records.iter().any(|record| record.tenant_since.is_some()) {
             self.batches.set_side_queues(self.session.side_queues(), self.runner.plan.most_side_queues());
-            self.batches.set_moves_may_drop_messages(!self.has_lossless_moves());
         }
         for record in records {
             self.may_expire |= record.delivery.dup;
@@ -372,7 +367,7 @@ impl Carrier<'_> {
         self.repair(target).await?;
         let mut began = Instant::now();
         let has_side_queue = self.batches.has_free_side_queue() || self.runner.progress.is_side_queue();
-        target.set_tenants_can_wait(has_side_queue && self.has_lossless_moves());
+        target.set_tenants_can_wait(has_side_queue);
         let count = records.len().min(target.most_at_once());
         let mut written = self.write(target, records, count).await?;
         // Nothing was sent, so neither the target nor a message is at fault.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_broker::{Capability, DROP_NOTES, RelaySource, Spans};
+use quartet_broker::{DROP_NOTES, RelaySource, Spans};
 use quartet_link::sparkplug::rebirth::{self, Rebirths};
 use quartet_link::sparkplug::{Births, Scope};
 use quartet_link::{Record, SessionEvent};
@@ -40,10 +40,7 @@ impl<'a> Intake<'a> {
                 former_scope: Some(scope).filter(Scope::is_wider_than_filters),
             };
         }
-        // Check Sparkplug sequence numbers only in an upgraded cluster. A 0.5.0 node does not record `seq`, so the time in which it ran the
-        // link would look like a gap.
-        let checks_seq = !definition.no_seq_check && Capability::LinkHistory.is_in(session.cluster_version());
-        let births = Births::new(scope, checks_seq, |prefix| session.notes(prefix, usize::MAX));
+        let births = Births::new(scope, !definition.no_seq_check, |prefix| session.notes(prefix, usize::MAX));
         Self { runner, births: Some(births), rebirths: Rebirths::default(), former_scope: None }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use quartet_broker::{Capability, RelaySource};
+use quartet_broker::RelaySource;
 use quartet_link::{Gap, Loss, Losses, TargetHistory, TargetName, note};
 
 use crate::batches::BatchTarget;
@@ -25,9 +25,7 @@ pub(crate) async fn commit(
         changes.extend(Losses::read(|key| session.note(key)).add(&loss).map(RelaySource::Note));
     }
     changes.retain(|change| match change {
-        RelaySource::Note(note) => {
-            Capability::LinkNotes.is_in(session.cluster_version()) && session.note(&note.key) != note.value
-        }
+        RelaySource::Note(note) => session.note(&note.key) != note.value,
         RelaySource::Message(_)
         | RelaySource::Position(_)
         | RelaySource::Offset(..)

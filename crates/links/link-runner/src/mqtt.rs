@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quartet_broker::{Capability, LinkNote, RelaySource};
+use quartet_broker::{LinkNote, RelaySource};
 use quartet_link::error::BridgeError;
 use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan, Unkept};
 use quartet_link::{note, read_note};
@@ -97,11 +97,7 @@ pub(crate) async fn carry(
     )
     .await?;
     // A broker that has lost the session has probably lost its retained messages too, so send them again.
-    if !connack.session_present
-        && before.position() > 0
-        && plan.retains
-        && Capability::Relay.is_in(session.cluster_version())
-    {
+    if !connack.session_present && before.position() > 0 && plan.retains {
         session.relay(vec![RelaySource::Retained.into()]).await?;
     }
     let asked = connack.server_keep_alive.filter(|seconds| *seconds > 0);

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quartet_broker::{Capability, Limit, Message, MessageHandle, MessageOutline, RelaySource, RelayStep};
+use quartet_broker::{Limit, Message, MessageHandle, MessageOutline, RelaySource, RelayStep};
 use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
 
 use crate::room::{Blocked, Turns, no_room};
@@ -65,12 +65,10 @@ pub(crate) async fn dead_letter(
     progress: &LinkProgress,
     records: &[(Record, Refusal)],
 ) -> Result<(), LinkLost> {
-    if Capability::Relay.is_in(session.cluster_version()) {
-        let steps = records
-            .iter()
-            .map(|(record, refusal)| refusal.step(record, RelaySource::Position(record.position())));
-        relay_all(session, progress, steps.collect()).await?;
-    }
+    let steps = records
+        .iter()
+        .map(|(record, refusal)| refusal.step(record, RelaySource::Position(record.position())));
+    relay_all(session, progress, steps.collect()).await?;
     records.iter().for_each(|(record, refusal)| progress.refused(&refusal.text(record)));
     Ok(())
 }

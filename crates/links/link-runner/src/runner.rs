@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quartet_broker::{
-    Capability, Direction, ISOLATION_NOTE, LINK_WINDOW_BYTES, RelaySource, SEARCH_WINDOW, SLOW_NOTE,
-    VERSION_NOTE,
+    Direction, ISOLATION_NOTE, LINK_WINDOW_BYTES, RelaySource, SEARCH_WINDOW, SLOW_NOTE, VERSION_NOTE,
 };
 use quartet_egress::proxy::Proxies;
 use quartet_link::mqtt::BridgeHistory;
@@ -208,17 +207,11 @@ impl Runner {
         let needs_room = view.queued + view.unread > 0
             || view.inflight > self.plan.window().into()
             || view.waiting_bytes > LINK_WINDOW_BYTES;
-        Ok(
-            if wants_later
-                && needs_room
-                && !self.progress.is_side_queue()
-                && Capability::LinkNotes.is_in(session.cluster_version())
-            {
-                SEARCH_WINDOW
-            } else {
-                self.plan.window()
-            },
-        )
+        Ok(if wants_later && needs_room && !self.progress.is_side_queue() {
+            SEARCH_WINDOW
+        } else {
+            self.plan.window()
+        })
     }
 
     /// Reads an optional secret. Returns `None` if `name` is `None`.

@@ -54,9 +54,6 @@ pub trait LinkSession: Send {
     /// Shows the session records that have got their Sparkplug births, so that it can count what a changed definition leaves out.
     fn decoded(&mut self, records: &[Record]);
 
-    /// The cluster version in force. During an upgrade it may lack [`relay`](Self::relay) or notes.
-    fn cluster_version(&self) -> u16;
-
     /// Returns up to `most` of the link's notes (its replicated key-value entries) whose keys have this prefix, in key order.
     fn notes(&self, prefix: &str, most: usize) -> Vec<LinkNote>;
 

@@ -32,6 +32,9 @@ const LONGEST_LINGER: Duration = Duration::from_secs(20);
 /// The maximum of `--patience`. A message that waited for longer would in effect stop its link for ever.
 const LONGEST_PATIENCE: Duration = Duration::from_hours(30 * 24);
 
+/// A link that was added at an older cluster version keeps one order for all tenants, and sends no derived keys, unless it has the options.
+const ISOLATES_AND_DERIVES_KEYS: u16 = 7;
+
 /// The most tenants of a webhook that wait in side queues at once. Each has a connection of its own.
 const HTTP_SIDE_QUEUES: usize = 64;
 /// The same for PostgreSQL and Kafka, whose connections cost much more.
@@ -145,7 +148,7 @@ impl LinkPlan {
         // A link that is added again has new keys. Otherwise a receiver would drop what it sends once more, perhaps with a corrected body.
         self.shape.keys.link = format!("{first_name}/{}", entry.0);
         self.isolates_tenants |=
-            self.definition.order.is_none() && Capability::TenantIsolation.is_in(cluster_version);
+            self.definition.order.is_none() && cluster_version >= ISOLATES_AND_DERIVES_KEYS;
         if let TargetPlan::Postgres(plan) = &mut self.target {
             plan.connection.withholds_password &= Capability::SafeDefaults.is_in(cluster_version);
         }
@@ -154,7 +157,7 @@ impl LinkPlan {
         }
         if let TargetPlan::Mqtt(plan) = &mut self.target {
             plan.isolates_tenants = self.isolates_tenants;
-            if Capability::KeysAcrossLinks.is_in(cluster_version) {
+            if cluster_version >= ISOLATES_AND_DERIVES_KEYS {
                 self.shape.keys.derive = Derive::ForBroker;
                 plan.asks_for_ids |= !plan.remote_filters.is_empty();
             }
@@ -283,12 +286,12 @@ impl LinkPlan {
     }
 
     /// The filters to which the link's session subscribes, without those for Sparkplug certificates. A decoding link widens them to whole
-    /// edge nodes, but only if the cluster version allows it: a node of 0.5.0 would write the extra messages too.
+    /// edge nodes.
     #[must_use]
-    pub fn subscriptions(&self, cluster_version: u16, is_tenant: IsTenant<'_>) -> Vec<TopicFilter> {
+    pub fn subscriptions(&self, is_tenant: IsTenant<'_>) -> Vec<TopicFilter> {
         // Do not widen the filter with `--since last:N`, because other messages would then count towards N.
         let counts = self.definition.since.as_ref().is_some_and(|since| since.starts_with("last"));
-        let is_wide = self.shape.decodes && !counts && Capability::LinkHistory.is_in(cluster_version);
+        let is_wide = self.shape.decodes && !counts;
         self.filters
             .iter()
             .map(|filter| if is_wide { whole_nodes(filter, is_tenant) } else { filter.clone() })

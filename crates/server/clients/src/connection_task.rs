@@ -55,6 +55,7 @@ use quartet_replica::{ProposalPermit, SentQoS0};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
+use crate::cluster_overrides::with_cluster_overrides;
 use crate::context::ClientContext;
 use crate::disconnects::RefusedRequest;
 use crate::mailbox::Mailbox;
@@ -191,7 +192,7 @@ impl Task {
         arrival: Arrival,
     ) -> Box<Self> {
         let id = context.next_id();
-        let config = context.cluster_overrides.of(&context.replica, config);
+        let config = with_cluster_overrides(config, &context.replica);
         let incoming = Incoming::new(config.maximum_packet_size);
         let mailbox = Arc::new(Mailbox::new(&config));
         context.mailboxes.insert(id.serial, Arc::clone(&mailbox));

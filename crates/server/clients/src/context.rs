@@ -15,7 +15,6 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::task::TaskTracker;
 
 use crate::client_events::ClientEventMemory;
-use crate::cluster_overrides::ClusterOverrides;
 use crate::connect_lines::ConnectLines;
 use crate::context::open_tenants::OpenTenantPublishers;
 use crate::denied_clients::DeniedClients;
@@ -92,7 +91,6 @@ pub struct ClientContext {
     pub(crate) held: Arc<Semaphore>,
     /// Tracks the node's memory use against its limit (`limits.memory_mark`).
     pub memory: Arc<MemoryMark>,
-    pub(crate) cluster_overrides: ClusterOverrides,
     /// The clients that operators trace.
     pub traces: Arc<Traces>,
     /// Tracks whether free disk space is below the configured reserve.
@@ -154,7 +152,6 @@ impl ClientContext {
             client_events: Mutex::new(ClientEventMemory::new(std::time::Instant::now())),
             held: Arc::new(Semaphore::new(HELD)),
             memory,
-            cluster_overrides: ClusterOverrides::new(&config.replica.limits),
             traces: Arc::default(),
             disk,
             tasks: TaskTracker::new(),

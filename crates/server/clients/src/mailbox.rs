@@ -127,8 +127,6 @@ pub struct Mailbox {
     pub(super) client: OnceLock<(Utf8String, SocketAddr, Instant)>,
     /// For the plans of changes: where the client has published.
     pub(super) published: Mutex<PublishedTopics>,
-    /// Whether the connection was made before cluster version 4, so that the Raft log lacks the client's address.
-    pub(super) lacks_login: AtomicBool,
     /// Whether the socket's send buffer is full. It is shown to operators.
     pub(super) blocked: AtomicBool,
     /// An operator waits for a report of this connection (`reports.rs`).
@@ -145,8 +143,6 @@ pub struct ConnectionView<'a> {
     pub address: SocketAddr,
     /// When the client was sent its CONNACK.
     pub since: Instant,
-    /// Whether the Raft log lacks the client's address, because it connected before cluster version 4.
-    pub lacks_login: bool,
     /// Whether the socket's send buffer is full.
     pub blocked: bool,
     /// Number of packets waiting in the connection's mailbox.
@@ -207,7 +203,6 @@ impl Mailbox {
             capacity,
             client: OnceLock::new(),
             published: Mutex::default(),
-            lacks_login: AtomicBool::new(false),
             blocked: AtomicBool::new(false),
             wants_report: AtomicBool::new(false),
             wants_wind_down: AtomicBool::new(false),
@@ -221,7 +216,6 @@ impl Mailbox {
             client_id: client_id.as_str(),
             address: *address,
             since: *since,
-            lacks_login: self.lacks_login.load(Ordering::Relaxed),
             blocked: self.blocked.load(Ordering::Relaxed),
             unsent_packets: items.len(),
             dropped: items.dropped,

@@ -9,7 +9,6 @@
 
 use std::time::Duration;
 
-use quartet_broker::Capability;
 use quartet_connection::StopReason;
 
 use crate::systemd::{self, Notification};
@@ -90,21 +89,15 @@ async fn disconnect_clients(context: &ClientContext) {
     let steps = (context.reloadable().shutdown_timeout / PACE_SHARE).as_millis() / SLICE_INTERVAL.as_millis();
     let steps = usize::try_from(steps).unwrap_or(usize::MAX).max(1);
     let slice = SLICE.max(serials.len().div_ceil(steps));
-    let winds_down = Capability::WindDown.is_in(context.replica.cluster_version());
     let mut slices = serials.chunks(slice).peekable();
     while let Some(slice) = slices.next() {
-        match winds_down {
-            true => context.mailboxes.wind_down(slice),
-            false => context.mailboxes.stop(slice, StopReason::ServerStopping),
-        }
+        context.mailboxes.wind_down(slice);
         if slices.peek().is_some() {
             tokio::time::sleep(SLICE_INTERVAL).await;
         }
     }
-    if winds_down {
-        context.tasks.close();
-        tokio::time::timeout(context.reloadable().wind_down_timeout(), context.tasks.wait()).await.ok();
-    }
+    context.tasks.close();
+    tokio::time::timeout(context.reloadable().wind_down_timeout(), context.tasks.wait()).await.ok();
 }
 
 async fn close_clients(context: &ClientContext, stop: StopReason) {

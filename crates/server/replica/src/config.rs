@@ -88,8 +88,6 @@ pub struct Limits {
     /// Largest gRPC message accepted from a peer. Do not lower it: an entry that a node cannot receive stops that node. So it has room
     /// for the largest packet that any configuration allows.
     pub grpc_message: usize,
-    /// Largest gRPC message that a node of release 0.2.0 with the same configuration accepts.
-    pub older_message: usize,
     /// The node's memory budget (`limits.memory_mark`), in bytes. Buffers and caches each take at most a fixed share of it, whatever the
     /// other limits say.
     pub memory: u64,
@@ -210,11 +208,8 @@ impl Config {
     }
 }
 
-/// From this cluster version of the replicated state on, every node accepts entries of any size.
-pub const ANY_ENTRY_SIZE: u16 = 3;
-
 /// Maximum bytes that the headers of commands, entries and messages add to their contents.
-pub(crate) const HEADS: usize = 64 << 10;
+const HEADS: usize = 64 << 10;
 
 /// The minimum size of the proposal window (commands proposed but not yet applied), in bytes. A quarter of the window is for large
 /// payloads.
@@ -230,7 +225,6 @@ impl Default for Limits {
             batch_commands: 4096,
             entries_in_flight: 4,
             grpc_message: LARGEST_MESSAGE,
-            older_message: 16 << 20,
             memory: u64::MAX,
             window: 64 << 20,
             // Enough for a burst of 200,000 small messages. A healthy peer receives them within a second.

@@ -44,7 +44,7 @@ mod status;
 mod tick;
 mod view;
 
-pub use config::{ANY_ENTRY_SIZE, Config, Limits, Seed, Timing};
+pub use config::{Config, Limits, Seed, Timing};
 pub use counters::CounterValues;
 pub use dial::{CertifiedNodes, Dial, ReceivedBytes, Unproved};
 pub use disk::backup::{

@@ -30,6 +30,7 @@ pub(crate) mod held_upgrade;
 pub(crate) mod leader_check;
 pub(crate) mod leader_gone;
 pub(crate) mod membership_view;
+pub(crate) mod old_peers;
 pub(crate) mod others_led;
 pub(crate) mod reach;
 pub(crate) mod restored;

@@ -151,7 +151,7 @@ impl Replica {
         will: Option<&Topic>,
     ) {
         let receivers = self.parts.view.receivers(command, will);
-        self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), receivers, urgency);
+        self.parts.inlet.propose(permit, command, receivers, urgency);
     }
 
     /// Waits until fair queueing holds back at most `bytes` of this connection's commands. Only held-back commands can be overtaken by

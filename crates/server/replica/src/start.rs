@@ -31,8 +31,8 @@ use crate::formed::{Formed, Raft};
 use crate::members::first_rules::Pending;
 use crate::members::formation::{Formation, InitialCluster};
 use crate::members::{
-    announce, closed_port, complete_changes, fence, first_rules, leader_gone, others_led, reach, same_key,
-    seeds, twin,
+    announce, closed_port, complete_changes, fence, first_rules, leader_gone, old_peers, others_led, reach,
+    same_key, seeds, twin,
 };
 use crate::peers::channels::Peers;
 use crate::peers::client::PeerNetworkFactory;
@@ -256,9 +256,13 @@ async fn start(
     }
 
     let date_at_start = applier.lock().broker.date();
-    if let Err(twin) = twin::check(&config, &view, &identity, incarnation).await {
+    let checked = tokio::try_join!(
+        twin::check(&config, &view, &identity, incarnation),
+        old_peers::check(&config, &view, &identity)
+    );
+    if let Err(error) = checked {
         raft.shutdown().await.ok();
-        return Err(twin);
+        return Err(error);
     }
     let qos0 = QoS0Sender::new(
         peers.clone(),

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 use quartet_broker::{
-    AccessState, Broker, Capability, ConnectionCommand, LogIndex, Message, NodeId, Origin, Routes, Settings,
+    AccessState, Broker, ConnectionCommand, LogIndex, Message, NodeId, Origin, Routes, Settings,
     WhenWillDenied,
 };
 use quartet_packet::{Topic, Utf8String};
@@ -114,8 +114,7 @@ impl View {
             .drops_denied_wills
             .store(broker.settings().when_will_denied == WhenWillDenied::Drop, Ordering::Relaxed);
         numbers.era.store(broker.era().map_or(0, |era| era.0.get()), Ordering::Relaxed);
-        let has_keys = Capability::KeyTable.is_in(broker.cluster_version());
-        numbers.uses_keys.store(has_keys && broker.settings().idempotency_keys, Ordering::Relaxed);
+        numbers.uses_keys.store(broker.settings().idempotency_keys, Ordering::Relaxed);
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
         numbers.has_open_deliveries.store(broker.has_open_deliveries(), Ordering::Relaxed);
@@ -150,10 +149,9 @@ impl View {
     /// have `WIDE` receivers.
     pub(crate) fn receivers(&self, command: &ConnectionCommand, will: Option<&Topic>) -> u64 {
         let reach = self.numbers.reach.load(Ordering::Relaxed);
-        let has_crowds = Capability::Crowds.is_in(self.numbers.cluster_version.load(Ordering::Relaxed));
         let count =
             |topic: &Topic, qos| if reach < WIDE { 0 } else { self.routes.read().receivers(topic, qos) };
-        let of = |message: &Message| count(&message.topic, has_crowds.then_some(message.qos));
+        let of = |message: &Message| count(&message.topic, Some(message.qos));
         let of_will = || will.map_or(0, |topic| count(topic, None));
         match command {
             ConnectionCommand::Publish(publish) => of(&publish.message),

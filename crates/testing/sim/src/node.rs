@@ -255,7 +255,7 @@ impl NodeProcess {
     pub(crate) fn propose(&mut self, command: &ConnectionCommand) {
         let receivers = if self.has_broadcasts { crate::broadcasts::crowd_of(command) } else { 0 };
         self.outbox.push(
-            quartet_replica_core::OutgoingCommand::new(&command.known_to(self.broker.cluster_version())),
+            quartet_replica_core::OutgoingCommand::new(command),
             receivers,
             quartet_replica_core::Urgency::Urgent,
             || Moment::START,

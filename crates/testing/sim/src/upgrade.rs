@@ -94,7 +94,7 @@ impl RunOptions {
             if !self.has_limits {
                 self.settings.when_queue_full = defaults.when_queue_full;
             }
-            self.settings = self.settings.clone().for_formation(LAST_RELEASE);
+            self.settings = self.settings.clone().known_to(LAST_RELEASE);
         }
     }
 }

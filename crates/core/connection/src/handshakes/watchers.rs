@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use quartet_broker::{Capability, LineTurn, Publish, ServerPacket};
+use quartet_broker::{LineTurn, Publish, ServerPacket};
 use quartet_packet::{PacketId, QoS};
 
 use super::{Change, Handshakes, History, Step, inbound_key, key};
@@ -47,11 +47,7 @@ impl Connection {
 
     /// Shows a PUBLISH at QoS 1 or 2 to the answer window, which begins with the first one that may be the result of a delivery.
     pub(crate) fn note_publish_for_answer_window(&mut self, now: MonotonicTime) {
-        if self.answer_window.is_none()
-            && self.backed_up.awaits_acknowledgement()
-            && self.follows_reader
-            && self.facts.has(Capability::AnswerWindow)
-        {
+        if self.answer_window.is_none() && self.backed_up.awaits_acknowledgement() && self.follows_reader {
             self.answer_window = Some(Box::new(AnswerWindow::new(now)));
         }
         if let Some(window) = &mut self.answer_window {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use quartet_broker::{AckKind, ConnectionCommand, ServerPacket};
-use quartet_connection::{Config, NodeFacts};
+use quartet_connection::Config;
 use quartet_packet::{Packet, PubAck, PubComp, PubRec, PubRel, ReasonCode, Version};
 
 use crate::pair::{Pair, client, connack, delivery, message, publish};
@@ -11,12 +11,11 @@ use crate::pair::{Pair, client, connack, delivery, message, publish};
 const OWN_WINDOW: u16 = 20;
 
 /// Runs a worker like paho's through 1,000 jobs, 100 at a time. Returns the reported limits.
-fn reports(job_qos: u8, result_qos: u8, follows: bool, cluster_version: u16) -> Vec<u16> {
+fn reports(job_qos: u8, result_qos: u8, follows: bool) -> Vec<u16> {
     let (mut pair, mut accepted) = (Pair::new(Version::V5, Config::default()), connack(300));
     if let ServerPacket::ConnAck { follows_reader, .. } = &mut accepted {
         *follows_reader = follows;
     }
-    pair.connection.set_facts(NodeFacts { cluster_version, ..NodeFacts::default() });
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.deliver(accepted);
     pair.forget();
@@ -65,11 +64,11 @@ fn reports(job_qos: u8, result_qos: u8, follows: bool, cluster_version: u16) -> 
 #[test]
 fn worker_gets_half_of_its_own_window_at_each_qos() {
     for (job_qos, result_qos) in [(1, 1), (1, 2), (2, 1), (2, 2)] {
-        assert_eq!(reports(job_qos, result_qos, true, 8), [OWN_WINDOW / 2], "{job_qos}, {result_qos}");
+        assert_eq!(reports(job_qos, result_qos, true), [OWN_WINDOW / 2], "{job_qos}, {result_qos}");
     }
 }
 
 #[test]
-fn nothing_is_reported_if_the_window_is_fixed_or_older_nodes_may_run() {
-    assert_eq!((reports(1, 1, false, 8), reports(1, 1, true, 7)), (Vec::new(), Vec::new()));
+fn nothing_is_reported_if_the_window_is_fixed() {
+    assert_eq!(reports(1, 1, false), [0; 0]);
 }

@@ -8,7 +8,7 @@ use quartet_acl::AccessList;
 use quartet_broker::{AckKind, ConnectionCommand, FilterRequest, Message, Principal, PublishVerdict};
 use quartet_connection::{
     AdmissionPolicy, AuthenticationResult, ClientCredentials, ClientIdentity, Config, DisconnectReason,
-    DropReason, Error, Input, NodeFacts, Reading,
+    DropReason, Error, Input, Reading,
 };
 use quartet_packet::{Auth, Connect, Packet, QoS, ReasonCode, Utf8String, Version, Will};
 
@@ -236,24 +236,15 @@ fn connect_command_carries_the_topic_permissions_of_the_credentials() {
     assert_eq!(connect.grants, granted().grants);
 }
 
-/// If the broker does not know the client's topic permissions (grants), it would pick the same client again for a message returned to its
-/// shared subscription.
+/// It may belong to a shared subscription, whose other members can take it.
 #[test]
-fn denied_message_is_returned_only_if_the_broker_knows_the_clients_permissions() {
+fn denied_message_is_returned_to_the_broker() {
     let mut pair = connected_as(granted());
     let denied = Arc::new(Message { topic: topic("elsewhere"), ..(*message(b"1".to_vec())).clone() });
     pair.proposed.clear();
-    for (packet_id, replicates) in [(1, false), (2, true), (3, true)] {
-        let cluster_version = quartet_broker::Capability::Grants.first_version() - u16::from(!replicates);
-        pair.connection.set_facts(NodeFacts { cluster_version, ..NodeFacts::default() });
-        pair.deliver_message(delivery(1, packet_id), &denied);
-    }
-    let told = pair.proposed.iter().map(|command| match command {
-        ConnectionCommand::Acknowledge(acknowledge) => format!("{:?}", acknowledge.acks[0].kind),
-        ConnectionCommand::SetGrants(set) if set.grants == granted().grants => "grants".to_owned(),
-        other => format!("{other:?}"),
-    });
-    assert_eq!(told.collect::<Vec<_>>(), ["Discard", "grants", "Withheld", "Withheld"]);
+    pair.deliver_message(delivery(1, 1), &denied);
+    let [ConnectionCommand::Acknowledge(told)] = &pair.proposed[..] else { panic!("{:?}", pair.proposed) };
+    assert_eq!(told.acks[0].kind, AckKind::Withheld);
 }
 
 /// A will is checked with the CONNECT, because it is published when the client has gone.

@@ -143,7 +143,7 @@ fn unauthorized_delivery_is_dropped_and_its_packet_identifier_released() {
     };
     let mut pair = Pair::usual(Version::V5);
     for packet in [delivery(0, 0), delivery(1, 1), delivery(2, 2), again(1, 3), again(2, 4)] {
-        pair.input(Input::Withheld(packet, quartet_broker::DeniedBy::Acl));
+        pair.input(Input::Withheld(packet));
     }
     let acks: Vec<_> = pair.acks().iter().map(|ack| (ack.kind, ack.packet_id.get())).collect();
     let withheld = AckKind::Withheld;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::{CloseReason, ConnectionCommand};
-use quartet_connection::{Config, DisconnectReason, DropReason, Input, NodeFacts, Output};
+use quartet_connection::{Config, DisconnectReason, DropReason, Input, Output};
 use quartet_packet::{Connect, Disconnect, Packet, ReasonCode, Version};
 
 use crate::pair::{Pair, client, publish, text};
@@ -11,9 +11,8 @@ use crate::pair::{Pair, client, publish, text};
 const SUPERSEDED: Option<DisconnectReason> = Some(DisconnectReason::Closed(CloseReason::Superseded));
 
 /// Sends a CONNECT and four messages, and supersedes it as the node would.
-fn superseded(connect: Connect, has_left: bool, cluster_version: u16) -> Pair {
+fn superseded(connect: Connect, has_left: bool) -> Pair {
     let mut pair = Pair::new(connect.version, Config::default());
-    pair.connection.set_facts(NodeFacts { cluster_version, ..NodeFacts::default() });
     pair.send(Packet::Connect(connect.into()));
     for (qos, packet_id, topic) in [(0, 0, "first"), (1, 1, "second"), (0, 0, "$SYS/third"), (0, 0, "fourth")]
     {
@@ -42,7 +41,7 @@ fn published(pair: &Pair) -> Vec<&str> {
 #[test]
 fn qos_0_of_a_clean_session_is_published_and_the_rest_is_reported() {
     for version in [Version::V3_1_1, Version::V5] {
-        let pair = superseded(Connect::new(version, text("c")), true, 8);
+        let pair = superseded(Connect::new(version, text("c")), true);
         assert_eq!(published(&pair), ["first", "fourth"]);
         assert_eq!(pair.dropped, [DropReason::NotConnected, DropReason::DollarTopic]);
         assert_eq!((pair.disconnect_reason, pair.received.len()), (SUPERSEDED, 0));
@@ -52,18 +51,16 @@ fn qos_0_of_a_clean_session_is_published_and_the_rest_is_reported() {
 
 #[test]
 fn client_that_is_still_there_is_closed_soon_and_resends_its_qos_1_itself() {
-    let mut pair = superseded(Connect::new(Version::V5, text("c")), false, 8);
+    let mut pair = superseded(Connect::new(Version::V5, text("c")), false);
     assert_eq!((published(&pair).len(), pair.disconnect_reason), (2, None));
     pair.pass(Duration::from_millis(250));
     assert_eq!((pair.disconnect_reason, pair.dropped), (SUPERSEDED, vec![DropReason::DollarTopic]));
 }
 
 #[test]
-fn lasting_session_and_older_cluster_publish_nothing_and_report_each_message() {
-    for (connect, cluster_version) in [(client(Version::V5), 8), (Connect::new(Version::V5, text("c")), 7)] {
-        let (mut pair, mut outputs) = (superseded(connect, true, cluster_version), Vec::new());
-        assert_eq!((pair.proposed.len(), pair.disconnect_reason), (0, SUPERSEDED));
-        pair.connection.report_lost_pipelined_messages(&mut pair.buffer, &mut outputs);
-        assert_eq!(outputs, vec![Output::Dropped(DropReason::NotConnected); 4]);
-    }
+fn lasting_session_publishes_nothing_and_reports_each_message() {
+    let (mut pair, mut outputs) = (superseded(client(Version::V5), true), Vec::new());
+    assert_eq!((pair.proposed.len(), pair.disconnect_reason), (0, SUPERSEDED));
+    pair.connection.report_lost_pipelined_messages(&mut pair.buffer, &mut outputs);
+    assert_eq!(outputs, vec![Output::Dropped(DropReason::NotConnected); 4]);
 }

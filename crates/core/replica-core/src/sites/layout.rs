@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeSet;
 
-use quartet_broker::{Capability, Mutants, mutant};
+use quartet_broker::{Mutants, mutant};
 
 use super::{MemberRecord, Members, Placement};
 use crate::LeadRank;
@@ -48,8 +48,8 @@ pub fn with_placement(
 
 /// Makes `site` the preferred site for the leader. If it is a standby (non-voting) site, it becomes the main site, and the old main site
 /// becomes a standby. Sites that once voted together with `site` are promoted with it.
-pub fn promote(members: &mut Members, site: &str, cluster_version: u16, mutants: Mutants) {
-    let remembers = Capability::RankedForks.is_in(cluster_version) && !mutant!(mutants, LayoutForgotten);
+pub fn promote(members: &mut Members, site: &str, mutants: Mutants) {
+    let remembers = !mutant!(mutants, LayoutForgotten);
     let placements = || members.values().map(|member| &member.placement);
     let is_grouped = placements()
         .find(|placement| placement.site == site && placement.is_standby)
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     fn promote(members: &mut Members, site: &str) {
-        super::promote(members, site, quartet_broker::NEWEST_CLUSTER_VERSION, Mutants::default());
+        super::promote(members, site, Mutants::default());
     }
 
     fn configured(site: &str, is_standby: bool) -> Placement {

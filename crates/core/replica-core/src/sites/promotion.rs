@@ -6,7 +6,7 @@
 use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use quartet_broker::{Broker, Capability, Effects, ForkKind, LogIndex, Mutants, NodeId, Timestamp, mutant};
+use quartet_broker::{Broker, Effects, ForkKind, LogIndex, Mutants, NodeId, Timestamp, mutant};
 
 use super::{MemberRecord, Members, Predecessor, layout};
 
@@ -61,7 +61,7 @@ impl Founder<'_> {
             broker.fork(now, ForkKind::Promotion);
             broker.extend_sessions(now);
             broker.record_restore("site promote", self.name, now);
-            layout::promote(&mut members, site, broker.cluster_version(), broker.mutants());
+            layout::promote(&mut members, site, broker.mutants());
         } else {
             broker.fork(now, ForkKind::Recovery { fenced_by: self.fenced_by });
             members.retain(|node, _| *node == self.node);
@@ -84,18 +84,15 @@ impl Founder<'_> {
 
     fn predecessors(self, broker: &Broker, members: &Members) -> Vec<Predecessor> {
         let mut all = members.values().next().map(|member| member.predecessors.clone()).unwrap_or_default();
-        if Capability::Sites.is_in(broker.cluster_version()) {
-            all.drain(..all.len().saturating_sub(MAX_PREDECESSORS - 1));
-            let ((term, index), promoted_site) =
-                (self.last, self.promoted_site.unwrap_or_default().to_string());
-            all.push(Predecessor {
-                cluster_id: self.cluster_id,
-                term,
-                index,
-                date: broker.date().0,
-                promoted_site,
-            });
-        }
+        all.drain(..all.len().saturating_sub(MAX_PREDECESSORS - 1));
+        let ((term, index), promoted_site) = (self.last, self.promoted_site.unwrap_or_default().to_string());
+        all.push(Predecessor {
+            cluster_id: self.cluster_id,
+            term,
+            index,
+            date: broker.date().0,
+            promoted_site,
+        });
         all
     }
 }

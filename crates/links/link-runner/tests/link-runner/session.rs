@@ -6,8 +6,7 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures::future::{BoxFuture, pending, ready};
 use quartet_broker::{
-    Ack, Link, LinkNote, LinkView, LogIndex, MessageHandle, NEWEST_CLUSTER_VERSION, RelayStep, Relayed,
-    SessionSlot, Timestamp,
+    Ack, Link, LinkNote, LinkView, LogIndex, MessageHandle, RelayStep, Relayed, SessionSlot, Timestamp,
 };
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::message_json::request;
@@ -111,10 +110,6 @@ impl LinkSession for Session {
     }
 
     fn decoded(&mut self, _: &[Record]) {}
-
-    fn cluster_version(&self) -> u16 {
-        NEWEST_CLUSTER_VERSION
-    }
 
     fn notes(&self, _: &str, _: usize) -> Vec<LinkNote> {
         Vec::new()

@@ -167,7 +167,6 @@ impl Batches {
         let pace = &self.history.pace;
         let has_room = self.has_free_side_queue() && pace.aside() < MOST_SLOW.min(self.tenants.most / 2);
         has_room
-            && !self.tenants.moves_may_drop
             && self.is_calm()
             && self.history.trouble.has_no_failure()
             && pace.may_guess(owner, self.expected_request_time(owner, took))

@@ -29,8 +29,6 @@ pub(super) struct Tenants {
     /// The wait that the target has asked of the records that move now.
     asked: Duration,
     pub(super) flows: Flows,
-    /// Whether a move can drop messages, as it does before cluster version 8. Then only a failure is worth it.
-    pub(super) moves_may_drop: bool,
 }
 
 /// The failures since a record was last written or moved.
@@ -85,11 +83,6 @@ impl Batches {
         self.tenants.waiting = names.into_iter().map(str::to_owned).collect();
         self.tenants.with_side_queue = sides.into_iter().map(|(name, _)| name).collect();
         self.tenants.most = most;
-    }
-
-    /// Says whether the cluster may still drop a message that moves. No tenant then moves for being slow.
-    pub fn set_moves_may_drop_messages(&mut self, may_drop: bool) {
-        self.tenants.moves_may_drop = may_drop;
     }
 
     /// Whether a further tenant can move to its side queue.

@@ -19,7 +19,7 @@ impl Notes {
     /// number `first_message`.
     pub(crate) fn runner(&self, filter: &str, first_message: u64, checks_seq: bool) -> Births {
         let plan = plan("http://a", json!({ "decode": "sparkplug", "filters": [filter] })).expect("a link");
-        let wide = plan.subscriptions(6, &is_tenant);
+        let wide = plan.subscriptions(&is_tenant);
         let subscriptions = topics::certificates(&wide, &is_tenant)
             .iter()
             .chain(&wide)

@@ -513,25 +513,15 @@ fn lines_that_may_have_arrived_are_neither_divided_nor_moved_within_the_patience
 }
 
 #[test]
-fn slow_tenant_moves_only_where_a_move_drops_nothing() {
-    for may_drop in [false, true] {
-        let mut batches = shared(BatchHistory::default(), 1, 2);
-        batches.set_moves_may_drop_messages(may_drop);
-        assert!(matches!(batches.next_step(), BatchStep::Stage(_)));
-        let took = Duration::from_secs(10);
-        batches.set_time(took);
-        assert_eq!(
-            batches.advice_for_open_request(1, took),
-            if may_drop { Watch::Wait } else { Watch::Leave }
-        );
-        if !may_drop {
-            batches.abandon_request_and_isolate_tenant(1, took);
-            assert!(
-                batches.is_moved_for_slowness(&of_tenant("acme", 1))
-                    && !batches.is_moved_for_slowness(&of_tenant("bolt", 2))
-            );
-        }
-    }
+fn only_the_slow_tenant_moves() {
+    let mut batches = shared(BatchHistory::default(), 1, 2);
+    assert!(matches!(batches.next_step(), BatchStep::Stage(_)));
+    let took = Duration::from_secs(10);
+    batches.set_time(took);
+    assert_eq!(batches.advice_for_open_request(1, took), Watch::Leave);
+    batches.abandon_request_and_isolate_tenant(1, took);
+    assert!(batches.is_moved_for_slowness(&of_tenant("acme", 1)));
+    assert!(!batches.is_moved_for_slowness(&of_tenant("bolt", 2)));
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn sparkplug_filter_is_widened_to_whole_edge_nodes_and_keeps_its_tenant_prefix()
         ("x/spBv1.0/g/NDATA/n", "x/spBv1.0/g/NDATA/n", None),
     ] {
         let found = plan("http://a", json!({ "decode": "sparkplug", "filters": [filter] }))?
-            .subscriptions(6, &is_tenant);
+            .subscriptions(&is_tenant);
         assert_eq!(Vec::from_iter(found.iter().map(TopicFilter::as_str)), [wide]);
         let certificates = topics::certificates(&found, &is_tenant);
         assert_eq!(

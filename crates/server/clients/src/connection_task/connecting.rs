@@ -10,11 +10,10 @@
 //! `connection/presence.rs` defines when a delayed CONNECT may still take over a session.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::{Capability, CloseReason, Connect, ConnectionCommand, ConnectionId};
+use quartet_broker::{CloseReason, Connect, ConnectionCommand, ConnectionId};
 use quartet_connection::{ConnectRefusal, Input};
 use quartet_edge::transport::Transport;
 use quartet_replica::{ProposalPermit, Urgency};
@@ -62,9 +61,6 @@ impl Task {
         // Omit the address for operators, so that an address ban cannot lock them out of the console.
         connect.login.address =
             self.arrival.operator.is_none().then(|| self.arrival.peer.address.ip().to_canonical());
-        self.mailbox
-            .lacks_login
-            .store(!Capability::Registry.is_in(self.context.replica.cluster_version()), Ordering::Relaxed);
         if let Err(refusal) = self.assign_tenant_and_check_bans(&mut connect) {
             return refusal;
         }

@@ -172,10 +172,9 @@ impl Task {
         let bytes = message.as_ref().map_or(0, |message| message.size());
         let cleared = match message.map(|message| self.let_out(&packet, message)).transpose() {
             Ok(cleared) => cleared,
-            Err(by) => {
+            Err(_) => {
                 self.timing.count_in_windows(&packet, bytes, now);
-                self.connection.set_facts(self.context.facts());
-                return self.input(Input::Withheld(packet, by));
+                return self.input(Input::Withheld(packet));
             }
         };
         let message = cleared.as_ref().map(Cleared::message);

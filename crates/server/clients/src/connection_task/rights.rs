@@ -184,7 +184,7 @@ impl Task {
     }
 
     /// Rejects each subscription to a work queue unless the client may receive all of that queue's topics.
-    pub(super) fn judge_workers(&mut self, subscribe: &mut Subscribe) {
+    pub(super) fn judge_workers(&self, subscribe: &mut Subscribe) {
         for request in &mut subscribe.filters {
             if matches!(request, FilterRequest::Admit(filter, _) if self.refuses_worker(filter)) {
                 *request = FilterRequest::Refuse(ReasonCode::NotAuthorized);
@@ -193,19 +193,16 @@ impl Task {
     }
 
     /// Whether this node must reject `filter` as an unauthorized subscription to a work queue. The state machine never checks such a filter
-    /// against the client's token, and checks it against the ACL only since `Capability::WorkerRights`.
-    fn refuses_worker(&mut self, filter: &TopicFilter) -> bool {
+    /// against the client's token.
+    fn refuses_worker(&self, filter: &TopicFilter) -> bool {
         let replica = &self.context.replica;
         let may_be_queue = filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX);
-        let asks_list =
-            !Capability::WorkerRights.is_in(replica.cluster_version()) && self.rights.now().list.is_loaded();
         // Reading the replicated state can block on `apply`, so return early if this client cannot be rejected here.
-        if !may_be_queue || !(asks_list || self.connection.grants().is_loaded()) {
+        if !may_be_queue || !self.connection.grants().is_loaded() {
             return false;
         }
         let Some(topics) = replica.read(|broker| broker.job_topics(filter)) else { return false };
         !self.connection.is_whole_filter_granted(&topics)
-            || asks_list && !self.rights.ask(replica, |rights| rights.subscribe(filter, Some(&topics)))
     }
 
     /// Checks that the ACL and the client's token allow the delivery of a message, and counts a denial by the ACL.

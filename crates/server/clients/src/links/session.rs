@@ -9,9 +9,9 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{AccessState, LINK_WINDOW_BYTES, LinkDelivery, LinkTenants, QueuedAhead, SessionSlot};
 use quartet_broker::{
-    Ack, Acknowledge, AwaitRoom, Broker, Capability, ClusterCommand, ConnectionCommand, LinkNote, LinkView,
-    LogIndex, MAX_COPIES_PER_ENTRY, Message, MessageHandle, Relay, RelayStep, Relayed, ServerPacket,
-    TakeLink, Timestamp,
+    Ack, Acknowledge, AwaitRoom, Broker, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
+    MAX_COPIES_PER_ENTRY, Message, MessageHandle, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
+    Timestamp,
 };
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
@@ -299,7 +299,7 @@ impl LinkSession for TakenLink {
         Box::pin(async move {
             let read_at = self.view()?.taken_at;
             // `TakeLink` can overtake this connection's acknowledgements, whose messages would then come again. An empty relay follows them.
-            if self.window > 0 && Capability::Relay.is_in(self.context.replica.cluster_version()) {
+            if self.window > 0 {
                 self.relay_once(Vec::new()).await?;
             }
             (self.connection, self.reading) = (InternalConnection::new(&self.context), None);
@@ -389,10 +389,6 @@ impl LinkSession for TakenLink {
         }
     }
 
-    fn cluster_version(&self) -> u16 {
-        self.context.replica.cluster_version()
-    }
-
     fn notes(&self, prefix: &str, most: usize) -> Vec<LinkNote> {
         self.context.replica.read(|broker| {
             broker.receivers().notes().with_prefix(self.link.slot, prefix).take(most).collect()
@@ -475,8 +471,7 @@ impl LinkSession for TakenLink {
             let mut permit =
                 self.context.replica.permit(Connection::permit_size(commands.iter().map(size).sum())).await;
             let (connection, session) = (self.connection.id, self.link.slot);
-            let checks_keys =
-                self.context.replica.uses_keys() && Capability::KeysAcrossLinks.is_in(self.cluster_version());
+            let checks_keys = self.context.replica.uses_keys();
             for command in commands {
                 let command = match command {
                     BridgeCommand::Acknowledge(acks) => self.acknowledgement(acks),

@@ -1,6 +1,6 @@
 //! Computes the subscriptions, and finds the birth certificates, for links that decode Sparkplug B.
 
-use quartet_broker::{Broker, Capability, ChangeLink, ClusterCommand, LinkChange, LinkView, MessageHandle};
+use quartet_broker::{Broker, ChangeLink, ClusterCommand, LinkChange, LinkView, MessageHandle};
 use quartet_link::LinkPlan;
 use quartet_link::sparkplug::topics;
 use quartet_packet::sparkplug::{SparkplugTopic, certificate_of};
@@ -29,9 +29,7 @@ pub fn certificate(broker: &Broker, birth: &str) -> Option<MessageHandle> {
 /// Returns the topic filters that a link subscribes to, excluding those for Sparkplug birth certificates.
 #[must_use]
 pub fn subscriptions(broker: &Broker, plan: &LinkPlan, new: &Newcomers<'_>) -> Vec<TopicFilter> {
-    plan.subscriptions(broker.cluster_version(), &|level| {
-        is_tenant(broker, level) || new.tenants.contains(&level)
-    })
+    plan.subscriptions(&|level| is_tenant(broker, level) || new.tenants.contains(&level))
 }
 
 /// Returns a link's topic filters, including those for birth certificates if it decodes Sparkplug. Not for links that read from a stream.
@@ -55,8 +53,7 @@ pub fn subscriptions_with_certificates(
 
 /// Whether a filter level can name a tenant. `+` always can, because it also matches tenants that are added later.
 fn is_tenant(broker: &Broker, level: &str) -> bool {
-    Capability::Tenants.is_in(broker.cluster_version())
-        && (level == "+" || broker.registry().tenants().named(level).is_some())
+    level == "+" || broker.registry().tenants().named(level).is_some()
 }
 
 /// Returns the command that extends a Sparkplug link created by 0.5.0 to all messages of its edge nodes. `None` if it lacks no

@@ -73,16 +73,13 @@ impl Supervisor {
 
     async fn supervise(mut self) {
         let mut has_links = self.context.replica.watch_for_links();
-        // Changing a link changes its key in this map, which restarts its task. A cluster upgrade does the same for links that decode
-        // Sparkplug.
-        let mut supervised: BTreeMap<(Utf8String, LogIndex, Option<u16>), Supervised> = BTreeMap::new();
+        // Changing a link changes its key in this map, which restarts its task.
+        let mut supervised: BTreeMap<(Utf8String, LogIndex), Supervised> = BTreeMap::new();
         while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
             let status = self.context.replica.status();
             let mut before = std::mem::take(&mut supervised);
             for link in self.context.replica.links() {
-                let decodes = link.link.definition.contains(r#""decode":"#);
-                let version = if decodes { Some(self.context.replica.cluster_version()) } else { None };
-                let key = (link.name.clone(), link.link.changed_at, version);
+                let key = (link.name.clone(), link.link.changed_at);
                 let mut part = before.remove(&key).unwrap_or_default();
                 self.start_or_stop_link_tasks(link, &mut part, &status);
                 supervised.insert(key, part);

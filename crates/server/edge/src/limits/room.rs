@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Broker, Capability, ClusterCommand, NodeCapacity, Origin, ReportRoom};
+use quartet_broker::{Broker, ClusterCommand, NodeCapacity, Origin, ReportRoom};
 use quartet_replica::Replica;
 
 use crate::limits::memory::MemoryMark;
@@ -30,13 +30,12 @@ impl RoomReports {
         &mut self,
         replica: &Replica,
         origin: Origin,
-        memory: &MemoryMark,
-        NodeCapacity { disk, short_of_memory, memory: mark }: NodeCapacity,
+        mark: &MemoryMark,
+        NodeCapacity { disk, short_of_memory, memory }: NodeCapacity,
     ) {
         let measure = replica.backlog_files().measure;
         let look = move |broker: &Broker| {
             let disk = broker.ledger().disk_to_report(disk);
-            let memory = if Capability::KeyTable.is_in(broker.cluster_version()) { mark } else { 0 };
             let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));
             let is_news = measured.is_some()
                 || differs(
@@ -44,13 +43,10 @@ impl RoomReports {
                     NodeCapacity { disk, short_of_memory, memory },
                 );
             let report = ReportRoom { origin, disk, short_of_memory, memory, measured };
-            (
-                broker.ledger().is_short_of_memory(),
-                (is_news && Capability::Backlogs.is_in(broker.cluster_version())).then_some(report),
-            )
+            (broker.ledger().is_short_of_memory(), is_news.then_some(report))
         };
         let (cluster_is_short, news) = replica.inspect(look).await;
-        memory.set_cluster_short(cluster_is_short);
+        mark.set_cluster_short(cluster_is_short);
         if let Some(report) = news.filter(|_| self.0.is_none_or(|at| at.elapsed() >= APART)) {
             replica.propose_cluster(&ClusterCommand::ReportRoom(report));
             self.0 = Some(Instant::now());

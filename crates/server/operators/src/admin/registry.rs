@@ -18,7 +18,6 @@ use quartet_broker::{
     AnnotationKey, Answer, AuditAction, BanTarget, Broker, Capability, ChangeRegistry, Changed,
     ClusterCommand, CookieId, LogIndex, NodeId, RegistryChange, Unchanged,
 };
-use quartet_connection::StopReason;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::Status;
 
@@ -232,17 +231,9 @@ impl Service {
 }
 
 impl Perform<AwaitEntry> for Service {
-    async fn perform(&self, AwaitEntry { index, bans_addresses }: AwaitEntry) -> Result<Done, Status> {
+    async fn perform(&self, AwaitEntry { index, .. }: AwaitEntry) -> Result<Done, Status> {
         let applied = timeout(LONGEST, self.replica().wait_until_applied(LogIndex(index))).await;
         applied.map_err(|_| Status::unavailable("this node lags behind"))?;
-        if bans_addresses {
-            let (bans, now) = self.replica().read(|broker| (broker.registry().bans().clone(), broker.time()));
-            self.handle.context.mailboxes.stop_where(StopReason::Administrative, |mailbox| {
-                mailbox.view().is_some_and(|client| {
-                    client.lacks_login && bans.of("", "", Some(client.address.ip()), now).is_some()
-                })
-            });
-        }
         Ok(Done {})
     }
 }

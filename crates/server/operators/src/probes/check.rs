@@ -79,6 +79,7 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
         | Serving::AskingMembers
         | Serving::Replaced
         | Serving::Standby
+        | Serving::BelowFloor
         | Serving::InitialSettings
         | Serving::AccessList => Some(3),
     };

@@ -17,7 +17,7 @@ use std::time::Instant;
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::type_config::alias::SnapshotOf;
-use quartet_broker::Capability;
+use quartet_broker::FLOOR_CLUSTER_VERSION;
 use quartet_host::thread::spawn_blocking;
 use quartet_raft_log::{Entry, EntryPayload, LogId, Poisoned, RaftLog, StoredMembership, TypeConfig};
 use quartet_replica_core::{AppliedEntry, Failure, Input, Member};
@@ -122,7 +122,8 @@ impl StateMachine {
             Err(panicked) => return Ok(Err(panicked)),
         };
         self.performer.view.follow(&applier);
-        if Capability::PayloadFiles.is_in(applier.broker.cluster_version()) {
+        // Until then an older release may have to read this log again.
+        if applier.broker.cluster_version() >= FLOOR_CLUSTER_VERSION {
             self.log.use_payload_files();
         }
         drop(applier);

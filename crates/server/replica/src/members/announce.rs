@@ -19,7 +19,7 @@ use quartet_broker::NodeId;
 use quartet_raft_log::{MemberRecord, Placement};
 use tokio::time::timeout;
 
-use super::{others_led, switch_over};
+use super::others_led;
 use crate::formed::Formed;
 use crate::members::change::{self, MemberAddresses};
 use crate::peers::hello::{self, ask};
@@ -97,7 +97,7 @@ fn own_addresses(formed: &Formed) -> MemberAddresses {
     MemberAddresses {
         peer_address: config.peer_address.clone(),
         client_address: config.client_address.clone(),
-        placement: switch_over::check_cluster_version(formed).ok().map(|()| config.placement.clone()),
+        placement: Some(config.placement.clone()),
     }
 }
 

@@ -9,7 +9,7 @@ use quartet_raft_log::{LogId, MemberRecord, Placement};
 use quartet_replica_core::sites::layout;
 
 use super::membership_view::{MembershipView, furthest_voter};
-use super::{MajorityRule, MembershipChange, empty_disks, switch_over};
+use super::{MajorityRule, MembershipChange, empty_disks};
 use crate::Error;
 use crate::formed::Formed;
 use crate::peers::hello::ask;
@@ -37,7 +37,7 @@ pub(crate) async fn add(
         stays_learner,
         ..MemberRecord::default()
     };
-    let wish = placed(formed, &view, wish, &hello)?;
+    let wish = placed(&view, wish, &hello);
     let node = match view.named(name) {
         None => {
             refuse_used_disk(&hello, formed, address)?;
@@ -154,8 +154,7 @@ pub(super) async fn give_new_id(
     hello: &HelloResponse,
 ) -> Result<NodeId, Error> {
     let node = view.free_id();
-    let wish =
-        placed(formed, view, MemberRecord { client_address: hello.client_address.clone(), ..member }, hello)?;
+    let wish = placed(view, MemberRecord { client_address: hello.client_address.clone(), ..member }, hello);
     let gone = if view.voters.contains(&old) {
         ChangeMembers::RemoveVoters(BTreeSet::from([old]))
     } else {
@@ -394,20 +393,10 @@ fn disk(hello: &HelloResponse) -> String {
 }
 
 /// Returns `member` with the site and role that the node reported in `hello`.
-fn placed(
-    formed: &Formed,
-    view: &MembershipView,
-    member: MemberRecord,
-    hello: &HelloResponse,
-) -> Result<MemberRecord, Error> {
+fn placed(view: &MembershipView, member: MemberRecord, hello: &HelloResponse) -> MemberRecord {
     let wish = hello.placement.clone().map(wire::placement).unwrap_or_default();
     let is_voter = view.named(&member.name).is_some_and(|(node, _)| view.voters.contains(&node));
-    match switch_over::check_cluster_version(formed) {
-        Ok(()) => Ok(layout::with_placement(member, wish, is_voter, &view.members)),
-        Err(too_early) if wish.is_standby && !member.stays_learner => Err(too_early),
-        // The cluster version does not support sites yet. The node announces its site once it does.
-        Err(_) => Ok(member),
-    }
+    layout::with_placement(member, wish, is_voter, &view.members)
 }
 
 pub(super) fn refused(what: String, remedy: &'static str) -> Error {

@@ -112,7 +112,7 @@ pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, pending: Pendin
 
 /// The command with the configured settings. `None` if an empty state has them anyway.
 fn first_settings(config: &Config, cluster_version: u16) -> Option<ClusterCommand> {
-    let settings = config.settings.clone().for_formation(cluster_version);
+    let settings = config.settings.clone().known_to(cluster_version);
     let is_needed = settings != Settings::of_empty_state_at(cluster_version);
     is_needed.then(|| ClusterCommand::Configure(Configure::new(settings, cluster_version)))
 }

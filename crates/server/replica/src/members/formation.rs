@@ -309,15 +309,12 @@ impl Formation {
         for ((seed, answer), node) in self.config.seeds.iter().zip(answers).zip(1_u64..) {
             let Seed { name, peer_address, client_address } = seed.clone();
             let member = MemberRecord { name, peer_address, client_address, ..MemberRecord::default() };
-            let mut member = layout::with_placement(
+            let member = layout::with_placement(
                 member,
                 answer.placement.map(wire::placement).unwrap_or_default(),
                 node == FIRST,
                 &members,
             );
-            if !Capability::Sites.is_in(cluster_version) {
-                member.placement = Default::default();
-            }
             members.insert(node, member);
         }
         Some(InitialCluster { members, cluster_version })

@@ -8,7 +8,7 @@
 //! membership (`replica-core/sites/layout.rs`).
 
 use openraft::ChangeMembers;
-use quartet_broker::{Capability, Mutants};
+use quartet_broker::Mutants;
 use quartet_replica_core::sites::Members;
 use quartet_replica_core::sites::layout::{self, SwitchStep};
 
@@ -24,7 +24,7 @@ pub(crate) async fn begin(formed: &Formed, site: &str, without: &[String]) -> Re
     let _alone = formed.changes.lock().await;
     let mut view = MembershipView::settled(formed).await?;
     view.confirm(formed).await;
-    check_site(formed, &view, site)?;
+    check_site(&view, site)?;
     let new = view.members.iter().filter(|(node, member)| {
         member.placement.site == site && member.placement.is_standby && !view.voters.contains(node)
     });
@@ -38,7 +38,7 @@ pub(crate) async fn begin(formed: &Formed, site: &str, without: &[String]) -> Re
         ));
     }
     let mut members = view.members.clone();
-    layout::promote(&mut members, site, formed.view.roster.read().cluster_version(), Mutants::default());
+    layout::promote(&mut members, site, Mutants::default());
     set_members(formed, &view, members).await
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn begin(formed: &Formed, site: &str, without: &[String]) -> Re
 pub(crate) async fn prefer(formed: &Formed, site: Option<&str>) -> Result<(), Error> {
     let _alone = formed.changes.lock().await;
     let view = MembershipView::settled(formed).await?;
-    site.map_or(Ok(()), |site| check_site(formed, &view, site))?;
+    site.map_or(Ok(()), |site| check_site(&view, site))?;
     let mut members = view.members.clone();
     members
         .values_mut()
@@ -71,20 +71,10 @@ async fn set_members(formed: &Formed, view: &MembershipView, members: Members) -
     }
 }
 
-fn check_site(formed: &Formed, view: &MembershipView, site: &str) -> Result<(), Error> {
-    check_cluster_version(formed)?;
+fn check_site(view: &MembershipView, site: &str) -> Result<(), Error> {
     let exists = !site.is_empty() && view.members.values().any(|member| member.placement.site == site);
     exists.then_some(()).ok_or_else(|| {
         refused(format!("no member is in the site {site:?}"), "quartet status lists the sites")
-    })
-}
-
-pub(crate) fn check_cluster_version(formed: &Formed) -> Result<(), Error> {
-    Capability::Sites.is_in(formed.view.roster.read().cluster_version()).then_some(()).ok_or_else(|| {
-        refused(
-            format!("sites wait for behaviour {}", Capability::Sites.first_version()),
-            "upgrade every member, then run quartet cluster upgrade",
-        )
     })
 }
 

@@ -2,14 +2,10 @@
 
 use std::fmt;
 
-use quartet_broker::NEWEST_CLUSTER_VERSION;
+use quartet_broker::{FLOOR_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION};
 
 /// The release assumed for nodes that do not report one.
 const SILENT: &str = "0.1.0";
-
-/// The minimum cluster version that a peer must support: that of release 0.5.0. Earlier releases lack RPCs and fields that this one relies
-/// on.
-const MIN_PEER_VERSION: u16 = 5;
 
 /// The cluster version of release 0.8.0, from which on a node names its address in each call.
 const NAMES_ADDRESS: u16 = 8;
@@ -41,7 +37,7 @@ impl Release {
 
     /// Whether this release cannot be in one cluster with this node, at any cluster version.
     pub(crate) fn is_too_old(&self) -> bool {
-        self.cluster_version < MIN_PEER_VERSION
+        self.cluster_version < FLOOR_CLUSTER_VERSION
     }
 
     /// Whether a node of this release names its address in its calls.

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_acl::AccessList;
-use quartet_broker::{AccessState, Capability, ClusterCommand, LoadAccess, LogIndex};
+use quartet_broker::{AccessState, ClusterCommand, LoadAccess, LogIndex};
 use tokio::sync::watch;
 
-use crate::config::{ANY_ENTRY_SIZE, HEADS};
 use crate::disk::data_directory::ACCESS_FILE_SLOT;
 use crate::{Error, Replica};
 
@@ -76,26 +75,12 @@ impl Replica {
         let AccessLoad { text, replaces, from_file } = load;
         let list = if text.is_empty() { Ok(AccessList::default()) } else { AccessList::parse_typed(&text) };
         let text: Arc<str> = match list {
-            Ok(ref list)
-                if let [group, ..] = list.undeclared_groups()
-                    && !Capability::Registry.is_in(self.cluster_version()) =>
-            {
-                let what = format!("group {group:?} has no line of its own, which nodes before 0.4.0 need");
-                return Err(Error::Access { what, remedy: "write a line `group NAME USER…` for it" });
-            }
-            Ok(list) if list.has_scopes() && !Capability::Tenants.is_in(self.cluster_version()) => {
-                let what = "the list has rules for tenants, which nodes before 0.6.0 cannot read".to_owned();
-                return Err(Error::Access { what, remedy: "finish the upgrade, then load it again" });
-            }
             Ok(list) => list.text().into(),
             Err(problems) => {
                 let what = problems.first().map(ToString::to_string).unwrap_or_default();
                 return Err(Error::Access { what, remedy: "correct the list" });
             }
         };
-        if self.cluster_version() < ANY_ENTRY_SIZE {
-            check_older(text.len(), self.parts.config.limits.older_message)?;
-        }
         let mut access = self.access();
         let in_force = async {
             loop {
@@ -120,35 +105,5 @@ impl Replica {
                 remedy: "it may still come into force: see quartet cluster status and quartet acl show",
             }),
         }
-    }
-}
-
-/// Rejects an ACL of `list` bytes that exceeds `message`, the size limit of nodes of release 0.2.0. Replication to such a node would stop,
-/// and two such nodes would stop the cluster.
-fn check_older(list: usize, message: usize) -> Result<(), Error> {
-    if list.saturating_add(HEADS) <= message {
-        return Ok(());
-    }
-    Err(Error::Access {
-        what: format!(
-            "the ACL has {list} bytes: too many for nodes of an older release, which take messages of {message} bytes \
-             (cluster.maximum_message_size)"
-        ),
-        remedy: "shorten it, or load it once every node runs this release and quartet cluster upgrade is done",
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn acl_too_large_for_an_older_node_is_rejected() {
-        check_older(900 << 10, 1 << 20).expect("it fits");
-        let refused = check_older(1000 << 10, 1 << 20).expect_err("too long").to_string();
-        assert!(
-            refused.contains("cluster.maximum_message_size") && refused.contains("shorten it"),
-            "{refused}"
-        );
     }
 }

@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use quartet_broker::{Broker, Capability, ClusterCommand, EndSession, RemoveRetained, release_with};
+use quartet_broker::{Broker, ClusterCommand, EndSession, RemoveRetained};
 use quartet_packet::{Topic, Utf8String};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -28,9 +28,8 @@ impl Replica {
     /// was a session. If the client reconnects in the meantime, the resumed session is ended too, but a new one is not.
     ///
     /// # Errors
-    /// [`Error::Removal`]: a member does not know the command, or it was not committed.
+    /// [`Error::Removal`]: it was not committed.
     pub async fn end_session(&self, client_id: &str) -> Result<bool, Error> {
-        self.check_removals().await?;
         let mut ended = self.parts.view.ended.subscribe();
         let ending = async {
             let mut asked = false;
@@ -60,9 +59,8 @@ impl Replica {
     /// in the meantime stay.
     ///
     /// # Errors
-    /// [`Error::Removal`]: a member does not know the command, or not everything was committed.
+    /// [`Error::Removal`]: not everything was committed.
     pub async fn remove_retained(&self, messages: Vec<(Topic, u64)>) -> Result<(), Error> {
-        self.check_removals().await?;
         let removing = async {
             for part in parts(messages) {
                 let mut proposed: Option<Instant> = None;
@@ -86,18 +84,6 @@ impl Replica {
             }
         };
         timeout(GIVEN_UP, removing).await.map_err(|_| not_committed("all of it"))
-    }
-
-    /// Fails unless the cluster version supports removal commands. A member that does not know them could not apply the log any further.
-    async fn check_removals(&self) -> Result<(), Error> {
-        if self.inspect(Broker::cluster_version).await >= Capability::Removals.first_version() {
-            return Ok(());
-        }
-        let release = release_with(Capability::Removals.first_version()).unwrap_or("the newest release");
-        Err(Error::Removal {
-            what: format!("nothing can be removed yet: every member has to run {release} or newer"),
-            remedy: "once they do, quartet cluster upgrade switches it on",
-        })
     }
 }
 

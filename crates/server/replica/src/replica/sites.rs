@@ -45,7 +45,6 @@ impl Replica {
     /// [`Error::Members`] if the site is unknown, or the cluster still has a leader.
     pub async fn take_over(&self, site: &str) -> Result<(), Error> {
         let formed = self.formed()?;
-        switch_over::check_cluster_version(&formed)?;
         if site.is_empty() || formed.members().iter().all(|(_, member)| member.placement.site != site) {
             return Err(Error::Members {
                 what: format!("no member is in the site {site:?}"),

@@ -67,6 +67,10 @@ impl Roster {
         self.highest_boot(node).is_some_and(|(boot, _)| boot == Boot::REMOVED)
     }
 
+    pub(crate) fn members(&self) -> impl Iterator<Item = (NodeId, &MemberRecord)> {
+        self.membership.membership().nodes().map(|(node, member)| (NodeId(*node), member))
+    }
+
     pub(crate) fn member(&self, node: NodeId) -> Option<&MemberRecord> {
         self.membership.membership().get_node(&node.0)
     }

@@ -20,7 +20,6 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use openraft::Membership;
-use quartet_broker::Capability;
 use quartet_raft_log::{Identity, MemberRecord, Placement, StoredMembership};
 
 use super::contents::{BackupContents, BackupExaminer};
@@ -116,23 +115,13 @@ fn write_new_cluster_from_backup(config: &Config, backup: impl Read) -> Result<R
         name: config.name.clone(),
         peer_address: config.peer_address.clone(),
         client_address: config.client_address.clone(),
-        placement: if Capability::Sites.is_in(applier.broker.cluster_version()) {
-            Placement { is_standby: false, ..config.placement.clone() }
-        } else {
-            Placement::default()
-        },
+        placement: Placement { is_standby: false, ..config.placement.clone() },
         ..MemberRecord::default()
     };
     // Restoring on a standby node makes its site the main one. The other seeds become standbys, unless they turn out to be in the same
     // site.
-    let has = |capability: Capability| {
-        config.placement.is_standby && capability.is_in(applier.broker.cluster_version())
-    };
-    let elsewhere = Placement {
-        is_standby: has(Capability::Sites),
-        is_grouped: has(Capability::RankedForks),
-        ..Placement::default()
-    };
+    let is_standby = config.placement.is_standby;
+    let elsewhere = Placement { is_standby, is_grouped: is_standby, ..Placement::default() };
     let awaited = others.iter().map(|seed| MemberRecord {
         name: seed.name.clone(),
         peer_address: seed.peer_address.clone(),
