@@ -201,18 +201,17 @@ fn http_key_repeat_compares_topic_and_payload_and_a_recreated_user_starts_afresh
 }
 
 #[test]
-fn http_payload_keeps_its_line_ends_and_a_retry_of_a_rewritten_one_is_a_repeat() -> Result<()> {
+fn http_payload_keeps_its_line_ends() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let login = BASE64_STANDARD.encode(format!("shop:{}", plant.run("user add shop").await?));
         let mut reader = plant.connect(0, &Connect::clean(Version::V5, "reader")).await?;
         reader.subscribe(1, &[("orders/#", 2)]).await?;
-        // The first request stores what 0.6.0 has made of the second.
         for (key, payload, answer) in [
             ("a", "[1,\n2]", POSTED),
-            ("a", "[1,\r\n2]", POSTED_BEFORE),
-            ("a", "[1,\r\n3]", "HTTP/1.1 422"),
+            ("a", "[1,\r\n2]", "HTTP/1.1 422"),
             ("b", "[1,\r\n4]", POSTED),
+            ("b", "[1,\r\n4]", POSTED_BEFORE),
         ] {
             let body = format!(r#"{{"topic": "orders/1", "key": "{key}", "payload": {payload}}}"#);
             let head =

@@ -1,10 +1,10 @@
-//! Tests the admin answers that the golden files cannot cover: calls that no command makes, and output added after release 0.3.0.
+//! Tests the admin answers that the golden files cannot cover: calls that no command makes, and output that depends on the environment.
 
 use anyhow::{Result, ensure};
+use quartet_admin::dead_letters::ListDeadLetters;
 use quartet_admin::links::PauseLink;
 use quartet_admin::nodes::{GetMetrics, GetNode, ListNodes, Role};
 use quartet_admin::sessions::ListClients;
-use quartet_admin::tenants::GetTenant;
 use quartet_admin::{Address, Error};
 use quartet_tests::{Cluster, ClusterOptions, LIMIT, SOON, quartet, story};
 
@@ -14,7 +14,7 @@ use crate::upgrade::release;
 fn http_operations_work_on_the_cluster_port_and_old_nodes_report_unsupported_ones() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
-        cluster.node(1).set_binary(Some(release("0.5.0")?));
+        cluster.node(1).set_binary(Some(release("0.8.0")?));
         (0..2).try_for_each(|node| cluster.restart(node))?;
         cluster.healthy().await?;
         let [new, old] = [0, 1].map(|node| Address::plain(cluster.peer_address(node).to_string()));
@@ -33,7 +33,7 @@ fn http_operations_work_on_the_cluster_port_and_old_nodes_report_unsupported_one
         let refused = new.ask(PauseLink { name: "none".to_owned() }).await;
         ensure!(matches!(&refused, Err(Error::Absent(why)) if why.contains("no link")), "{refused:?}");
         ensure!(cluster.log(0)?.contains("request: pause link, name \"none\""), "the change is not logged");
-        let older = old.ask(GetTenant { name: "none".to_owned() }).await.map(drop);
+        let older = old.ask(ListDeadLetters::default()).await.map(drop);
         ensure!(older == Err(Error::Older), "{older:?}");
 
         cluster.run(1, &["drain"]).await?.expect_code(1)?.says(&["1 of 2 voters would serve"])?;

@@ -13,11 +13,9 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use clap::Subcommand;
 use quartet_acl::AccessList;
-use quartet_admin::Error;
 use quartet_admin::access::{self, GetAccessList, ReplaceAccessList};
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
-use quartet_admin::plan::{Outcome, Plan};
 use quartet_configuration::access_file;
 use quartet_replica::Serving;
 use quartet_units::words;
@@ -71,31 +69,21 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList
             problems.first().map(ToString::to_string).unwrap_or_default()
         )
     })?;
-    let cluster_version =
-        member.status.as_ref().ok().and_then(|status| u16::try_from(status.cluster_version).ok());
-    let as_there = cluster_version
-        .and_then(|cluster_version| list.with(quartet_broker::substitution_in(cluster_version)));
-    Ok((member, reply, as_there.unwrap_or(list)))
+    Ok((member, reply, list))
 }
 
 /// Replaces the ACL `old` with `text`, and prints what that costs. Returns the log index from which the new ACL applies, or `None` after a
 /// dry run.
 async fn replace(
-    target: &Target,
     member: &Member,
     old: &access::AccessList,
     text: &str,
     plan: PlanFlags,
 ) -> anyhow::Result<Option<u64>> {
     let request = ReplaceAccessList { text: text.to_owned(), replaces: old.loaded };
-    let mut outcome = match member.address.in_cluster(&old.cluster_id).ask(plan.of(request.clone())).await {
-        Err(Error::Older) if plan.dry_run => target.ask(plan.of(request)).await.unwrap_or_else(|_| {
-            super::plan::warn("nodes before 0.7.0 cannot count the stored messages that this would drop");
-            Outcome { plan: Plan::default(), answer: None }
-        }),
-        outcome => outcome.with_context(|| member.name.clone())?,
-    };
-    // The command prints the rules itself, also for a node before 0.7.0.
+    let outcome = member.address.in_cluster(&old.cluster_id).ask(plan.of(request)).await;
+    let mut outcome = outcome.with_context(|| member.name.clone())?;
+    // The command prints the rules itself.
     outcome.plan.differences.clear();
     plan.print(&outcome.plan)?;
     Ok(outcome.answer.map(|new| new.loaded))

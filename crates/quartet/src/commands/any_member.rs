@@ -30,21 +30,6 @@ impl AnyMember {
         self.try_ask(request).await.map_err(|error| self.current().describe(error))
     }
 
-    /// Like `ask`, with `None` if no node knows the request.
-    pub(super) async fn ask_if_known<O: Operation>(
-        &mut self,
-        request: O,
-    ) -> anyhow::Result<Option<O::Answer>> {
-        let all = self.members.clone();
-        match self.try_ask(request).await {
-            Err(Error::Older) => {
-                self.members = all;
-                Ok(None)
-            }
-            answer => answer.map(Some).map_err(|error| self.current().describe(error)),
-        }
-    }
-
     pub(super) async fn try_ask<O: Operation>(&mut self, request: O) -> Result<O::Answer, Error> {
         let mut failed_at = None;
         loop {

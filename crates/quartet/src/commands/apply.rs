@@ -18,7 +18,7 @@ use quartet_admin::plan::{Plan, reason_to_need_force};
 use quartet_admin::resources::{
     ApplyResources, GENERATED, IsFileApplied, Kind, ListResources, NoteAppliedFile, Resource,
 };
-use quartet_admin::resources::{FinishRun, PlanResources, Run, SwitchResources, UNFINISHED};
+use quartet_admin::resources::{FinishRun, Run, SwitchResources, UNFINISHED};
 use quartet_configuration::settings::retired;
 use quartet_units::{Span, parse_span, words};
 
@@ -100,20 +100,12 @@ impl Arguments {
             self.say(&format!("{} is applied already; nothing is changed", self.file.display()));
             return Ok(ExitCode::SUCCESS);
         }
-        // `None` if all nodes are older than 0.7.0. They name their losses in the differences.
-        let can_switch = member.ask_if_known(PlanResources::default()).await?.map(|plan| plan.can_switch);
-        ensure!(can_switch.is_some() || !self.adopt, "--adopt needs a node of 0.7.0; upgrade first");
         let mut plan = plan::make(&mut member, file, self.prune, self.adopt).await?;
-        let switches = can_switch == Some(true);
-        let renames = if switches { renames::find(&mut plan.changes) } else { Vec::new() };
+        let renames = renames::find(&mut plan.changes);
         let Division { is_carried, left_over } = switch::divide(&plan.changes);
         let mut cost = Plan { warnings: plan.warnings, ..Plan::default() };
-        if switches {
-            cost.warnings.extend(renames::repeated_streams(&plan.changes));
-        }
-        if can_switch.is_some() {
-            losses::count(&mut member, &plan.changes, &is_carried, &renames, &mut cost).await?;
-        }
+        cost.warnings.extend(renames::repeated_streams(&plan.changes));
+        losses::count(&mut member, &plan.changes, &is_carried, &renames, &mut cost).await?;
         if left_over > 0 {
             cost.warnings.push(format!(
                 "{left_over} changes do not fit into one step, and follow a moment after the others"
@@ -142,17 +134,11 @@ impl Arguments {
                 rename.make(&mut member).await?;
             }
             let all = plan.changes.len();
-            let rest = if switches {
-                self.switch(&mut member, &run, plan.changes, is_carried, &cost).await?
-            } else {
-                plan.changes
-            };
+            let rest = self.switch(&mut member, &run, plan.changes, is_carried, &cost).await?;
             progress.add((all - rest.len()) as u64);
             let entries = rest.into_iter().map(|change| change.entry).chain(plan.unnoted);
             self.make(&mut member, &owner, entries, &cost, &mut progress).await?;
-            if switches {
-                member.ask(FinishRun { run }).await?;
-            }
+            member.ask(FinishRun { run }).await?;
             anyhow::Ok(())
         })
         .await;

@@ -7,12 +7,11 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::future::BoxFuture;
 use quartet_admin::Address;
-use quartet_admin::nodes::{GetMetrics, GetNode};
+use quartet_admin::nodes::GetMetrics;
 use quartet_admin::sessions::FindSession;
 use quartet_admin::streams::{AddStream, StreamValues};
 use quartet_admin::tenants::{AddTenant, GetTenant, TenantFields};
 use quartet_admin::work_queues::{AddWorkQueue, WorkValues};
-use quartet_broker::Capability;
 use quartet_chaos::{
     Arguments, COLLECTED, COLLECTOR, Passage, QuartetBinary, SessionInspector, SessionRemains,
 };
@@ -91,13 +90,7 @@ impl SessionInspector for AdminService {
                     };
                     node.ask(AddWorkQueue { name, body }).await.map(drop)
                 }
-                // Delayed messages need a recent cluster version, which a new cluster activates only a moment after it begins to serve.
-                Passage::Delay => match node.ask(GetNode {}).await {
-                    Ok(status) if status.cluster_version < Capability::Collectors.first_version().into() => {
-                        return Err("it has no delayed messages yet".to_owned());
-                    }
-                    asked => asked.map(drop),
-                },
+                Passage::Delay => Ok(()),
             }
             .map_err(|error| error.to_string())
         })

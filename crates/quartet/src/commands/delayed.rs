@@ -89,7 +89,7 @@ async fn cancel(member: &Member, mut numbers: Vec<u64>, plan: PlanFlags) -> anyh
     let request = |page: &[u64]| CancelDelayed { body: Numbers { numbers: page.to_vec() } };
     let mut whole = WholePlan::default();
     for page in numbers.chunks(AT_ONCE) {
-        let Some(outcome) = plan.preview(member, request(page)).await? else { break };
+        let outcome = member.ask(PlanFlags::DRY_RUN.of(request(page))).await?;
         whole.add_page(outcome.plan);
     }
     plan.accept(&whole.into_plan())?;

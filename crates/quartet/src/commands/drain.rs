@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_admin::nodes::GetNode;
+use quartet_admin::nodes::{Drain, GetNode};
 use quartet_admin::{Error, members};
 use quartet_units::words;
 use tokio::time::{Instant, sleep};
@@ -59,7 +59,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (name, address) = arguments.target.one(arguments.node.as_deref()).await?;
     let failed = |error| anyhow::anyhow!("{name} {error}");
     let before = address.ask(GetNode {}).await.map_err(failed)?;
-    let reply = members::drain(&address, arguments.force).await.map_err(failed)?;
+    if !arguments.force {
+        members::check_release(&before).map_err(failed)?;
+    }
+    let reply = address.ask(Drain { force: arguments.force }).await.map_err(failed)?;
     let mut out = anstream::stdout();
     let clients = words::count(reply.connections, "client");
     if arguments.no_wait {

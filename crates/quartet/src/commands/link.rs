@@ -279,11 +279,7 @@ impl NamedLink {
         definition: String,
         plan: PlanFlags,
     ) -> anyhow::Result<ChangedLink> {
-        self.planned(
-            plan,
-            ChangeLink { name: self.name.clone(), action: action.into(), definition, force: plan.force },
-        )
-        .await
+        self.planned(plan, ChangeLink { name: self.name.clone(), action: action.into(), definition }).await
     }
 
     async fn planned<O: Operation>(&self, plan: PlanFlags, request: O) -> anyhow::Result<O::Answer> {

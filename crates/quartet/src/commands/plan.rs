@@ -5,9 +5,8 @@ use std::io::Write;
 
 use anyhow::bail;
 use clap::Args;
-use quartet_admin::members::Member;
+use quartet_admin::Operation;
 use quartet_admin::plan::{Consent, Outcome, Plan, Planned};
-use quartet_admin::{Error, Operation};
 
 use super::style::WARNING;
 use super::table::escaped;
@@ -77,18 +76,6 @@ impl PlanFlags {
             self.end_dry_run()?;
         }
         answer.filter(|_| !self.dry_run).ok_or_else(|| DryRunEnded.into())
-    }
-
-    /// Asks for the plan of one page of a change. `None` if the node is older than 0.7.0, and the change can do without a plan.
-    pub(super) async fn preview<O: Operation>(
-        self,
-        member: &Member,
-        page: O,
-    ) -> anyhow::Result<Option<Outcome<O::Answer>>> {
-        match member.address.ask(Self::DRY_RUN.of(page)).await {
-            Err(Error::Older) if !self.dry_run => Ok(None),
-            outcome => outcome.map(Some).map_err(|error| member.describe(error)),
-        }
     }
 
     /// Decides on the plan of all pages, as a node does on that of one request. Each page is then sent with the operator's own flags.

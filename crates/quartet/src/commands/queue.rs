@@ -110,7 +110,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             shown.print(&shown.target.newest().await?.ask(GetWorkQueue { name }).await?, details)
         }
         Command::Remove { plan, queue: Named { name, shown } } => {
-            shown.print(&shown.change(plan, RemoveWorkQueue { name, force: plan.force }).await?, |queue| {
+            shown.print(&shown.change(plan, RemoveWorkQueue { name }).await?, |queue| {
                 format!(
                     "the queue {} is removed, with {}",
                     queue.name,

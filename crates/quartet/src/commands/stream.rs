@@ -13,7 +13,7 @@ use quartet_admin::streams::{
 use quartet_units::words;
 use serde_json::json;
 
-use super::items::{self, ItemFlags};
+use super::items::ItemFlags;
 use super::plan::PlanFlags;
 use super::table::{Align, Cell, Table, facts};
 use super::target::Target;
@@ -128,8 +128,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let (Named { name, shown }, values) = values.parts();
             let body =
                 StreamChange { values, add: filters(items.added())?, remove: filters(items.removed())? };
-            let changed = shown.change(plan, ChangeStream { name, body }).await;
-            shown.print(&changed.map_err(items::explain_older_node)?, details)
+            let changed = shown.change(plan, ChangeStream { name, body }).await?;
+            shown.print(&changed, details)
         }
         Command::List(shown) => {
             shown.print(&shown.target.newest().await?.ask(ListStreams {}).await?, |all| list(&all.streams))
@@ -138,7 +138,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             shown.print(&shown.target.newest().await?.ask(GetStream { name }).await?, details)
         }
         Command::Remove { plan, stream: Named { name, shown } } => {
-            shown.print(&shown.change(plan, RemoveStream { name, force: plan.force }).await?, |stream| {
+            shown.print(&shown.change(plan, RemoveStream { name }).await?, |stream| {
                 format!(
                     "the stream {} is removed, with {}",
                     stream.name,

@@ -168,12 +168,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             (plan.ask_beside(&target, request, false, |added| &added.warnings).await?, "added")
         }
         Command::Change { flags, plan, tenant: OneTenant { name, target } } => (
-            plan.ask(
-                &target,
-                ChangeTenant { body: flags.fields(name.clone()), name, force: plan.force },
-                false,
-            )
-            .await?,
+            plan.ask(&target, ChangeTenant { body: flags.fields(name.clone()), name }, false).await?,
             "changed",
         ),
         Command::Disable { plan, tenant: OneTenant { name, target } } => (
@@ -224,11 +219,7 @@ async fn remove(target: &Target, name: &str, plan: PlanFlags) -> anyhow::Result<
 
 /// Whether the cluster has any tenant.
 pub(super) async fn has_tenants(member: &Member) -> anyhow::Result<bool> {
-    match member.address.ask(ListTenants { limit: 1, ..ListTenants::default() }).await {
-        Ok(page) => Ok(page.total > 0),
-        Err(Error::Older) => Ok(false),
-        Err(error) => anyhow::bail!("{} {error}", member.name),
-    }
+    Ok(member.ask(ListTenants { limit: 1, ..ListTenants::default() }).await?.total > 0)
 }
 
 fn print(text: &str) -> anyhow::Result<ExitCode> {

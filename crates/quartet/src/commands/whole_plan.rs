@@ -4,7 +4,7 @@
 //!   a dry run of each page ─► WholePlan ─► PlanFlags::accept ─► each page is made, and Progress counts it
 //! ```
 //!
-//! The command adds the plans up, so no node keeps anything between requests, and those of 0.7.0 can take part.
+//! The command adds the plans up, so no node keeps anything between requests.
 
 use quartet_admin::plan::{Plan, PlannedLoss};
 use quartet_units::words;

@@ -78,6 +78,11 @@ pub enum Error {
     /// The node's release is older than the operation.
     #[error("does not know this command: it needs {} on that node; upgrade it first", env!("CARGO_PKG_VERSION"))]
     Older,
+    /// The node runs this release, which is older than the oldest that commands and nodes work with.
+    #[error(
+        "runs {0}, which is too old: stop all nodes and replace the program on each, or upgrade them to 0.8.0 first"
+    )]
+    TooOld(String),
     /// The node at a member's address belongs to another cluster.
     #[error("belongs to another cluster, {0}: clients that reach both lose messages or get them twice")]
     OtherCluster(String),

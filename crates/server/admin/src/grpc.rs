@@ -34,7 +34,7 @@ pub const FROM_NODE: &str = "quartet-from-node";
 /// The gRPC metadata key for the login name of the user who runs a command. The name is not authenticated.
 pub const LOGIN_NAME: &str = "quartet-login-name-bin";
 
-/// The start of the method name of a dry run. It is not a field, since a node before 0.7.0 would ignore that and make the change.
+/// The start of the method name of a dry run. It is not a field, so that a node which has no plan for the operation cannot ignore it.
 pub const DRY_RUN: &str = "dryRun_";
 
 /// The version of the admin protocol, sent in the header of requests and answers.
@@ -55,7 +55,7 @@ struct Json {
     text: String,
 }
 
-/// Follows the request and the answer of an operation that has a plan. Releases before 0.7.0 skip it.
+/// Follows the request and the answer of an operation that has a plan.
 #[derive(Message)]
 struct Trailer {
     #[prost(bool, tag = 1000)]
@@ -176,10 +176,7 @@ impl<O: Operation> Wire<Planned<O>, Outcome<O::Answer>> {
                             Some((O::row().wire.read_answer)(stream::iter([Ok(message)]).boxed()).await?)
                         }
                     };
-                    Ok(Outcome {
-                        plan: if plan.is_empty() { Default::default() } else { parse(&plan)? },
-                        answer,
-                    })
+                    Ok(Outcome { plan: parse(&plan)?, answer })
                 })
             },
         }

@@ -6,7 +6,6 @@ mod advice;
 mod alarms;
 mod health;
 mod majority;
-mod old_releases;
 mod overview;
 pub mod records;
 mod sites;
@@ -21,10 +20,13 @@ use crate::table::Operation;
 
 pub use advice::{advice, further_advice};
 pub use health::Health;
-pub use majority::{check_stop, drain, tally_at};
+pub use majority::{check_stop, tally_at};
 pub use overview::{backlog, committed, overview, verdict};
 pub use sites::sites;
 pub use tally::{Shortfall, Tally};
+
+/// The newest cluster version that 0.8.0 knows.
+const VERSION_OF_OLDEST_RELEASE: u32 = 8;
 
 /// A member and its status.
 #[derive(Clone, Debug)]
@@ -67,6 +69,7 @@ impl Member {
     pub fn fault(&self) -> Option<String> {
         match &self.status {
             Err(Error::OtherCluster(_)) => Some(format!("{} belongs to another cluster", self.name)),
+            Err(Error::TooOld(release)) => Some(format!("{} runs {release}, which is too old", self.name)),
             Err(_) => Some(format!("{} does not answer", self.name)),
             Ok(status) if status.serving || status.standing_by => None,
             Ok(status) => Some(format!("{} does not serve ({})", self.name, status.not_serving_reason)),
@@ -105,9 +108,25 @@ pub async fn ask(first: &[(Option<String>, Address)]) -> Vec<Member> {
     let addresses = others.iter().map(|(known, address)| (Some(known.name.clone()), address.clone()));
     let answers = ask_each(Vec::from_iter(addresses)).await;
     members.extend(others.iter().zip(answers).map(|((known, _), answer)| answer_of(known, answer)));
+    for member in &mut members {
+        if let Some(error) = member.status.as_ref().ok().and_then(|node| check_release(node).err()) {
+            member.status = Err(error);
+        }
+    }
     reconcile(&mut members);
     members.sort_by(|a, b| a.name.cmp(&b.name));
     members
+}
+
+/// Checks that `node` runs 0.8.0 or later. An older node would misread requests, or skip a part of them.
+///
+/// # Errors
+/// [`Error::TooOld`].
+pub fn check_release(node: &Node) -> Result<(), Error> {
+    if node.newest_cluster_version < VERSION_OF_OLDEST_RELEASE {
+        return Err(Error::TooOld(node.version.clone()));
+    }
+    Ok(())
 }
 
 /// Turns the answer at the address of `known` into an error, if it is that of another member. Otherwise `known` would vanish from the list.
@@ -248,6 +267,21 @@ pub(crate) mod tests {
             voter: true,
             status: Ok(status),
         }
+    }
+
+    #[test]
+    fn node_before_0_8_0_is_too_old() {
+        let node = |version: &str, newest_cluster_version| Node {
+            version: version.into(),
+            newest_cluster_version,
+            ..Node::default()
+        };
+        assert_eq!(check_release(&node("0.8.0", 8)), Ok(()));
+        let mut old = member(1, Role::Follower);
+        old.status = Err(check_release(&node("0.7.0", 7)).expect_err("too old"));
+        assert_eq!(old.fault().as_deref(), Some("node-1 runs 0.7.0, which is too old"));
+        let said = advice(&[old], &Health::NoLeader).join("\n");
+        assert!(said.contains("stop all nodes") && !said.contains("start node-1"), "{said}");
     }
 
     /// Builds three voters that know each other, with node-2 as the leader, and applies `change` to each status.

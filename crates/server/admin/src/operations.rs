@@ -5,7 +5,7 @@
 //! summary, and an answer type the schema name. A request's fields are the path and query parameters, except that a field named `body` is
 //! the HTTP body.
 //!
-//! Types with `#[prost]` belong to the protobuf calls that date from 0.3.0. Their tags must never change, and tags 1 and 2 are used by the
+//! Types with `#[prost]` belong to the protobuf calls that 0.8.0 makes and answers. Their tags must never change, and tags 1 and 2 are used by the
 //! header (`grpc.rs`). Newer operations need no tags, because their calls carry JSON.
 
 #![expect(missing_docs, reason = "a comment becomes a description in OpenAPI, where a plain name needs none")]

@@ -68,7 +68,7 @@ pub struct Planned<O> {
 /// The answer to a [`Planned`] request.
 #[derive(Debug)]
 pub struct Outcome<A> {
-    /// Empty if a node before 0.7.0 has answered.
+    /// What the change does.
     pub plan: Plan,
     /// `None` after a dry run, unless the draft has a preview.
     pub answer: Option<A>,

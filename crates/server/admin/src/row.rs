@@ -93,7 +93,7 @@ pub struct Row<Q, A> {
     pub(crate) cases: Vec<fn(&A) -> bool>,
     /// Builds the audit record that is written before a request is executed, or returns `None` for no record.
     pub(crate) audit: fn(&Q) -> Option<Audited>,
-    /// Reads the fields `force` and `dry_run` that a request has had since before 0.7.0.
+    /// Reads a field `force` or `dry_run` of the request itself, which its handler needs or 0.8.0 sends.
     pub(crate) consent: fn(&Q) -> Consent,
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn between_nodes<
     Row::new(name, effect, Wire::json()).logged(false).within(ANSWER_TIMEOUT)
 }
 
-/// Defines a protobuf gRPC operation, kept from release 0.3.0, that has no HTTP route.
+/// Defines a protobuf gRPC operation that has no HTTP route.
 pub(crate) fn call<Q: Message + Default, A: Message + Default + 'static>(
     name: &str,
     effect: Effect,
@@ -176,7 +176,7 @@ impl<Q, A> Row<Q, A> {
         Self { consent, ..self }
     }
 
-    /// Makes the operation's gRPC method use protobuf and this name, for compatibility with release 0.3.0.
+    /// Makes the operation's gRPC method use protobuf and this name, as 0.8.0 expects.
     pub(crate) fn protobuf(mut self, name: &str) -> Self
     where
         Q: Message + Default,

@@ -217,11 +217,10 @@ impl Config {
             self.node.peer_threads.map_or_else(|| usual_peer_threads(usable_cores()), usize::from);
         replica.settings = self.settings.clone();
         replica.access_list = self.access.file.is_some();
-        // Keep a batch and its headers within `maximum_message_size`, because 0.2.0 nodes reject larger messages.
+        // Keep a batch and its headers within `maximum_message_size`.
         let gathered =
             cluster.maximum_batch_size.0.min(cluster.maximum_message_size.0.saturating_sub(HEADERS));
         replica.limits.batch_bytes = count(gathered);
-        replica.limits.older_message = count(cluster.maximum_message_size.0);
         replica.limits.window = count(cluster.proposal_window.0);
         replica.limits.message_memory = self.storage.message_memory.0;
         replica.limits.memory = memory::mark_or_usual(self.limits.memory_mark.map(|size| size.0));

@@ -5,7 +5,7 @@
 
 pub mod retired;
 
-use quartet_broker::{Capability, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
+use quartet_broker::{SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
 use quartet_units::{ByteSize, Span};
 
 use super::amount::{Amount, Limit};
@@ -130,20 +130,12 @@ fn read_flags(defaults: &Settings, assignments: impl IntoIterator<Item = String>
 /// # Errors
 /// Names the unsupported setting, and the release that it needs.
 pub fn check_known(settings: &Settings, cluster_version: u16) -> Result<(), String> {
-    let (key, since) = match (
-        settings.changed().find(|(setting, _)| setting.since > cluster_version),
-        settings.when_queue_full,
-    ) {
-        (Some((setting, _)), _) => (setting.key, setting.since),
-        (None, WhenQueueFull::Keep) if !Capability::Backlogs.is_in(cluster_version) => {
-            ("when_queue_full=keep", Capability::Backlogs.first_version())
-        }
-        (None, WhenQueueFull::DropOldest) if !Capability::Backlogs.is_in(cluster_version) => {
-            ("when_queue_full=drop-oldest", Capability::Backlogs.first_version())
-        }
-        (None, _) => return Ok(()),
+    let Some((Setting { key, since, .. }, _)) =
+        settings.changed().find(|(setting, _)| setting.since > cluster_version)
+    else {
+        return Ok(());
     };
-    let release = release_with(since).unwrap_or("the newest release");
+    let release = release_with(*since).unwrap_or("the newest release");
     Err(format!(
         "not all nodes know {key} yet: it needs {release} on every member; then quartet cluster upgrade, or wait"
     ))
@@ -407,17 +399,9 @@ mod tests {
 
     #[test]
     fn setting_is_rejected_until_the_cluster_version_supports_it() {
-        let wanted = change(&Settings::default(), &["maximum_sessions=5", "events=true"]).expect("valid");
-        let refused = check_known(&wanted, 2).expect_err("too early");
-        assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");
-        assert_eq!(check_known(&wanted, 3), Ok(()));
-        for (rule, is_old) in [("drop-newest", true), ("keep", false), ("drop-oldest", false)] {
-            let wanted = change(&Settings::default(), &[&format!("when_queue_full={rule}")]).expect("valid");
-            assert_eq!(
-                [3, 4].map(|cluster_version| check_known(&wanted, cluster_version).is_ok()),
-                [is_old, true],
-                "{rule}"
-            );
-        }
+        let wanted = change(&Settings::default(), &["events=true", "open_tenants=true"]).expect("valid");
+        let refused = check_known(&wanted, 8).expect_err("too early");
+        assert!(refused.starts_with("not all nodes know open_tenants yet: it needs 0.9.0"), "{refused}");
+        assert_eq!(check_known(&wanted, 9), Ok(()));
     }
 }

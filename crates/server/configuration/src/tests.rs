@@ -257,13 +257,12 @@ fn packet_and_batch_size_limits_adjust_to_related_settings() {
     );
     assert_eq!(packet("[limits]\npublish_bytes_per_second = \"200 KiB\""), 2000 << 10, "ten seconds of it");
     assert_eq!(server("").replica.limits.batch_bytes, 2 << 20);
-    // Size settings written for release 0.2.0 keep their meaning.
     let file =
         "maximum_batch_size = \"8 MiB\"\nmaximum_message_size = \"12 MiB\"\nproposal_window = \"20 MiB\"";
     let limits = server(file).replica.limits;
     assert_eq!((limits.batch_bytes, limits.window), (8 << 20, 20 << 20));
     let narrow = server("maximum_message_size = \"1 MiB\"").replica.limits;
-    assert_eq!(narrow.batch_bytes, (1 << 20) - (64 << 10), "what is gathered fits a message of 0.2.0");
+    assert_eq!(narrow.batch_bytes, (1 << 20) - (64 << 10), "what is gathered fits a message");
     server("[limits]\nmaximum_packet_size = \"100 MiB\"").replica.check().expect("it works");
 }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use parking_lot::Mutex;
 use quartet_authentication::OPERATOR_PREFIX;
-use quartet_broker::{Capability, TokenRole};
+use quartet_broker::TokenRole;
 
 use quartet_text_file as text_file;
 
@@ -76,8 +76,8 @@ impl Operator {
 
     /// The prefix of this operator's MQTT client ids. For a person who used single sign-on it contains the role, from which the ACL derives
     /// the client's group.
-    pub fn client_id_prefix(&self, cluster_version: u16) -> String {
-        match self.identity.is_some() && Capability::RoleGroups.is_in(cluster_version) {
+    pub fn client_id_prefix(&self) -> String {
+        match self.identity.is_some() {
             true => format!("{OPERATOR_PREFIX}{}-", self.role.name()),
             false => "console-".to_owned(),
         }

@@ -67,7 +67,7 @@ export async function respond(path, query, options) {
   const { error, login_url: loginUrl } = await response.json().catch(() => ({}));
   const about = { status: response.status, loginUrl };
   // A balancer may pass the requests of this page to a node that lacks the route.
-  if (error?.startsWith("there is no such path")) throw Object.assign(new Error(OLDER_NODE), about, { isOlder: true });
+  if (error?.startsWith("there is no such path")) throw Object.assign(new Error(OLDER_NODE), about);
   throw Object.assign(new Error(error ?? `The node answers ${response.status} ${response.statusText}.`), about);
 }
 

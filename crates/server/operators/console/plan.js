@@ -14,8 +14,8 @@ import { count, escapedLines, number } from "./words.js";
  * @param {{ query?: object, body?: object }} [request]
  */
 export async function planned(method, path, { query, body } = {}) {
-  /** @type {{ plan?: Plan }} */
-  const { plan } = await change(method, path, { body, query: { ...query, dry_run: true } }).catch(unlessOlderNode);
+  /** @type {{ plan: Plan }} */
+  const { plan } = await change(method, path, { body, query: { ...query, dry_run: true } });
   return change(method, path, { body, query: await withConsent(query, plan) });
 }
 
@@ -27,19 +27,18 @@ export async function planned(method, path, { query, body } = {}) {
  * @returns {Promise<number>} How many are deleted.
  */
 export async function plannedDeletion(path, query, noun) {
-  /** @type {Plan | undefined} */
-  let whole;
+  /** @type {Plan} */
+  let whole = { differences: [], losses: [], warnings: [] };
   let all = 0;
   for (let from = ""; from != null; ) {
-    /** @type {{ plan?: Plan, next: string }} */
-    const { plan, next } = await change("DELETE", path, { query: { ...query, from, dry_run: true } }).catch(unlessOlderNode);
-    if (!plan && from) throw new Error("A node of an older release has answered, so nothing is changed. Open a newer node.");
+    /** @type {{ plan: Plan, next: string }} */
+    const { plan, next } = await change("DELETE", path, { query: { ...query, from, dry_run: true } });
     // A page has one loss at most, and those of all pages differ only in their count.
-    all += plan?.losses[0]?.messages ?? 0;
-    if (!whole?.losses.length) whole = plan;
+    all += plan.losses[0]?.messages ?? 0;
+    if (!whole.losses.length) whole = plan;
     from = next;
   }
-  for (const loss of whole?.losses ?? []) loss.text = loss.text.replace(/\d+ messages?/, count(all, "message"));
+  for (const loss of whole.losses) loss.text = loss.text.replace(/\d+ messages?/, count(all, "message"));
   const accepted = await withConsent(query, whole);
   let removed = 0;
   for (let from = ""; from != null; ) {
@@ -57,23 +56,14 @@ export async function plannedDeletion(path, query, noun) {
 /**
  * The query of a change, with force if the operator has accepted a loss that needs it. Throws if the operator goes back.
  * @param {object | undefined} query
- * @param {Plan | undefined} plan
+ * @param {Plan} plan
  */
 async function withConsent(query, plan) {
-  const cautions = plan ? [...plan.losses.map((loss) => loss.text), ...plan.warnings] : [];
-  if (!plan || cautions.length === 0) return query;
+  const cautions = [...plan.losses.map((loss) => loss.text), ...plan.warnings];
+  if (cautions.length === 0) return query;
   if (!(await isAccepted(plan.differences, cautions))) throw new Error("Nothing is changed.");
   // More messages may have arrived meanwhile. A mere warning must not accept their loss.
   return plan.losses.some((loss) => loss.needs_force) ? { ...query, force: true } : query;
-}
-
-/**
- * During an upgrade, a balancer may pass the request to a node that makes no plans.
- * @param {Error} error
- */
-function unlessOlderNode(error) {
-  if (error.message.includes('has no parameter "dry_run"')) return {};
-  throw error;
 }
 
 /**

@@ -80,10 +80,8 @@ impl Alarms {
 
     /// Returns the current alarms, and the notices (findings that leave the cluster healthy).
     pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> [Vec<Alarm>; 2] {
-        let (mut notices, mut alarms): (Vec<_>, _) = self
-            .look(handle)
-            .into_iter()
-            .partition(|found| notices::is_notice(found, status.cluster_version.0));
+        let (mut notices, mut alarms): (Vec<_>, _) =
+            self.look(handle).into_iter().partition(notices::is_notice);
         alarms.extend(conditions::of(handle, status, backlog).into_iter().map(|alarm| alarm.on(&self.node)));
         alarms.extend(conditions::of_room(backlog));
         let mut queues = handle.backlog.queues_that_keep(&handle.replica);

@@ -96,8 +96,8 @@ quartet_messages_undelivered_total{reason=\"expired\"} 0
     #[test]
     fn missing_metric_is_an_error_unless_the_node_runs_another_release() {
         let without_accounts = "quartet_digests_differing_total 0\n";
-        assert_eq!(check("0.3.0", without_accounts), Ok(()));
-        assert!(check("0.3.0", "quartet_digests_differing_total 1\n").is_err());
+        assert_eq!(check("0.8.0", without_accounts), Ok(()));
+        assert!(check("0.8.0", "quartet_digests_differing_total 1\n").is_err());
         assert!(check(THIS_RELEASE, without_accounts).is_err());
         assert!(check(THIS_RELEASE, &SOUND.replace("digests_differing", "renamed")).is_err());
         assert!(NodeMetrics("").check().is_err());

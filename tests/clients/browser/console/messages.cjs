@@ -214,10 +214,7 @@ const steps = {
 
   async "a node without these routes and files is named as the cause"() {
     const missing = (route) => route.fulfill({ status: 404, json: { error: "there is no such path; see /openapi.json" } });
-    await tab.page.route(/\/-\/(queue|handshakes)|topics\/tree|v1\/alarms|link_fields/, missing);
-    await tab.go("client", { id: "stuck" });
-    await tab.row("unknown", "PUBACK");
-    await tab.sees(/Queued messages.*older release/);
+    await tab.page.route(/topics\/tree|v1\/alarms|link_fields/, missing);
     await tab.follow("Overview");
     await tab.sees(/tolerates.*Waiting messages/s);
     await tab.follow("Topics");

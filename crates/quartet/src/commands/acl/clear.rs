@@ -33,7 +33,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         writeln!(out, "there is no access list")?;
         return Ok(ExitCode::SUCCESS);
     }
-    let Some(entry) = super::replace(&arguments.target, &member, &reply, "", arguments.plan).await? else {
+    let Some(entry) = super::replace(&member, &reply, "", arguments.plan).await? else {
         writeln!(
             out,
             "without its {}, clients could publish and receive everything; nothing is changed",

@@ -73,9 +73,7 @@ impl History {
         }
         Ok(match (self.json, history.lists.is_empty()) {
             (true, _) => format!("{:#}\n", json!(history)),
-            (false, true) => {
-                "no earlier list is kept; the cluster keeps them from behaviour 5 on\n".to_owned()
-            }
+            (false, true) => "no earlier list is kept\n".to_owned(),
             (false, false) => table.to_string(),
         })
     }

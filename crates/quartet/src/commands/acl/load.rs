@@ -81,7 +81,7 @@ pub(super) async fn load(
     let mut out = anstream::stdout();
     let rules = super::count_rules(list);
     write!(out, "{}", difference(&old, list))?;
-    match super::replace(target, &member, &reply, list.text(), plan).await? {
+    match super::replace(&member, &reply, list.text(), plan).await? {
         None => writeln!(out, "{rules}; nothing is loaded")?,
         Some(entry) => writeln!(out, "{rules}, in force from entry {entry}")?,
     }

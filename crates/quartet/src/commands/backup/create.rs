@@ -150,12 +150,8 @@ async fn store_in_series(
 
 /// Tells the node that its backup is stored. The backup is good even if that fails.
 async fn confirm(node: &Member, contents: &BackupContents) {
-    match node.address.ask(ConfirmBackup { bytes: contents.bytes }).await {
-        // A node before 0.6.0 does not know this request, and has already counted the backup in its metrics.
-        Ok(_) | Err(quartet_admin::Error::Older) => {}
-        Err(error) => {
-            warn(&format!("the backup is complete, but the metrics may not show it: {} {error}", node.name))
-        }
+    if let Err(error) = node.address.ask(ConfirmBackup { bytes: contents.bytes }).await {
+        warn(&format!("the backup is complete, but the metrics may not show it: {} {error}", node.name));
     }
 }
 
@@ -197,7 +193,7 @@ async fn wait_for_node(target: &Target) -> anyhow::Result<Member> {
 /// Copies a backup from a node, and checks every row.
 async fn fetch(node: &Member, mut to: impl Write) -> anyhow::Result<BackupContents> {
     let name = &node.name;
-    let mut parts = node.ask(Backup { will_confirm: Some(true) }).await?;
+    let mut parts = node.ask(Backup { will_confirm: true }).await?;
     let (mut examiner, progress) = (BackupExaminer::default(), progress_bar("backing up"));
     loop {
         let part = tokio::time::timeout(PART_TIMEOUT, parts.try_next()).await;

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::process::ExitCode;
 
-use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use quartet_admin::members::Member;
 use quartet_admin::sessions::{ListSessions, Order, SessionSummary, Sessions};
@@ -65,9 +64,6 @@ const RANKED: u16 = 50;
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
     let selects = arguments.search.is_some() || arguments.sort.is_some();
-    // A node before 0.3.0 would ignore `--search` and `--sort`, and list all sessions.
-    let is_older = member.status.as_ref().is_ok_and(|status| status.newest_cluster_version < 3);
-    ensure!(!(selects && is_older), "--search and --sort need 0.3.0 on {}; upgrade it first", member.name);
     let wanted = ListSessions {
         connected: !arguments.all,
         search: arguments.search.unwrap_or_default(),

@@ -19,7 +19,7 @@ pub(super) async fn ask(members: &[Member]) -> Option<AlarmList> {
 
 pub(super) fn text(list: Option<&AlarmList>) -> String {
     let Some(list) = list else {
-        return "no history of alarms: that needs a node of 0.7.0 or newer that answers".to_owned();
+        return "no history of alarms: no node has answered".to_owned();
     };
     let mut table = Table::new(&[
         ("since (UTC)", Align::Left),

@@ -1,7 +1,6 @@
 //! Reports the active cluster version (the feature level that all nodes use), and why a newer one is not active yet.
 
 use quartet_admin::members::Member;
-use quartet_admin::nodes::Node;
 use quartet_broker::release_with;
 use quartet_units::words;
 
@@ -12,7 +11,7 @@ pub(super) struct ClusterVersion {
     pub(super) in_force: u32,
     /// The highest cluster version that any node supports.
     pub(super) newest: u32,
-    /// A text such as `node-3 runs 0.1.0` for each node that does not support `newest`.
+    /// A text such as `node-3 runs 0.8.0` for each node that does not support `newest`.
     pub(super) old: Vec<String>,
     /// The nodes that do not answer.
     silent: Vec<String>,
@@ -22,23 +21,19 @@ pub(super) struct ClusterVersion {
     held: Option<String>,
 }
 
-/// The newest cluster version that a node supports. Release 0.1.0 supports version 1, but does not report it.
-fn known(status: &Node) -> u32 {
-    status.newest_cluster_version.max(1)
-}
-
 impl ClusterVersion {
     /// Combines the cluster versions that the members report. `None` if no node answers.
     pub(super) fn of(members: &[Member]) -> Option<Self> {
         let answers = || members.iter().filter_map(|member| member.status.as_ref().ok());
-        let newest = answers().map(known).max()?;
+        let newest = answers().map(|status| status.newest_cluster_version).max()?;
         let old = members.iter().filter_map(|member| {
-            let status = member.status.as_ref().ok().filter(|status| known(status) < newest)?;
+            let status =
+                member.status.as_ref().ok().filter(|status| status.newest_cluster_version < newest)?;
             Some(format!("{} runs {}", member.name, status.version))
         });
         let silent = members.iter().filter(|member| member.status.is_err());
         Some(Self {
-            in_force: answers().map(|status| status.cluster_version.max(1)).max()?,
+            in_force: answers().map(|status| status.cluster_version).max()?,
             newest,
             old: old.collect(),
             silent: silent.map(|member| format!("{} does not answer", member.name)).collect(),
@@ -87,7 +82,8 @@ mod tests {
     fn knowing(number: u64, role: Role, newest: u32) -> Member {
         let mut member = member(number, role);
         if let Ok(status) = &mut member.status {
-            (status.cluster_version, status.newest_cluster_version) = (newest.min(1), newest);
+            (status.cluster_version, status.newest_cluster_version) = (8, newest);
+            status.version = format!("0.{newest}.0");
         }
         member
     }
@@ -98,28 +94,27 @@ mod tests {
 
     #[test]
     fn status_line_says_why_a_newer_cluster_version_is_not_active_yet() {
-        // 0.1.0 reports no cluster version.
-        let old = knowing(3, Role::Follower, 0);
-        assert_eq!(sentence(std::slice::from_ref(&old)), "behaviour: 1 (nodes need release 0.1.0 or newer)");
-        let mut leader = knowing(1, Role::Leader, 2);
+        let old = knowing(3, Role::Follower, 8);
+        assert_eq!(sentence(std::slice::from_ref(&old)), "behaviour: 8 (nodes need release 0.8.0 or newer)");
+        let mut leader = knowing(1, Role::Leader, 9);
         assert_eq!(
             sentence(&[leader.clone(), down(2), old.clone()]),
-            "behaviour: 1; 2 waits: node-3 runs 0.1.0, node-2 does not answer"
+            "behaviour: 8; 9 waits: node-3 runs 0.8.0, node-2 does not answer"
         );
         let mut upgraded = leader.clone();
         if let Ok(status) = &mut upgraded.status {
-            status.cluster_version = 2;
+            status.cluster_version = 9;
         }
         assert_eq!(
             sentence(&[upgraded, old]),
-            "behaviour: 2; node-3 runs 0.1.0 and is refused by the others: install 0.2.0 or newer there"
+            "behaviour: 9; node-3 runs 0.8.0 and is refused by the others: install 0.9.0 or newer there"
         );
         if let Ok(status) = &mut leader.status {
             status.upgrade_in_milliseconds = Some(580_000);
         }
         assert_eq!(
-            sentence(&[leader, knowing(2, Role::Follower, 2)]),
-            "behaviour: 1; 2 follows in 9 min 40 s, until then any node can go back to the release before (at once: quartet \
+            sentence(&[leader, knowing(2, Role::Follower, 9)]),
+            "behaviour: 8; 9 follows in 9 min 40 s, until then any node can go back to the release before (at once: quartet \
              cluster upgrade)"
         );
     }

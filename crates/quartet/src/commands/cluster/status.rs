@@ -191,8 +191,11 @@ fn table(members: &[Member]) -> Table {
     for member in members {
         table.row(match &member.status {
             Err(error) => {
-                let role =
-                    if matches!(error, quartet_admin::Error::OtherCluster(_)) { "foreign" } else { "down" };
+                let role = match error {
+                    quartet_admin::Error::OtherCluster(_) => "foreign",
+                    quartet_admin::Error::TooOld(_) => "too old",
+                    _ => "down",
+                };
                 let mut row = vec![Cell::plain(&member.name), Cell::styled(role, style::BAD)];
                 row.resize(11, Cell::plain("-"));
                 row

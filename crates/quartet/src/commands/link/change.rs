@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::NamedLink;
 use super::definition::DefinitionFlags;
-use crate::commands::items::{ItemFlags, explain_older_node};
+use crate::commands::items::ItemFlags;
 use crate::commands::plan::PlanFlags;
 
 /// Change the named options of a link, and keep all others
@@ -66,7 +66,7 @@ pub(super) async fn run(
     }
     ensure!(!body.is_empty(), "say what changes; quartet link change --help lists the options");
     let request = PatchLink { name: link.name.clone(), body };
-    let reply = plan.ask(&link.flags.target, request, link.flags.json).await.map_err(explain_older_node)?;
+    let reply = plan.ask(&link.flags.target, request, link.flags.json).await?;
     super::add::first_attempt(&link, reply).await
 }
 

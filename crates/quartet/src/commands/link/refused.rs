@@ -116,13 +116,12 @@ pub(super) async fn retry(link: &NamedLink, count: Option<u64>, plan: PlanFlags)
         super::ask(&member, ListRefused { name: name.clone(), from: 0, limit: 1, whole: false }).await?.total;
     let wanted = total.min(count.unwrap_or(total));
     let request = |count| RetryRefused { name: name.clone(), count: Some(count) };
-    if let Some(outcome) = plan.preview(&member, request(wanted)).await? {
-        if plan.dry_run {
-            return plan.show(outcome, link.flags.json).map(|_| String::new());
-        }
-        plan.accept(&outcome.plan)?;
-        plan.print(&outcome.plan)?;
+    let outcome = member.ask(PlanFlags::DRY_RUN.of(request(wanted))).await?;
+    if plan.dry_run {
+        return plan.show(outcome, link.flags.json).map(|_| String::new());
     }
+    plan.accept(&outcome.plan)?;
+    plan.print(&outcome.plan)?;
     let mut progress = Progress::new(wanted, "message", "queued again");
     let result = interruptible(async {
         let mut left = wanted;

@@ -7,7 +7,7 @@ use anyhow::bail;
 use clap::Args;
 use quartet_admin::members::Member;
 use quartet_admin::plan::Plan;
-use quartet_admin::retained::{ListRetained, RemoveRetained};
+use quartet_admin::retained::RemoveRetained;
 use quartet_units::words;
 
 use crate::commands::pages;
@@ -49,14 +49,9 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Arguments { filter, yes, plan, target } = arguments;
     let member = target.newest().await?;
-    let planned = plan_all(&member, &filter, plan).await?;
-    let found = match &planned {
-        Some(whole) => {
-            plan.accept(whole)?;
-            whole.losses.iter().map(|loss| loss.messages).sum()
-        }
-        None => count(&member, &filter).await?,
-    };
+    let whole = plan_all(&member, &filter).await?;
+    plan.accept(&whole)?;
+    let found = whole.losses.iter().map(|loss| loss.messages).sum();
     if filter.contains(['+', '#']) && !yes && found > 0 && !confirmed(&format!("remove {}", messages(found)))?
     {
         bail!("nothing is removed");
@@ -80,35 +75,21 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The plan of all pages. `None` if the node makes no plans.
-async fn plan_all(member: &Member, filter: &str, flags: PlanFlags) -> anyhow::Result<Option<Plan>> {
+/// The plan of all pages.
+async fn plan_all(member: &Member, filter: &str) -> anyhow::Result<Plan> {
     let mut whole = WholePlan::default();
     let mut next = Some(String::new());
     while let Some(from) = next {
         let page = RemoveRetained { filter: filter.to_owned(), from, limit: 0 };
-        let Some(outcome) = flags.preview(member, page).await? else { return Ok(None) };
+        let outcome = member.ask(PlanFlags::DRY_RUN.of(page)).await?;
         whole.add_page(outcome.plan);
         next = outcome.answer.and_then(|answer| answer.next);
     }
-    Ok(Some(whole.into_plan()))
+    Ok(whole.into_plan())
 }
 
 fn messages(count: u64) -> String {
     words::count(count, "retained message")
-}
-
-/// Counts the retained messages that currently match `filter`.
-async fn count(member: &Member, filter: &str) -> anyhow::Result<u64> {
-    let mut found = 0;
-    let ask = async |from| {
-        member.ask(ListRetained { filter: filter.to_owned(), from, ..ListRetained::default() }).await
-    };
-    pages::each(ask, |page, _| {
-        found += u64::try_from(page.messages.len())?;
-        Ok(())
-    })
-    .await?;
-    Ok(found)
 }
 
 /// Asks for confirmation at the terminal.

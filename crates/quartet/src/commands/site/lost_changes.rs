@@ -211,10 +211,9 @@ fn of_deed(AuditAction { action, subject, .. }: &AuditAction, change: &RegistryC
         {
             command("backlog reset", &[], json!({ kind: name }))
         }
-        ("retained delete", ..) => format!(
-            "# {action} {} (site publish --retain repeats it, from cluster version 6 on)",
-            escaped(subject)
-        ),
+        ("retained delete", ..) => {
+            format!("# {action} {} (site publish --retain repeats it)", escaped(subject))
+        }
         ("queue purge" | "delayed cancel" | "dead-letters clear", ..) => {
             format!("# {action} {} (site publish may bring these back)", escaped(subject))
         }

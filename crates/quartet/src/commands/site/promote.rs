@@ -10,7 +10,7 @@ use quartet_admin::Error;
 use quartet_admin::members::{self, Health, Member};
 use quartet_admin::nodes::{GetNode, Node, Role};
 use quartet_admin::sites::{PromoteSite, PromoteWithout, TakeOver};
-use quartet_broker::{Capability, Mutants};
+use quartet_broker::Mutants;
 use quartet_replica::sites::promotion::{Candidate, choose};
 use quartet_units::{Span, parse_span};
 use tokio::time::{Instant, sleep};
@@ -78,11 +78,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     if is_lost {
         take_over(arguments, &members, &site.nodes).await?;
     } else {
-        let is_known = members
-            .iter()
-            .flat_map(|member| &member.status)
-            .all(|node| node.newest_cluster_version >= Capability::RankedForks.first_version().into());
-        match without.is_empty() || !is_known {
+        match without.is_empty() {
             true => ask_leader(target, PromoteSite { name: name.clone() }).await?,
             false => {
                 ask_leader(target, PromoteWithout { name: name.clone(), without: without.clone() }).await?

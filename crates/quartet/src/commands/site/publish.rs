@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 use quartet_admin::sites::{PublishSaved, SavedMessage, SavedPublished};
-use quartet_broker::Capability;
 
 use super::newest_lines::NewestLines;
 use crate::commands::calendar;
@@ -40,9 +39,6 @@ pub(crate) struct Arguments {
 /// Bytes of input lines after which a batch is sent as one request: about 1,000 small messages.
 const BATCH: usize = 256 << 10;
 
-/// The smaller batch size, in bytes, for cluster versions before 6, which commit the messages one at a time.
-const ONE_BY_ONE: usize = 16 << 10;
-
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut newest = NewestLines::default();
     let mut all = 0;
@@ -54,18 +50,13 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         }
     }
     let (member, mut sum) = (arguments.target.serving().await?, SavedPublished::default());
-    let is_current = member
-        .status
-        .as_ref()
-        .is_ok_and(|node| node.cluster_version >= Capability::RankedForks.first_version().into());
-    let most = if is_current { BATCH } else { ONE_BY_ONE };
     let mut progress = Progress::new(all, "message", "handled");
     let result = interruptible(async {
         for file in &arguments.files {
             let (mut lines, mut name) = (lines(file)?.peekable(), Some(file.display().to_string()));
             while lines.peek().is_some() {
                 let (mut messages, mut bytes) = (Vec::new(), 0);
-                while let Some((mut message, length)) = lines.next_if(|_| bytes < most).transpose()? {
+                while let Some((mut message, length)) = lines.next_if(|_| bytes < BATCH).transpose()? {
                     if newest.never_fired(&message) {
                         sum.outdated += 1;
                         progress.add(1);
@@ -76,12 +67,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
                     {
                         *retain = false.into();
                     }
-                    // Omit the newer fields for an older cluster, because a 0.5.0 node rejects unknown fields.
-                    messages.push(if is_current {
-                        message
-                    } else {
-                        SavedMessage { user: None, message_id: None, date: None, ..message }
-                    });
+                    messages.push(message);
                     bytes += length;
                 }
                 let count = messages.len() as u64;
@@ -118,7 +104,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     ];
     Ok(notes
         .iter()
-        .filter(|(applies, _)| *applies && is_current)
+        .filter(|(applies, _)| *applies)
         .try_for_each(|(_, note)| writeln!(anstream::stderr(), "note: {note}"))?)
 }
 

@@ -4,13 +4,10 @@ use std::collections::{HashMap, HashSet};
 
 use anyhow::{bail, ensure};
 use quartet_admin::plan::Plan;
-use quartet_admin::users::{
-    CheckImport, ClientId, ClientIdClaim, ImportCheck, ImportUsers, UserBatch, UserFields,
-};
+use quartet_admin::users::{CheckImport, ClientId, ClientIdClaim, ImportCheck, UserBatch, UserFields};
 use quartet_units::{grouped, words};
 
 use crate::commands::any_member::AnyMember;
-use crate::commands::plan::PlanFlags;
 use crate::commands::progress::Progress;
 use crate::commands::whole_plan::WholePlan;
 
@@ -28,15 +25,14 @@ struct Checked {
     released: HashSet<ClientId>,
 }
 
-/// Returns the plan of all pages, or `None` if the nodes are older than 0.7.0. Fails if the cluster would refuse a page.
+/// Returns the plan of all pages. Fails if the cluster would refuse a page.
 pub(super) async fn plan(
     member: &mut AnyMember,
     pages: impl Iterator<Item = Vec<UserFields>>,
     all: u64,
-) -> anyhow::Result<Option<Plan>> {
+) -> anyhow::Result<Plan> {
     let mut progress = Progress::new(all, "checked user", "checked");
     let mut checked = Checked::default();
-    let mut can_check = true;
     for mut users in pages {
         progress.show();
         progress.add(users.len() as u64);
@@ -44,16 +40,7 @@ pub(super) async fn plan(
             user.password = None;
             user.secret = Some(ANY_SECRET.to_owned());
         }
-        if can_check
-            && let Some(page) =
-                member.ask_if_known(CheckImport { body: UserBatch { users: users.clone() } }).await?
-        {
-            checked.add(page)?;
-            continue;
-        }
-        can_check = false;
-        let Some(plan) = plan_of_0_7_0(member, users).await? else { return Ok(None) };
-        checked.plan.add_page(plan);
+        checked.add(member.ask(CheckImport { body: UserBatch { users } }).await?)?;
     }
     let mut plan = checked.plan.into_plan();
     if checked.secrets > 0 {
@@ -63,25 +50,7 @@ pub(super) async fn plan(
     if checked.added > 0 {
         plan.differences.push(format!("+ {}", words::count(checked.added, "user")));
     }
-    if !can_check {
-        plan.warnings
-            .push("nodes of 0.7.0 check client ids and maximum_users only when a page is written".to_owned());
-    }
-    Ok(Some(plan))
-}
-
-/// Such a node has only the dry run of a page. That would compare secrets, so they are left out.
-async fn plan_of_0_7_0(member: &mut AnyMember, mut users: Vec<UserFields>) -> anyhow::Result<Option<Plan>> {
-    for user in &mut users {
-        user.secret = None;
-        user.hash = None;
-        user.scram = false;
-    }
-    let request = PlanFlags::DRY_RUN.of(ImportUsers { body: UserBatch { users } });
-    let Some(outcome) = member.ask_if_known(request).await? else { return Ok(None) };
-    let mut plan = outcome.plan;
-    plan.differences.retain(|line| line.starts_with('~'));
-    Ok(Some(plan))
+    Ok(plan)
 }
 
 impl Checked {

@@ -126,9 +126,7 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
     let count = names.len() as u64;
     let mut member = AnyMember::of(&arguments.target).await?;
     let reads_tenants = reads_tenants(member.current(), file).await?;
-    if let Some(plan) = check_all(&mut member, arguments, file, reads_tenants, count).await? {
-        arguments.plan.accept(&plan)?;
-    }
+    arguments.plan.accept(&check_all(&mut member, arguments, file, reads_tenants, count).await?)?;
     let mut secrets = arguments.secrets.as_deref().map(SecretsFile::open).transpose()?;
     let with_secret = with_secret(member.current(), names).await?;
     let mut progress = Progress::new(count, "user", "imported");
@@ -169,16 +167,13 @@ async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) 
 
 /// Prints the plan of the file. Checking its form needs no cluster, so one that cannot be asked is only a warning.
 async fn print_plan(arguments: &Arguments, file: &UserFile<'_>, count: u64) -> anyhow::Result<()> {
-    let not_compared = |why: &str| Ok(warn(&format!("the file is not compared with a cluster: {why}"))?);
     let mut member = match AnyMember::of(&arguments.target).await {
         Ok(member) => member,
-        Err(error) => return not_compared(&error.to_string()),
+        Err(error) => return Ok(warn(&format!("the file is not compared with a cluster: {error}"))?),
     };
     let reads_tenants = reads_tenants(member.current(), file).await?;
-    match check_all(&mut member, arguments, file, reads_tenants, count).await? {
-        Some(plan) => Ok(arguments.plan.print(&plan)?),
-        None => not_compared("its nodes are older than 0.7.0"),
-    }
+    let plan = check_all(&mut member, arguments, file, reads_tenants, count).await?;
+    Ok(arguments.plan.print(&plan)?)
 }
 
 async fn check_all(
@@ -187,12 +182,12 @@ async fn check_all(
     file: &UserFile<'_>,
     reads_tenants: bool,
     count: u64,
-) -> anyhow::Result<Option<Plan>> {
+) -> anyhow::Result<Plan> {
     let plan = check::plan(member, pages(arguments, file, reads_tenants), count).await;
     plan.map_err(|error| anyhow!("{}: {error}\nnothing is imported", arguments.file.display()))
 }
 
-/// Whether to read the column `tenant`, with its warnings. Releases before 0.6.0 ignored it, so only a cluster with tenants reads it.
+/// Whether to read the column `tenant`, with its warnings. A cluster without tenants ignores it, as it does any further column.
 async fn reads_tenants(member: &Member, file: &UserFile<'_>) -> anyhow::Result<bool> {
     if !has_tenants(member).await? {
         if file.users().any(|user| user.tenant.is_some()) {
@@ -285,8 +280,6 @@ fn prepare(
     let (mut generated, mut slow) = (HashSet::new(), Vec::new());
     for user in batch {
         let says_nothing = user.secret.is_none() && user.hash.is_none() && !user.no_secret;
-        // Do not send `no_secret` together with `keep_secret`: a 0.4.0 node would revoke the secret.
-        user.no_secret &= !user.keep_secret;
         if with_secret.contains(&user.name) {
             continue;
         }

@@ -1,7 +1,7 @@
 //! Advice for operators about an unhealthy cluster: what is wrong, and what to do.
 
 use super::alarms::{alarms, line, notices};
-use super::{Health, Member, name_of, old_releases, verdict};
+use super::{Health, Member, name_of, verdict};
 use crate::Error;
 use crate::nodes::{Role, Verdict};
 
@@ -9,7 +9,6 @@ use crate::nodes::{Role, Verdict};
 pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
     let mut lines = Vec::from_iter(notices(members).iter().map(|notice| format!("notice: {}", line(notice))));
     lines.extend(warnings(members));
-    lines.extend(old_releases::refused(members));
     lines.extend(alarms(members).iter().map(line));
     if !matches!(health, Health::Unreachable | Health::Forming) {
         lines.extend(members.iter().filter_map(|member| remedy(member, health)));
@@ -20,8 +19,7 @@ pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
 
 /// Returns the lines of [`advice`] that belong to no alarm, notice or single member.
 pub fn further_advice(members: &[Member], health: &Health) -> Vec<String> {
-    let lines = poisoned(members).into_iter().chain(old_releases::refused(members));
-    lines.chain(general(members, health)).collect()
+    poisoned(members).into_iter().chain(general(members, health)).collect()
 }
 
 fn general(members: &[Member], health: &Health) -> Option<String> {
@@ -54,6 +52,7 @@ pub(super) fn remedy(member: &Member, health: &Health) -> Option<String> {
         None if matches!(member.status, Err(Error::OtherCluster(_))) => {
             format!("stop {name}; if this cluster has replaced its own, run quartet site rejoin there")
         }
+        None if let Err(error @ Error::TooOld(_)) = &member.status => format!("{name} {error}"),
         None => format!("start {name} again, or check the network to {}", member.address),
         Some(_) if is_loading(member) => format!("wait until {name} has loaded its data"),
         Some(Role::Forming) if matches!(health, Health::NoQuorum { .. }) => format!(

@@ -3,23 +3,9 @@
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-use super::{Tally, old_releases};
-use crate::client::{Address, Error};
-use crate::nodes::{Drain, Draining, GetNode, KnownMember, Node, Role};
-
-/// Asks a node to stop gracefully. A node older than 0.5.0 is stopped only with `force`: it allows no rolling upgrade, and may not check
-/// that a majority remains.
-///
-/// # Errors
-/// Fails if the node does not answer, or refuses to stop.
-pub async fn drain(address: &Address, force: bool) -> Result<Draining, Error> {
-    if !force && let Some(why) = old_releases::objection(&address.ask(GetNode {}).await?) {
-        return Err(Error::Declined(format!(
-            "{why}; --force stops it all the same (over HTTP: ?force=true)"
-        )));
-    }
-    address.ask(Drain { force }).await
-}
+use super::Tally;
+use crate::client::Address;
+use crate::nodes::{GetNode, KnownMember, Node, Role};
 
 /// Checks that a majority remains if `node` stops, by asking the other voters for their status. `address` is the address of `node`.
 ///

@@ -29,7 +29,7 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         cluster_id: known().next().map(|status| status.cluster_id.clone()),
         health: health.name().to_owned(),
         sentence: health.sentence(),
-        cluster_version: known().map(|status| status.cluster_version.max(1)).max(),
+        cluster_version: known().map(|status| status.cluster_version).max(),
         upgrade_in_milliseconds: known().find_map(|status| status.upgrade_in_milliseconds),
         upgrade_held: known().find_map(|status| status.upgrade_held.clone()),
         access_rules: known().find_map(|status| status.access_rules),
@@ -71,9 +71,8 @@ fn figures(status: Node, committed: u64) -> Figures {
         machine: status.machine,
         test_switches: status.test_switches,
         lag: committed.saturating_sub(status.applied),
-        // A 0.1.0 node supports cluster version 1, but leaves these fields at 0.
-        cluster_version: status.cluster_version.max(1),
-        newest_cluster_version: status.newest_cluster_version.max(1),
+        cluster_version: status.cluster_version,
+        newest_cluster_version: status.newest_cluster_version,
     }
 }
 

@@ -64,7 +64,7 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// The owners of every kind, the largest first. They come in two lists, since programs of 0.4.0 know only the kinds of queues.
+    /// The owners of every kind, the largest first. They come in two lists, as 0.8.0 sends them.
     #[must_use]
     pub fn owners(&self) -> Vec<&LongQueue> {
         let mut all = Vec::from_iter(self.queues.iter().chain(&self.others));

@@ -30,8 +30,7 @@ operations! {
     RenameLink => ChangedLink: route(POST, "/links/{name}/rename", Harmless).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("link rename", format!("{} {}", it.name, it.to))));
     RemoveLink => ChangedLink: route(DELETE, "/links/{name}", Costly)
-        .audited(|it: &Self| Some(("link remove", it.name.clone())))
-        .consent(|it| Consent { force: it.force, dry_run: false });
+        .audited(|it: &Self| Some(("link remove", it.name.clone())));
     PauseLink => ChangedLink: route(POST, "/links/{name}/pause", Harmless)
         .audited(|it: &Self| Some(("link pause", it.name.clone())));
     ResumeLink => ChangedLink: route(POST, "/links/{name}/resume", Harmless)
@@ -43,8 +42,7 @@ operations! {
     SkipMessages => ChangedLink: route(POST, "/links/{name}/skip", Costly).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("link skip", it.name.clone())));
     ChangeLink => ChangedLink: call("ChangeLink", Costly)
-        .audited(|it: &Self| Some((it.action().command(), it.name.clone())))
-        .consent(|it| Consent { force: it.force, dry_run: false });
+        .audited(|it: &Self| Some((it.action().command(), it.name.clone())));
 }
 
 /// All links
@@ -118,7 +116,6 @@ pub struct Link {
     #[prost(uint64, tag = 15)]
     #[serde(default)]
     pub messages_on_disk: u64,
-    /// Nodes of 0.3.0 leave them out
     #[prost(message, optional, tag = 16)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "QueueLimits")]
@@ -228,9 +225,6 @@ pub struct RenameLink {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveLink {
     pub name: String,
-    /// Although messages wait; they are dropped
-    #[serde(default)]
-    pub force: bool,
 }
 
 /// Pause a link. Its messages are queued meanwhile
@@ -398,9 +392,7 @@ pub struct ChangeLink {
     /// JSON, to add or replace
     #[prost(string, tag = 5)]
     pub definition: String,
-    /// To remove although messages wait
-    #[prost(bool, tag = 6)]
-    pub force: bool,
+    // Tag 6 is taken: commands of 0.8.0 repeat their `--force` there.
 }
 
 impl LinkAction {

@@ -170,7 +170,7 @@ pub struct Node {
     #[prost(message, required, tag = 45)]
     #[serde(skip)]
     pub rank: ClusterRank,
-    /// There are two during a change. Nodes of 0.5.0 name none
+    /// There are two during a change
     #[prost(message, repeated, tag = 46)]
     #[serde(skip)]
     pub voter_sets: Vec<VoterSet>,
@@ -309,7 +309,7 @@ pub struct KnownMember {
     #[prost(bool, tag = 12)]
     #[serde(skip)]
     pub is_new: bool,
-    /// It has not confirmed what the leader sent seconds ago. Only a leader of 0.8.0 or later says so
+    /// It has not confirmed what the leader sent seconds ago. Only the leader says so
     #[prost(bool, tag = 13)]
     #[serde(skip)]
     pub is_behind: bool,
@@ -375,7 +375,7 @@ pub struct Nodes {
     /// What is worth knowing and leaves the cluster healthy: mistakes of single clients, and warnings ahead of time
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notices: Vec<Alarm>,
-    /// With the three longest queues. Left out if no node that answers has 0.4.0
+    /// With the three longest queues. Left out if no node answers
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Backlog")]
     pub backlog: Option<Backlog>,
@@ -441,7 +441,6 @@ pub struct Figures {
     #[serde(rename = "newest_behaviour")]
     pub newest_cluster_version: u32,
     pub uptime_milliseconds: u64,
-    /// Nodes of 0.3.0 leave it out
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Machine")]
     pub machine: Option<Machine>,
@@ -537,9 +536,9 @@ pub struct Metrics {
 /// A backup with everything that any node acknowledged before. A node makes one at a time. Parts that end with an error are no backup
 #[derive(Clone, PartialEq, Message)]
 pub struct Backup {
-    /// Whether the caller will confirm that it has stored the backup. Commands before 0.6.0 do not say
-    #[prost(bool, optional, tag = 3)]
-    pub will_confirm: Option<bool>,
+    /// Whether the caller will confirm that it has stored the backup
+    #[prost(bool, tag = 3)]
+    pub will_confirm: bool,
 }
 
 /// The backup that this node has sent is stored

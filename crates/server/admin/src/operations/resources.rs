@@ -3,7 +3,6 @@
 //! ```text
 //!   compare ─► plan ─► stage the rights of users ─► switch ─► apply the rest ─► finish
 //! ```
-//! Before cluster version 7 there is no stage and no switch, and all resources are the rest.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -108,13 +107,10 @@ pub struct CompareResources {
     pub earlier: Vec<(Kind, Resource)>,
     pub owner: String,
     /// The owner takes over what was made by hand
-    #[serde(default)]
     pub adopts: bool,
-    /// The command asks for the plan of the whole file, so differences need not count messages
-    #[serde(default)]
+    /// Always true. Otherwise a node of 0.8.0 counts lost messages in the differences
     pub is_planned: bool,
     /// For each of these tenants, how many of its users, streams and queues are removed before
-    #[serde(default)]
     pub pruned: BTreeMap<String, u64>,
 }
 
@@ -125,9 +121,7 @@ pub struct Comparisons {
     /// How many more of this kind the cluster takes. Streams and queues share their room, and so do all limits
     pub room: usize,
     /// The places of resources without a difference that have to be applied all the same, so that the cluster notes who declares them
-    #[serde(default)]
     pub unnoted: Vec<usize>,
-    #[serde(default)]
     pub warnings: Vec<String>,
 }
 
@@ -151,7 +145,6 @@ pub struct ApplyResources {
     pub resources: Vec<Resource>,
     pub owner: String,
     pub force: bool,
-    #[serde(default)]
     pub adopts: bool,
 }
 
@@ -164,17 +157,14 @@ pub struct PlanResources {
     pub first_user: String,
     pub next_user: Option<String>,
     /// The old and the new name of each link that is renamed before
-    #[serde(default)]
     pub renames: Vec<(String, String)>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub struct ResourcesPlan {
     pub losses: Vec<PlannedLoss>,
-    /// Nodes of 0.7.0 leave them out
-    #[serde(default)]
     pub warnings: Vec<String>,
-    /// Whether the cluster can switch, and rename links
+    /// Always true. Commands of 0.8.0 read it
     pub can_switch: bool,
 }
 

@@ -306,7 +306,6 @@ pub struct Queue {
     #[prost(uint64, tag = 5)]
     #[serde(default, skip_serializing_if = "is_zero")]
     pub messages_on_disk: u64,
-    /// Nodes of 0.3.0 leave them out
     #[prost(message, optional, tag = 6)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "QueueLimits")]

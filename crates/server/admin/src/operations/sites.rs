@@ -97,7 +97,6 @@ pub struct SavedPublished {
     pub repeated: u64,
     pub denied: u64,
     /// They have expired, or a newer timer has taken their place
-    #[serde(default)]
     pub outdated: u64,
 }
 

@@ -13,8 +13,7 @@ operations! {
     ChangeStream => Stream: route(PATCH, "/streams/{name}", Costly).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("stream change", format!("{} {}", it.name, serde_json::json!(it.body)))));
     RemoveStream => Stream: route(DELETE, "/streams/{name}", Costly).refuses(404).refuses(409)
-        .audited(|it: &Self| Some(("stream remove", it.name.clone())))
-        .consent(|it| Consent { force: it.force, dry_run: false });
+        .audited(|it: &Self| Some(("stream remove", it.name.clone())));
 }
 
 /// All streams
@@ -96,10 +95,10 @@ pub struct ChangeStream {
 pub struct StreamChange {
     #[serde(flatten)]
     pub values: StreamValues,
-    /// Filters to add to the others. A node of 0.7.0 refuses this field
+    /// Filters to add to the others
     #[serde(skip_serializing_if = "Option::is_none")]
     pub add: Option<StreamItems>,
-    /// Filters to remove. A node of 0.7.0 refuses this field
+    /// Filters to remove
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remove: Option<StreamItems>,
 }
@@ -116,7 +115,4 @@ pub struct StreamItems {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveStream {
     pub name: String,
-    /// Delete the stream even if it has messages
-    #[serde(default)]
-    pub force: bool,
 }

@@ -11,8 +11,7 @@ operations! {
 
     @planned
     AddTenant => ChangedTenant: route(POST, "/tenants", Harmless).within(WITHDRAWAL_TIMEOUT).gives(201, "The tenant is added").refuses(409);
-    ChangeTenant => ChangedTenant: of_one(route(PATCH, "/tenants/{name}", Costly))
-        .consent(|it: &Self| Consent { force: it.force, dry_run: false });
+    ChangeTenant => ChangedTenant: of_one(route(PATCH, "/tenants/{name}", Costly));
     RemoveTenant => RemovedTenant: of_one(route(DELETE, "/tenants/{name}", Costly))
         .consent(|it: &Self| Consent { force: it.force, dry_run: false });
     DisableTenant => ChangedTenant: of_one(route(POST, "/tenants/{name}/disable", Urgent));
@@ -165,9 +164,6 @@ pub struct GetTenant {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeTenant {
     pub name: String,
-    /// Set a quota of stored bytes below the present use, so that queues and streams may drop messages
-    #[serde(default)]
-    pub force: bool,
     pub body: TenantFields,
 }
 

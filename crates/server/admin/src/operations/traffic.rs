@@ -124,7 +124,7 @@ pub struct TopicTree {
     pub next: Option<String>,
     /// Whether a node has seen more, deeper or longer topics than it tracks. Retained topics are never missing
     pub is_partial: bool,
-    /// Nodes whose published topics are missing: they do not answer, or run 0.5.0
+    /// Nodes whose published topics are missing: they do not answer
     pub silent_nodes: Vec<String>,
 }
 
@@ -194,7 +194,7 @@ pub struct LastMessage {
     pub last: LastValue,
     /// Up to 4 KiB of the payload; only 120 bytes once a node's 4 MiB for such values are full
     pub start_base64: String,
-    /// Nodes that may have a later message: they do not answer, or run 0.6.0
+    /// Nodes that may have a later message: they do not answer
     pub silent_nodes: Vec<String>,
 }
 

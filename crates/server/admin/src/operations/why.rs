@@ -59,20 +59,16 @@ pub struct ClientEvents {
     pub reach: u64,
     /// For how many milliseconds the client has been connected to this node, and from where
     pub connected: Option<(u64, String)>,
-    // The JSON field keeps the name `mishaps` for compatibility with 0.5.0 nodes.
+    // The JSON field has the name that nodes of 0.8.0 use.
     #[serde(rename = "mishaps")]
     pub client_events: Vec<ClientEvent>,
     /// QoS 0 messages that were dropped since the client read too slowly
-    #[serde(default)]
     pub dropped: u64,
     /// The last clients that had the asked id as their user's name
-    #[serde(default)]
     pub clients_of_user: Vec<String>,
     /// Of a publisher over HTTP: the milliseconds since its last accepted message, and their number
-    #[serde(default)]
     pub published: Option<(u64, u64)>,
     /// The milliseconds since this node last slowed a publisher of the client's tenant
-    #[serde(default)]
     pub tenant_slowed: Option<u64>,
     /// The milliseconds since a connection last ended while its messages waited for room, and the number of such ends
     #[serde(default)]

@@ -16,8 +16,7 @@ operations! {
     ChangeWorkQueue => WorkQueue: route(PATCH, "/queues/{name}", Harmless).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("queue change", format!("{} {}", it.name, serde_json::json!(it.body)))));
     RemoveWorkQueue => WorkQueue: route(DELETE, "/queues/{name}", Costly).refuses(404).refuses(409)
-        .audited(|it: &Self| Some(("queue remove", it.name.clone())))
-        .consent(|it| Consent { force: it.force, dry_run: false });
+        .audited(|it: &Self| Some(("queue remove", it.name.clone())));
     PurgeJobs => ChangedJobs: route(POST, "/queues/{name}/purge", Costly).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("queue purge", format!("{} {}", it.name, serde_json::json!(it.body)))));
 }
@@ -157,9 +156,6 @@ pub struct ChangeWorkQueue {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveWorkQueue {
     pub name: String,
-    /// Delete the queue even if it has jobs
-    #[serde(default)]
-    pub force: bool,
 }
 
 /// The jobs of a work queue: the current job of each key, and then the failed jobs that it keeps

@@ -52,11 +52,7 @@ pub fn spawn(
         |text: String| Utf8String::try_from(text).map_err(|problem| io::Error::other(problem.to_string()));
     let login = OperatorLogin {
         principal: Principal(string(format!("{OPERATOR_PREFIX}{}", operator.name))?),
-        client_id: string(format!(
-            "{}{:016x}",
-            operator.client_id_prefix(context.replica.cluster_version()),
-            rand::random::<u64>()
-        ))?,
+        client_id: string(format!("{}{:016x}", operator.client_id_prefix(), rand::random::<u64>()))?,
         reads_only: operator.role != TokenRole::Write,
     };
     let (inner, outer) = UnixStream::pair()?;

@@ -1,6 +1,6 @@
 // The messages of one client: its open handshakes, and its queue.
 
-import { find, read } from "../api.js";
+import { read } from "../api.js";
 import { h } from "../dom.js";
 import { paged } from "../live.js";
 import { fromJson, preview, showMessage } from "../message.js";
@@ -47,32 +47,27 @@ const HANDSHAKE_COLUMNS = {
 };
 
 /**
- * A page of a list. It is empty if its owner does not exist, and has only `older` from a node that lacks the list.
+ * A page of a list. It is empty if its owner does not exist.
  * @param {string} path
  * @param {object} query
  * @param {AbortSignal} request
  */
 const pageOf = (path, query, request) =>
-  read(path, { ...query, limit: ROWS }, request).catch((error) =>
-    error.status === 404 ? { older: error.isOlder && error.message } : Promise.reject(error),
-  );
+  read(path, { ...query, limit: ROWS }, request).catch((error) => (error.status === 404 ? {} : Promise.reject(error)));
 
 /**
  * @param {string} client_id
  * @param {AbortSignal} signal
  */
 export function handshakeCard(client_id, signal) {
-  async function load(/** @type {object} */ place, /** @type {AbortSignal} */ request) {
-    const page = await pageOf("sessions/-/handshakes", { ...place, client_id }, request);
-    const all = page.older && (await find("sessions/-", { client_id }, request))?.handshakes;
-    return all ? { ...page, total: all.length, handshakes: all.slice(0, ROWS) } : page;
-  }
+  /** @type {(place: object, request: AbortSignal) => Promise<object>} */
+  const load = (place, request) => pageOf("sessions/-/handshakes", { ...place, client_id }, request);
   /** @param {Handshake} one */
   function actions(one) {
     const isKept = one.topic && (one.step === "awaiting-puback" || one.step === "awaiting-pubrec");
     return isKept && h("div.row", button("Show", () => showInFlight(client_id, one), { "aria-label": `Show message ${one.packet_id}` }));
   }
-  /** @param {{ total: number, handshakes?: Handshake[], older?: string, connection?: Record<string, number> }} page */
+  /** @param {{ total: number, handshakes?: Handshake[], connection?: Record<string, number> }} page */
   function render(page) {
     const { handshakes, connection } = page;
     if (!handshakes) return null;
@@ -83,7 +78,7 @@ export function handshakeCard(client_id, signal) {
       count(page.total, "open handshake"),
       connection && facts({ "Connected for": span(connection.age_milliseconds), "Keep alive": keepAlive }),
       table(handshakes, key, { ...HANDSHAKE_COLUMNS, Actions: actions }, nothingOn(page, "No handshake is open.")),
-      hasUnknown && h("small", page.older || WHY_UNKNOWN),
+      hasUnknown && h("small", WHY_UNKNOWN),
     );
   }
   return paged(signal, load, render);
@@ -116,10 +111,10 @@ export function queueCard(path, query, signal, { noun = "queued message", isOpti
     Actions: ({ message, position }) =>
       message && h("div.row", button("Show", () => show(position), { "aria-label": `Show position ${position}` })),
   };
-  /** @param {{ total: number, replays: number, messages?: Queued[], older?: string }} page */
+  /** @param {{ total: number, replays: number, messages?: Queued[] }} page */
   function render(page) {
     if (isOptional && !page.total) return null;
-    if (!page.messages) return page.older && card("Queued messages", h("p.warning", page.older));
+    if (!page.messages) return null;
     const key = (/** @type {Queued} */ queued) => queued.position;
     return card(
       count(page.total, noun),

@@ -23,7 +23,7 @@ export default function overview(_, signal) {
     const optional = (path) => read(path, {}, request).catch(() => ({}));
     const asked = [read("nodes", {}, request), optional("links"), optional("alarms"), before || optional("rates")];
     const [cluster, { links = [] }, alarms, past] = await Promise.all(asked);
-    // A node of 0.6.0 has only lines of text, with the notices first.
+    // If the alarms cannot be read, the lines of the status stand for them, with the notices last.
     const advice = alarms.advice ?? cluster.advice.toSorted((one, other) => one.startsWith("notice") - other.startsWith("notice"));
     const at = performance.now();
     if (before) samples.push((now = { at, received: rate(before, cluster, "messages_received"), sent: rate(before, cluster, "messages_sent") }));

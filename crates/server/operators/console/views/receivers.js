@@ -24,8 +24,7 @@ export default function receivers(query, signal) {
       " to see what is published.",
     ];
     const none = query.topic ? nobody : query.stream ? "Nobody reads this stream." : "There are no subscriptions.";
-    // A node of 0.5.0 ignores `stream`.
-    const rows = page.subscriptions.filter(({ filter }) => !query.stream || filter.startsWith(`$stream/${query.stream}`));
+    const rows = page.subscriptions;
     const columns = { ...COLUMNS, Access: rows[0]?.access && COLUMNS.Access };
     return table(rows, ({ client_id, filter }) => JSON.stringify([client_id, filter]), columns, nothingOn(page, none));
   }

@@ -20,7 +20,7 @@ export default function shared({ filter = "" }, signal) {
   const summary = live(signal, async (/** @type {AbortSignal} */ request) => {
     const exists = await find(PATH, { filter, limit: 1 }, request);
     const members = link("receivers", { topic }, "Show its members");
-    return card(name(filter, 1000), exists ? h("p", ABOUT, " ", members) : empty("It has no members, or this node runs an older release."));
+    return card(name(filter, 1000), exists ? h("p", ABOUT, " ", members) : empty("It has no members."));
   });
   const returned = queueCard(PATH, { filter, returned: true }, signal, { noun: "returned message", isOptional: true });
   return [summary, returned, queueCard(PATH, { filter }, signal)];

@@ -9,7 +9,7 @@ import { name, span } from "../words.js";
 
 /**
  * @param {string} topic
- * @param {LastValue} listed The value in the tree. Its start is all that a node of 0.6.0 has.
+ * @param {LastValue} listed The value in the tree. It is shown if its node does not answer.
  */
 export async function showLast(topic, listed) {
   let [last, payload] = [listed, new TextEncoder().encode(listed.text ?? "")];

@@ -80,7 +80,7 @@ async function readLevel(query, wanted, notes, request) {
       const earlier = found.get(entry.path);
       found.set(entry.path, earlier ? { ...earlier, has_branches: true } : entry);
     }
-    for (const node of page.silent_nodes) notes.add(`${node} does not answer or runs an older release: what is published there is missing.`);
+    for (const node of page.silent_nodes) notes.add(`${node} does not answer: what is published there is missing.`);
     if (page.is_partial) notes.add("Topics are too many, too deep or too long to track: some may be missing, unless they are retained.");
     from = page.next;
   }
@@ -113,7 +113,7 @@ function tree(query, signal) {
   };
 
   /**
-   * The last counts of each open level. A node of 0.6.0 has none.
+   * The last counts of each open level.
    * @type {Map<string, { due: number, counts?: Counts }>}
    */
   const counted = new Map();

@@ -54,8 +54,6 @@ export default function users(query, signal) {
 function add(tenant) {
   /** @param {Record<string, string>} values */
   async function act(values) {
-    // A node of 0.5.0 behind the same balancer refuses even an empty tenant.
-    if (!values.tenant) delete values.tenant;
     const body = { name: values.name, password: values.password || null, ...fieldsOf(values) };
     return outcome(await planned("POST", "users", { body }));
   }

@@ -13,8 +13,8 @@ use quartet_admin::access::{
 };
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_broker::Intent;
-use quartet_broker::{AccessState, Capability, EarlierAccess, LogIndex, UserGroups};
-use quartet_replica::{AccessLoad, Replica};
+use quartet_broker::{AccessState, EarlierAccess, LogIndex, UserGroups};
+use quartet_replica::AccessLoad;
 use tonic::Status;
 
 use super::clock::rfc3339;
@@ -38,17 +38,6 @@ pub(super) fn parse(text: &str) -> Result<quartet_acl::AccessList, Status> {
 
 fn parse_or_none(text: &str) -> Result<quartet_acl::AccessList, Status> {
     if text.is_empty() { Ok(quartet_acl::AccessList::default()) } else { parse(text) }
-}
-
-/// Rejects an ACL that the current cluster version does not support. This is checked early, so that a dry run reports it too, and `quartet
-/// apply` fails before its first change.
-pub(super) fn check_version(replica: &Replica, list: &quartet_acl::AccessList) -> Result<(), Status> {
-    if list.has_scopes() && !Capability::Tenants.is_in(replica.cluster_version()) {
-        return Err(refused(
-            "the list has rules for tenants, which nodes before 0.6.0 cannot read; finish the upgrade first",
-        ));
-    }
-    Ok(())
 }
 
 impl Perform<GetAccessList> for Service {
@@ -76,7 +65,6 @@ impl Prepare<LoadAccessList> for Service {
         }
         let (changes, list) =
             in_turn(move || parse(&text).map(|list| (old.changes_to(&list), list))).await??;
-        check_version(self.replica(), &list)?;
         let draft =
             self.prepare(ReplaceAccessList { text: list.text().to_owned(), replaces: loaded_at.0 }).await?;
         let in_use = self.replica().read(|broker| broker.registry().users().groups_in_use());

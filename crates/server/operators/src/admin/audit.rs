@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use quartet_admin::audit::{AuditRecord, AuditRecords, ListAudit};
 use quartet_admin::sessions::page_size;
 use quartet_admin::{Audit, Audited, Perform};
-use quartet_broker::{AuditAction, Capability, RegistryChange};
+use quartet_broker::{AuditAction, RegistryChange};
 use quartet_replica::Role;
 use tokio::time::timeout;
 use tonic::Status;
@@ -24,8 +24,7 @@ impl Audit for Service {
     fn record(&self, (action, subject): Audited, needs_leader: bool) -> BoxFuture<'_, Option<u64>> {
         Box::pin(async move {
             let replica = self.replica();
-            let counts = Capability::Registry.is_in(replica.cluster_version())
-                && (!needs_leader || replica.status().role == Role::Leader);
+            let counts = !needs_leader || replica.status().role == Role::Leader;
             let deed = self.deed(action, &subject).filter(|_| counts)?;
             let number = self.try_commit(Some(deed.clone()), RegistryChange::Record).await;
             if number.is_none() {

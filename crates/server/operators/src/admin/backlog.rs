@@ -8,8 +8,8 @@ use quartet_admin::backlog::{
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, ClusterCommand, CollectorKind, MAX_QUEUE_RULES, QueueRule, Receiver, ReceiverKind,
-    RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name_from_client_id,
+    Broker, ClusterCommand, CollectorKind, MAX_QUEUE_RULES, QueueRule, Receiver, ReceiverKind, RuleHolder,
+    SetQueueRule, WhenQueueFull, link_client_id, link_name_from_client_id,
 };
 use quartet_packet::Utf8String;
 use quartet_units::{ByteSize, Span, parse_size, parse_span};
@@ -19,7 +19,7 @@ use super::collectors::not_found;
 use super::links::no_such_link;
 use super::plan::{Prepared, differences};
 use super::resources::limits::spelled;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 use super::short_queues;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
 
@@ -74,11 +74,6 @@ impl Service {
         change: impl Fn(Option<QueueRule>) -> Result<QueueRule, Status> + Send + Sync + 'a,
     ) -> Prepared<'a, backlog::QueueRule> {
         self.check_serving()?;
-        check_cluster_version(
-            self.replica(),
-            Capability::Backlogs.first_version(),
-            "limits of single queues",
-        )?;
         let before = self.replica().read(|broker| {
             check_link(broker, &holder).map(|()| broker.receivers().queue_rules().get(&holder))
         })?;

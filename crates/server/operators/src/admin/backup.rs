@@ -9,21 +9,13 @@ use tonic::Status;
 
 use super::service::{Service, refused};
 
-/// The newest cluster version whose backups a CLI older than 0.6.0 can store. Such a CLI downloads a newer backup, but then rejects it.
-const KNOWN_TO_OLD_COMMANDS: u16 = 5;
-
 impl Perform<Backup> for Service {
     async fn perform(&self, Backup { will_confirm }: Backup) -> Result<Parts<BackupPart>, Status> {
         let backup = self.replica().backup().map_err(refused)?;
         // A backup changes nothing, but it is audited because it exports the password hashes of all users.
         self.record(("backup create", String::new()), false).await;
-        // HTTP clients and CLIs before 0.6.0 never confirm that they stored the backup. For them it counts as made once its last part is
-        // sent.
-        let counts_when_sent = match will_confirm {
-            Some(will_confirm) => !will_confirm,
-            None => self.replica().cluster_version() <= KNOWN_TO_OLD_COMMANDS,
-        };
-        let counting = counts_when_sent.then(|| self.replica().clone());
+        // An HTTP client never confirms that it has stored the backup. For it the backup counts as made once its last part is sent.
+        let counting = (!will_confirm).then(|| self.replica().clone());
         let parts = stream::unfold((backup, counting), async |(mut backup, counting)| {
             let Some(part) = backup.next().await else {
                 counting?.count_backup();

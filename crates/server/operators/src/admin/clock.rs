@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
-use quartet_broker::{Broker, Capability, Timestamp};
+use quartet_broker::{Broker, Timestamp};
 
 /// The wall clock and replicated time count as equal if they differ by at most this many milliseconds. Such a difference is only the age of
 /// the last log entry.
@@ -21,15 +21,10 @@ impl Clock {
         Self::at(quartet_replica::wall_clock(), replicated)
     }
 
-    /// Returns the clock for `broker`. If the cluster keeps its own date (`Capability::Calendar`) and this machine's clock disagrees, the
-    /// cluster's date is used.
+    /// Returns the clock for `broker`. If this machine's clock disagrees with the cluster's date, the cluster's date is used.
     pub(super) fn of(broker: &Broker) -> Self {
         let own = Self::now(Some(broker.date()));
-        if own.behind != 0 && Capability::Calendar.is_in(broker.cluster_version()) {
-            Self::at(broker.date(), None)
-        } else {
-            own
-        }
+        if own.behind != 0 { Self::at(broker.date(), None) } else { own }
     }
 
     fn at(wall: Timestamp, replicated: Option<Timestamp>) -> Self {

@@ -3,7 +3,7 @@
 
 use quartet_broker::TenantEdit;
 use quartet_broker::{
-    Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, Namespace, Receiver, WorkRules,
+    Broker, Collector, CollectorKind, CollectorRules, LinkChange, Namespace, Receiver, WorkRules,
     link_client_id,
 };
 use quartet_packet::TopicFilter;
@@ -13,7 +13,7 @@ use tonic::Status;
 use super::links::draft;
 use super::plan::{Prepared, differences};
 use super::resources::collectors::spelled;
-use super::service::{Service, check_cluster_version, refused, topic_filter};
+use super::service::{Service, refused, topic_filter};
 
 /// The maximum length in bytes of a filter or topic in the rules of a stream or work queue. Every checkpoint writes these rules.
 pub(super) const LONGEST_TOPIC: usize = 1024;
@@ -41,7 +41,6 @@ impl Service {
     ) -> Prepared<'_, ()> {
         let (replica, link) = (self.replica(), kind.internal_link_name(name));
         self.check_serving()?;
-        check_cluster_version(replica, Capability::Collectors.first_version(), "streams and work queues")?;
         let (read_at, before, change) =
             replica.read(|broker| (broker.index(), broker.inspect().link(&link), plan(broker)));
         if let (Ok(LinkChange::Collect(rules)), Some((tenant, _))) = (&change, Namespace::split_name(name)) {

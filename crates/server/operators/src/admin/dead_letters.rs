@@ -9,8 +9,8 @@ use quartet_admin::links::{
 };
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_broker::{
-    Broker, Capability, Intent, LinkChange, LinkView, LogIndex, Message, MessageHandle, QueueName,
-    WhenQueueFull, dead_letter_queue_name, side_queue_name,
+    Broker, Intent, LinkChange, LinkView, LogIndex, Message, MessageHandle, QueueName, WhenQueueFull,
+    dead_letter_queue_name, side_queue_name,
 };
 use quartet_host::thread::spawn_blocking;
 use quartet_link::kafka::OffsetRange;
@@ -26,7 +26,7 @@ use super::links::definition::stored_plan;
 use super::links::{draft, find, look_up, no_such_link};
 use super::plan::Prepared;
 use super::retained::MAXIMUM_PAYLOAD;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 use super::viewer::{HIDDEN, Viewer};
 use quartet_clients::links::session::TakenLink;
 
@@ -167,12 +167,6 @@ impl Service {
         let count = most.min(link.dead_letters);
         let lines = vec![format!("~ link {name}: it retries {count}")];
         let warning = self.replica().read(|broker| lack_of_room(broker, &link, count));
-        if warning.is_some() && !Capability::Moves.is_in(self.replica().cluster_version()) {
-            return Err(refused(format!(
-                "the dead letters may not fit the queue of the link {name}, which would drop them until the upgrade to 0.8.0 is \
-                 finished; finish it, retry fewer with --count, or raise that limit"
-            )));
-        }
         let intent = Intent { retried: Some((name.clone(), count)), ..Intent::default() };
         Ok(Draft::new(lines, intent, async move { self.retry(&name, count).await }).with_warnings(warning))
     }
@@ -234,7 +228,6 @@ impl Prepare<SkipMessages> for Service {
         if let Some(tenant) = &tenant {
             link = self.side_queue_to_skip(&link, tenant)?;
         }
-        check_cluster_version(self.replica(), Capability::Relay.first_version(), "skipped messages")?;
         let (count, mut here) = (count.unwrap_or(1), link.queued + link.inflight);
         if let Some(unkept) = self.unkept_message(&link) {
             if count != 1 {
@@ -251,11 +244,6 @@ impl Prepare<SkipMessages> for Service {
             if here == 0 { self.perform(GetLink { name: name.clone() }).await?.stands_at } else { None };
         let (waiting, change) = match in_kafka {
             Some(KafkaPlace { topic, partition, offset, waiting }) => {
-                check_cluster_version(
-                    self.replica(),
-                    Capability::LinkNotes.first_version(),
-                    "skipped records of Kafka",
-                )?;
                 here = waiting;
                 (
                     waiting,

@@ -9,8 +9,8 @@ use quartet_admin::sessions::page_size;
 use quartet_admin::work_queues::{ChangedJobs, Job, Jobs, ListJobs, PurgeJobs, RetryJobs};
 use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobSearch, JobView,
-    LinkChange, LinkView, LogIndex, Mark, Message, QUEUE_PREFIX, Stage, Timestamp, Undelivered, WorkQueue,
+    Broker, CollectorKind, Delivery, JobAction, JobChange, JobKey, JobList, JobSearch, JobView, LinkChange,
+    LinkView, LogIndex, Mark, Message, QUEUE_PREFIX, Stage, Timestamp, Undelivered, WorkQueue,
     link_client_id,
 };
 use tonic::Status;
@@ -19,7 +19,7 @@ use super::collectors::not_found;
 use super::links::commit;
 use super::plan::Prepared;
 use super::scan::in_turn;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 use super::viewer::Viewer;
 use crate::stalls::{JobId, cut, key_of};
 
@@ -153,7 +153,6 @@ impl Service {
     /// Reads the work queue's current version for `change_jobs`, which succeeds only if no operator has changed the queue since.
     fn see(&self, name: &str) -> Result<Seen, Status> {
         self.check_serving()?;
-        check_cluster_version(self.replica(), Capability::CommonGates.first_version(), "changes of jobs")?;
         self.of_queue(name, |_| ())?;
         Ok(self.replica().read(|broker| {
             (broker.index(), broker.inspect().link(&CollectorKind::Queue.internal_link_name(name)))

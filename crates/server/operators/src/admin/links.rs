@@ -12,7 +12,7 @@ use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, ClusterCommand, LinkChange, LinkView, LogIndex, QueueName, Receiver, ReceiverKind,
+    Broker, ClusterCommand, LinkChange, LinkView, LogIndex, QueueName, Receiver, ReceiverKind,
 };
 use quartet_clients::links::sparkplug::Newcomers;
 use quartet_link::LinkDefinition;
@@ -26,7 +26,7 @@ use tonic::Status;
 use super::collectors::has_rules;
 use super::plan::{Prepared, differences};
 use super::resources::links::spelled;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 use super::status::{milliseconds, node_name};
 use super::viewer::Viewer;
 use crate::backlog;
@@ -68,8 +68,8 @@ impl Prepare<PutLink> for Service {
 }
 
 impl Prepare<RemoveLink> for Service {
-    async fn prepare(&self, RemoveLink { name, force }: RemoveLink) -> Prepared<'_, ChangedLink> {
-        change(&self.handle, ChangeLink { force, ..ChangeLink::new(name, LinkAction::Remove) })
+    async fn prepare(&self, RemoveLink { name }: RemoveLink) -> Prepared<'_, ChangedLink> {
+        change(&self.handle, ChangeLink::new(name, LinkAction::Remove))
     }
 }
 
@@ -176,7 +176,6 @@ fn change_from(
     (read_at, before): (LogIndex, Option<LinkView>),
 ) -> Prepared<'_, ChangedLink> {
     let (replica, name) = (&handle.replica, request.name.as_str());
-    check_cluster_version(replica, Capability::Links.first_version(), "links")?;
     let change = match (request.action(), &before) {
         (LinkAction::Unknown, _) => {
             return Err(Status::invalid_argument("this node does not know this action"));

@@ -79,7 +79,7 @@ impl Perform<DrainMember> for Service {
     async fn perform(&self, request: DrainMember) -> Result<Draining, Status> {
         let member = self.nodes()?.into_iter().find(|(name, _)| *name == request.name);
         let (name, address) = member.ok_or_else(|| Status::not_found("there is no such member"))?;
-        members::drain(&address, request.force).await.map_err(|error| failed(&name, error))
+        address.ask(Drain { force: request.force }).await.map_err(|error| failed(&name, error))
     }
 }
 

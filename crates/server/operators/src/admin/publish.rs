@@ -12,8 +12,8 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use quartet_acl::Subject;
 use quartet_broker::{
-    Boot, Broker, Capability, ClientRights, ConnectionId, Delay, KeyScope, Login, Message, NodeId,
-    PublishKey, PublishOnce, PublishOutcome, PublishedBy, StoredRights, Timestamp, UNKEYED_FOR,
+    Boot, Broker, ClientRights, ConnectionId, Delay, KeyScope, Login, Message, NodeId, PublishKey,
+    PublishOnce, PublishOutcome, PublishedBy, StoredRights, Timestamp, UNKEYED_FOR,
 };
 use quartet_codec::message::encode_message;
 use quartet_connection::{ClientIdentity, ONCE_PREFIX, Tenancy};
@@ -21,7 +21,6 @@ use quartet_packet::{RESERVED_LEVELS, Topic};
 use tonic::Status;
 
 use super::service::Service;
-use super::service::check_cluster_version;
 use aws_lc_rs::digest::{SHA256, digest};
 use quartet_clients::http_publishers::HTTP_CLIENT_ID;
 use quartet_clients::internal_connection::check_message;
@@ -33,8 +32,6 @@ pub(crate) type PublishResult = Result<Option<PublishOutcome>, Status>;
 pub(crate) enum HttpPublisher {
     Operator(String),
     User(ClientIdentity, IpAddr, Option<Tenancy>),
-    /// The message was saved from a lost site and is being published again. Holds the user who originally sent it over HTTP, if any.
-    Saved(Option<String>),
 }
 
 impl HttpPublisher {
@@ -44,10 +41,9 @@ impl HttpPublisher {
 
     /// Hashes an idempotency key together with the publisher's name. Operator names contain no NUL, so a user and an operator with the same
     /// name get different hashes.
-    pub(super) fn hash_key(&self, key: &[u8]) -> [u8; 16] {
+    fn hash_key(&self, key: &[u8]) -> [u8; 16] {
         match self {
             Self::Operator(name) => truncated_sha256(&[name.as_bytes(), b"\n", key].concat()),
-            Self::Saved(_) => truncated_sha256(&[b"\0\0", key].concat()),
             Self::User(identity, ..) => {
                 truncated_sha256(&[identity.principal.0.as_bytes(), b"\0", key].concat())
             }
@@ -125,13 +121,10 @@ impl Service {
         (results, pending)
     }
 
-    /// Returns the key in an `Idempotency-Key` header, without the quotes that the IETF draft puts around it. The quotes are kept for keys
-    /// from before cluster version 6, which included them.
+    /// Returns the key in an `Idempotency-Key` header, without the quotes that the IETF draft puts around it. A release before 0.6.0 stored
+    /// keys with their quotes, and the state has those for up to a day.
     pub(crate) fn unquoted_key<'a>(&self, publisher: &HttpPublisher, header: &'a [u8]) -> &'a [u8] {
-        let is_earlier = |broker: &Broker| {
-            !Capability::KeyTable.is_in(broker.cluster_version())
-                || broker.has_earlier_key(PublishKey(publisher.hash_key(header)))
-        };
+        let is_earlier = |broker: &Broker| broker.has_earlier_key(PublishKey(publisher.hash_key(header)));
         match header {
             [b'"', key @ .., b'"'] if !self.replica().read(is_earlier) => key,
             _ => header,
@@ -145,7 +138,6 @@ impl Service {
         mut message: Message,
         valid_until: Timestamp,
     ) -> Result<PublishOnce, Status> {
-        check_cluster_version(self.replica(), Capability::Links.first_version(), "messages over HTTP")?;
         self.check_like_mqtt(&message).map_err(Status::invalid_argument)?;
         if let Some(tenancy) = publisher.tenancy() {
             let stored = tenancy.tenant.namespace().stored_topic(&message.topic);
@@ -159,14 +151,10 @@ impl Service {
             requester: ConnectionId { node: NodeId(0), boot: Boot(0), serial: 0 },
             // A message without an idempotency key gets a random one, because its command may be proposed several times.
             key: PublishKey(key.map_or_else(rand::random, |key| publisher.hash_key(key))),
-            scope: match key {
-                _ if !Capability::KeyTable.is_in(self.replica().cluster_version()) => KeyScope::Earlier,
-                Some(_) => KeyScope::Http,
-                None => KeyScope::Unkeyed,
-            },
+            scope: if key.is_some() { KeyScope::Http } else { KeyScope::Unkeyed },
             content: u64::from_be_bytes(truncated_sha256(&encoded)),
             valid_until,
-            login: self.stamp_publisher_and_build_login(publisher, &mut message)?,
+            login: self.stamp_publisher_and_build_login(publisher, &mut message),
             message,
         })
     }
@@ -186,7 +174,7 @@ impl Service {
         &self,
         publisher: &HttpPublisher,
         message: &mut Message,
-    ) -> Result<Option<Box<Login>>, Status> {
+    ) -> Option<Box<Login>> {
         let by = |client_id: &str, user: &str| {
             Some(
                 PublishedBy {
@@ -199,28 +187,13 @@ impl Service {
                 .into(),
             )
         };
-        let replica = self.replica();
-        Ok(match publisher {
+        match publisher {
             HttpPublisher::Operator(name) => {
-                let is_recorded = Capability::Relay.is_in(replica.cluster_version())
-                    && (message.retain || *replica.watch_for_links().borrow());
+                let is_recorded = message.retain || *self.replica().watch_for_links().borrow();
                 message.published_by = if is_recorded { by("", name) } else { None };
                 None
             }
-            HttpPublisher::Saved(None) => None,
-            HttpPublisher::Saved(Some(user)) => {
-                message.published_by = Some(
-                    by(HTTP_CLIENT_ID, user)
-                        .ok_or_else(|| Status::invalid_argument("http_user is no user name"))?,
-                );
-                Some(Box::default())
-            }
             HttpPublisher::User(identity, address, tenancy) => {
-                check_cluster_version(
-                    replica,
-                    Capability::UsersPublish.first_version(),
-                    "messages of users over HTTP",
-                )?;
                 let tenant = tenancy.as_ref().map(|tenancy| &tenancy.tenant);
                 if tenant.is_none() {
                     self.note_use_of_open_tenants(identity.principal.0.as_str(), &message.topic);
@@ -234,14 +207,13 @@ impl Service {
                     tenant: tenant.map(|tenant| tenant.id),
                 }))
             }
-        })
+        }
     }
 
     /// Checks a message's topic, size and properties by the rules that apply to MQTT clients.
     pub(super) fn check_like_mqtt(&self, message: &Message) -> Result<(), String> {
-        let is_delayed = Delay::of(&message.topic).is_some()
-            && Capability::Collectors.is_in(self.replica().cluster_version());
-        if message.topic.as_str().starts_with("$delayed/") && Delay::of(&message.topic).is_none() {
+        let is_delayed = Delay::of(&message.topic).is_some();
+        if message.topic.as_str().starts_with("$delayed/") && !is_delayed {
             return Err("this is no delay; write $delayed/SECONDS/TOPIC".to_owned());
         }
         if message.topic.is_reserved() && !is_delayed {
@@ -262,7 +234,7 @@ impl Service {
 }
 
 /// The first `N` bytes of the SHA-256 hash of `bytes`.
-fn truncated_sha256<const N: usize>(bytes: &[u8]) -> [u8; N] {
+pub(super) fn truncated_sha256<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let hash = digest(&SHA256, bytes);
     std::array::from_fn(|place| hash.as_ref()[place])
 }

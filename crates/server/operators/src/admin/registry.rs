@@ -15,8 +15,8 @@ use quartet_admin::{Address, Perform};
 use quartet_broker::Intent;
 use quartet_broker::Switch;
 use quartet_broker::{
-    AnnotationKey, Answer, AuditAction, BanTarget, Broker, Capability, ChangeRegistry, Changed,
-    ClusterCommand, CookieId, LogIndex, NodeId, RegistryChange, Unchanged,
+    AnnotationKey, Answer, AuditAction, BanTarget, Broker, ChangeRegistry, Changed, ClusterCommand, CookieId,
+    LogIndex, NodeId, RegistryChange, Unchanged,
 };
 use quartet_connection::StopReason;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -24,7 +24,7 @@ use tonic::Status;
 
 use super::actor::Actor;
 use super::clock::Clock;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 
 /// How many seconds a proposed change stays valid, and the request waits for it: enough for several elections. The two are equal so that no
 /// change takes effect after its request has failed.
@@ -126,7 +126,7 @@ impl Service {
         self.commit_annotations(RegistryChange::Annotate(keys, text.map(Box::from))).await
     }
 
-    /// Sets or deletes annotations with different texts. Needs cluster version 7, unless there are none.
+    /// Sets or deletes annotations with different texts.
     pub(super) async fn annotate_each(&self, annotations: Annotations) -> Result<(), Status> {
         if annotations.is_empty() {
             return Ok(());
@@ -147,11 +147,6 @@ impl Service {
         change: RegistryChange,
     ) -> Result<Answer, Status> {
         let replica = self.replica();
-        check_cluster_version(
-            replica,
-            Capability::Registry.first_version(),
-            "users, bans and tokens of the cluster",
-        )?;
         let (request, valid_until) = (rand::random(), replica.time().plus_seconds(VALID_FOR));
         let asked_at = self.clock().wall;
         let command = ClusterCommand::ChangeRegistry(ChangeRegistry {

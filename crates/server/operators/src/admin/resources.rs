@@ -20,7 +20,6 @@ pub(super) mod tenants;
 pub(super) mod users;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quartet_admin::Perform;
@@ -28,18 +27,15 @@ use quartet_admin::plan::reason_to_need_force;
 use quartet_admin::resources::{
     Applied, ApplyResources, Difference, Kind, ListResources, Resource, Resources,
 };
-use quartet_broker::{AnnotationKey, Broker, Capability, CollectorKind, Page, RegistryChange, Settings};
+use quartet_broker::{AnnotationKey, Broker, CollectorKind, Page, RegistryChange, Settings};
 use quartet_replica::Replica;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tonic::{Code, Status};
 
 use super::registry::Annotations;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 use switch::Together;
-
-/// How long `quartet apply` waits for a newly formed cluster to reach the newest cluster version, after it has begun to serve.
-const FIRST_UPGRADE: Duration = Duration::from_secs(10);
 
 /// How `quartet apply` reads, compares and changes one kind of resource. Values are JSON in the form of an export, and null means that the
 /// resource does not exist.
@@ -218,21 +214,12 @@ impl Service {
 
     /// Commits an empty change to bring this node up to date: the previous request may have been handled by another node, or by the leader.
     async fn check_ready_and_commit_noop(&self, owner: &str) -> Result<(), Status> {
-        self.wait_for_version_and_check_owner(owner).await?;
+        self.check_serving_and_owner(owner)?;
         self.commit(None, RegistryChange::Annotate(Vec::new(), None)).await.map(drop)
     }
 
-    async fn wait_for_version_and_check_owner(&self, owner: &str) -> Result<(), Status> {
+    fn check_serving_and_owner(&self, owner: &str) -> Result<(), Status> {
         self.check_serving_or_unavailable()?;
-        let deadline = Instant::now() + FIRST_UPGRADE;
-        while !Capability::Annotations.is_in(self.replica().cluster_version()) && Instant::now() < deadline {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        check_cluster_version(
-            self.replica(),
-            Capability::Annotations.first_version(),
-            "the files of quartet apply",
-        )?;
         quartet_link::check_name("file's owner", owner)
             .map_err(|why| Status::invalid_argument(why.to_string()))
     }

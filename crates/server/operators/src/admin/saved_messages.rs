@@ -3,8 +3,8 @@
 use quartet_admin::Perform;
 use quartet_admin::sites::{self, OriginalKey, PublishSaved, SavedPublished};
 use quartet_broker::{
-    Capability, ClusterCommand, KeyScope, Message, MessageId, PublishKey, PublishOutcome, PublishedBy,
-    SavedMessage, SavedOutcome, ServerPacket, Timestamp, UNKEYED_FOR,
+    ClusterCommand, KeyScope, MessageId, PublishKey, PublishedBy, SavedMessage, SavedOutcome, ServerPacket,
+    Timestamp, UNKEYED_FOR,
 };
 use quartet_clients::http_publishers::HTTP_CLIENT_ID;
 use quartet_clients::internal_connection::InternalConnection;
@@ -12,7 +12,7 @@ use quartet_link::message_json::MessageJson;
 use quartet_replica::sites::Lineage;
 use tonic::Status;
 
-use super::publish::HttpPublisher;
+use super::publish::truncated_sha256;
 use super::service::{Service, refused};
 
 /// The maximum number of messages in one command. Applying that many takes a few milliseconds.
@@ -33,13 +33,9 @@ impl Perform<PublishSaved> for Service {
             lines.push((key, saved));
         }
         let (mut rest, mut most) = (&lines[..], AT_ONCE);
-        while let Some((key, first)) = rest.first() {
-            let outcomes = match Capability::RankedForks.is_in(self.replica().cluster_version()) {
-                true => {
-                    self.publish_saved(rest.iter().take(most).map(|(_, saved)| saved.clone()).collect()).await
-                }
-                false => self.publish_as_new(key, first).await?.map(|outcome| vec![outcome]),
-            };
+        while let Some((key, _)) = rest.first() {
+            let outcomes =
+                self.publish_saved(rest.iter().take(most).map(|(_, saved)| saved.clone()).collect()).await;
             let outcomes = outcomes.ok_or_else(|| failed(key, "the cluster has not confirmed it"))?;
             for ((key, saved), outcome) in rest.iter().zip(&outcomes) {
                 count(*outcome, &mut counts)
@@ -90,7 +86,7 @@ impl Service {
         message.id =
             message_id.map(|id| MessageId::parse(&id).ok_or("its message_id is not valid")).transpose()?;
         let place = parse_key_hash(&key)
-            .unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).hash_key(key.as_bytes())));
+            .unwrap_or_else(|| PublishKey(truncated_sha256(&[b"\0\0", key.as_bytes()].concat())));
         let key = original_key.map(|key| scoped(key).ok_or("its original_key is not valid")).transpose()?;
         Ok(SavedMessage { position_hash: place, key, has_known_user: is_judged, message })
     }
@@ -107,30 +103,6 @@ impl Service {
             ServerPacket::SavedPublished(outcomes) => Some(outcomes),
             _ => None,
         }
-    }
-
-    /// Publishes a saved message as if it were new. Needed before cluster version 6, whose log has no command for saved messages.
-    async fn publish_as_new(&self, key: &str, saved: &SavedMessage) -> Result<Option<SavedOutcome>, Status> {
-        let user = saved
-            .message
-            .published_by
-            .as_ref()
-            .filter(|_| saved.has_known_user)
-            .map(|by| by.user.as_str().to_owned());
-        let message = Message { published_by: None, id: None, ..saved.message.clone() };
-        let outcome = self
-            .publish(&HttpPublisher::Saved(user), Some(key.as_bytes()), message)
-            .await
-            .map_err(|status| failed(key, status.message()))?;
-        Ok(outcome.map(|outcome| match outcome {
-            PublishOutcome::Published => SavedOutcome::Published,
-            // Treat a key conflict as a repeat. The key names a position in the lost site's log, so the content can differ only by RETAIN
-            // or an edit of the file.
-            PublishOutcome::Repeated | PublishOutcome::KeyInUse => SavedOutcome::Repeated,
-            PublishOutcome::Denied => SavedOutcome::Denied,
-            PublishOutcome::Refused(limit) => SavedOutcome::Waits(Some(limit)),
-            PublishOutcome::TooManyKeys => SavedOutcome::Waits(None),
-        }))
     }
 }
 

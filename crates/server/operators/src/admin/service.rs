@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::sync::{Arc, LazyLock};
 
 use quartet_admin::Table;
-use quartet_broker::release_with;
 use quartet_packet::{Topic, TopicFilter};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -72,17 +71,6 @@ impl Service {
 /// to do.
 pub(super) fn refused(error: impl Display) -> Status {
     Status::failed_precondition(error.to_string())
-}
-
-/// Refuses a feature of cluster version `since` until that version is in force.
-pub(super) fn check_cluster_version(replica: &Replica, since: u16, what: &str) -> Result<(), Status> {
-    if replica.cluster_version() >= since {
-        return Ok(());
-    }
-    let release = release_with(since).unwrap_or("the newest release");
-    Err(refused(format!(
-        "{what} wait for behaviour {since}: every member has to run {release} or newer; then quartet cluster upgrade, or wait"
-    )))
 }
 
 /// Parses a topic name from a request. An invalid one gives INVALID_ARGUMENT.

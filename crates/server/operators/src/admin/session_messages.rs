@@ -230,7 +230,7 @@ impl Perform<ListHandshakes> for Service {
 }
 
 impl Service {
-    /// Fetches a connection's timings and open handshakes from the node that holds it. `None` if that fails, as it does with a 0.5.0 node.
+    /// Fetches a connection's timings and open handshakes from the node that holds it. `None` if that fails.
     pub(super) async fn report_of(&self, connection: Option<ConnectionId>) -> Option<ConnectionReport> {
         let ConnectionId { node, boot, serial } = connection?;
         let member = self.replica().status().members.into_iter().find(|member| member.node == node)?;

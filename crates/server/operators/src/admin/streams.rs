@@ -62,7 +62,7 @@ pub(super) fn reading_link(broker: &Broker, is_meant: impl Fn(&str) -> bool) -> 
 }
 
 impl Prepare<RemoveStream> for Service {
-    async fn prepare(&self, RemoveStream { name, force: _ }: RemoveStream) -> Prepared<'_, Stream> {
+    async fn prepare(&self, RemoveStream { name }: RemoveStream) -> Prepared<'_, Stream> {
         let last_seen = self.perform(GetStream { name: name.clone() }).await?;
         let plan = |broker: &Broker| match reading_link(broker, |stream| stream == name) {
             Some(view) => Err(refused(format!(

@@ -13,11 +13,10 @@ use quartet_admin::tenants::{
     AddTenant, ChangeTenant, ChangedTenant, DisableTenant, EnableTenant, RemoveTenant, RemovedTenant,
     TenantFields,
 };
+use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, Capability, Expects, MAX_TENANTS, RegistryChange, RejectReason, Tenant, TenantEdit, Unchanged,
+    Broker, Expects, MAX_TENANTS, RegistryChange, RejectReason, Tenant, TenantEdit, Unchanged,
 };
-use quartet_broker::{Intent, Quota};
-use quartet_replica::Replica;
 use quartet_units::words;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -27,7 +26,7 @@ use super::plan::{Prepared, differences};
 use super::registry::Reach;
 use super::resources::tenants::value_of;
 use super::scan::in_turn;
-use super::service::{Service, check_cluster_version, refused};
+use super::service::{Service, refused};
 use super::streams::reading_link;
 
 /// How long a request waits for a tenant's removal to finish. It is enough for most tenants, and short enough that the request does not
@@ -50,10 +49,7 @@ impl Prepare<AddTenant> for Service {
 }
 
 impl Prepare<ChangeTenant> for Service {
-    async fn prepare(
-        &self,
-        ChangeTenant { name, force: _, body }: ChangeTenant,
-    ) -> Prepared<'_, ChangedTenant> {
+    async fn prepare(&self, ChangeTenant { name, body }: ChangeTenant) -> Prepared<'_, ChangedTenant> {
         if !body.name.is_empty() && body.name != name {
             return Err(Status::invalid_argument(
                 "a tenant keeps its name, which is a part of all its topics",
@@ -120,8 +116,6 @@ impl Prepare<RemoveTenant> for Service {
 
 impl Service {
     fn edit_tenant(&self, action: &'static str, edit: TenantEdit) -> Prepared<'_, ChangedTenant> {
-        check_cluster_version(self.replica(), Capability::Tenants.first_version(), "tenants")?;
-        check_quotas(self.replica(), &edit)?;
         let name = edit.name.clone();
         let (before, after) = match (self.replica().read(|broker| named(broker, &name)), edit.expects) {
             (Err(missing), Expects::Present) => return Err(missing),
@@ -143,7 +137,6 @@ impl Service {
         action: &str,
         edits: Vec<TenantEdit>,
     ) -> Result<Vec<String>, Status> {
-        check_cluster_version(self.replica(), Capability::Tenants.first_version(), "tenants")?;
         let subject = Vec::from_iter(edits.iter().map(fields::in_words)).join(", ");
         let names = Vec::from_iter(edits.iter().map(|edit| edit.name.clone()));
         let new = self
@@ -178,19 +171,6 @@ impl Service {
             .await?;
         Ok(if changed.added > 0 { new_names::warnings(self.replica(), &new) } else { Vec::new() })
     }
-}
-
-/// Refuses the quotas that a node of an earlier release could not read.
-pub(super) fn check_quotas(replica: &Replica, edit: &TenantEdit) -> Result<(), Status> {
-    let mut new =
-        edit.quotas.iter().filter(|(quota, _)| matches!(quota, Quota::Subscriptions | Quota::Qos0Bytes));
-    new.try_for_each(|(quota, _)| {
-        check_cluster_version(
-            replica,
-            Capability::TenantIsolation.first_version(),
-            &format!("quotas of {}", quota.name()),
-        )
-    })
 }
 
 /// The tenant with this name.

@@ -5,9 +5,7 @@ use quartet_admin::tokens::{
     AddToken, AddedToken, ListTokens, NewToken, RemoveToken, Token, TokenRole, Tokens,
 };
 use quartet_admin::users::UserFields;
-use quartet_broker::{
-    self as state, ApiToken, Broker, Capability, MAX_TOKENS, RegistryChange, RejectReason, Unchanged,
-};
+use quartet_broker::{self as state, ApiToken, Broker, MAX_TOKENS, RegistryChange, RejectReason, Unchanged};
 use tonic::Status;
 
 use super::clock::{Clock, rfc3339};
@@ -15,7 +13,6 @@ use super::registry::Reach;
 use super::service::{Service, refused};
 use super::tenants;
 use super::user_fields::{check_name, check_values};
-use crate::admin::service::check_cluster_version;
 use quartet_authentication::{api_token, secret};
 
 impl Perform<ListTokens> for Service {
@@ -34,11 +31,6 @@ impl Perform<AddToken> for Service {
             (request.body, self.clock(), secret::generate());
         check_name("the name", &name).map_err(Status::invalid_argument)?;
         if !groups.is_empty() {
-            check_cluster_version(
-                self.replica(),
-                Capability::Scopes.first_version(),
-                "tokens for some groups",
-            )?;
             let checked = match role {
                 TokenRole::Users => {
                     check_values(&UserFields { groups: Some(groups.clone()), ..UserFields::default() })
@@ -56,11 +48,6 @@ impl Perform<AddToken> for Service {
             .map(|name| self.replica().read(|broker| tenants::referred_to(broker, &name)))
             .transpose()?;
         if !prefix.is_empty() {
-            check_cluster_version(
-                self.replica(),
-                Capability::Annotations.first_version(),
-                "tokens with a prefix",
-            )?;
             check_name("the prefix", &prefix).map_err(Status::invalid_argument)?;
             if groups.is_empty() && tenant.is_none() {
                 return Err(Status::invalid_argument(

@@ -282,7 +282,7 @@ impl Service {
         tracing::info!("an operator removes users: {subject}");
         let change = RegistryChange::RemoveUsers(names);
         self.change_registry("user remove", &subject, change, Reach::Withdraws, |_| {
-            refused("the cluster's behaviour is too old for this")
+            refused("the users cannot be removed")
         })
         .await?;
         Ok(warnings)

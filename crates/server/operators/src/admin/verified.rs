@@ -10,7 +10,6 @@ use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
 use quartet_admin::users::{Done, TellVerified};
 use quartet_admin::{Address, Error, Perform};
-use quartet_broker::Capability;
 use quartet_replica::tick;
 use tonic::Status;
 
@@ -49,9 +48,7 @@ pub async fn tell(service: Arc<Service>) {
             () = tick(LOOK) => {}
             () = verified.has_untold.notified() => tokio::time::sleep(GATHER).await,
         }
-        if !Capability::Registry.is_in(service.replica().cluster_version())
-            || verified.page(None, 1).is_empty()
-        {
+        if verified.page(None, 1).is_empty() {
             continue;
         }
         let (untold, status) = (verified.take_untold(), service.replica().status());

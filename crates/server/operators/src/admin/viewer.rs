@@ -28,7 +28,7 @@ impl Viewer {
     pub(super) fn of_request(replica: &Replica) -> Self {
         let login = Actor::now().and_then(|actor| actor.operator).map(|operator| ViewerLogin {
             user: format!("console:{}", operator.name),
-            client_id: operator.client_id_prefix(replica.cluster_version()),
+            client_id: operator.client_id_prefix(),
         });
         Self { replica: replica.clone(), login }
     }

@@ -7,8 +7,7 @@ use quartet_admin::work_queues::{
     WorkValues, Worker,
 };
 use quartet_broker::{
-    Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, QueueWarning, Timestamp,
-    WorkRules, WorkView,
+    Broker, CollectorKind, CollectorRules, JobKey, LinkChange, QueueWarning, Timestamp, WorkRules, WorkView,
 };
 use quartet_packet::{Topic, matches};
 use quartet_replica::Replica;
@@ -51,16 +50,10 @@ impl Perform<GetWorkQueue> for Service {
 
 impl Prepare<AddWorkQueue> for Service {
     async fn prepare(&self, AddWorkQueue { name, body }: AddWorkQueue) -> Prepared<'_, WorkQueue> {
-        // The default of `one_in_doubt` depends on the cluster version. Use an existing queue's value, so that a request repeated after an
-        // upgrade yields the same rules.
-        let one_in_doubt = self.replica().read(|broker| {
-            broker
-                .receivers()
-                .work_queue(&name)
-                .map_or(Capability::CommonGates.is_in(broker.cluster_version()), |queue| {
-                    queue.rules.one_in_doubt
-                })
-        });
+        // A stored queue may have the usual window without `one_in_doubt`. Take its value, so that a repeated request yields the same rules.
+        let one_in_doubt = self
+            .replica()
+            .read(|broker| broker.receivers().work_queue(&name).is_none_or(|queue| queue.rules.one_in_doubt));
         Ok(self
             .add_collector(&name, of_new(&body, one_in_doubt)?)?
             .then(|()| self.perform(GetWorkQueue { name })))
@@ -71,15 +64,14 @@ impl Prepare<ChangeWorkQueue> for Service {
     async fn prepare(&self, ChangeWorkQueue { name, body }: ChangeWorkQueue) -> Prepared<'_, WorkQueue> {
         let plan = |broker: &Broker| {
             let queue = broker.receivers().work_queue(&name).ok_or_else(|| not_found(KIND, &name))?;
-            changed(queue.rules.clone(), &body, Capability::CommonGates.is_in(broker.cluster_version()))
-                .map(LinkChange::Collect)
+            changed(queue.rules.clone(), &body).map(LinkChange::Collect)
         };
         Ok(self.change_collector(KIND, &name, plan)?.then(|()| self.perform(GetWorkQueue { name })))
     }
 }
 
 impl Prepare<RemoveWorkQueue> for Service {
-    async fn prepare(&self, RemoveWorkQueue { name, force: _ }: RemoveWorkQueue) -> Prepared<'_, WorkQueue> {
+    async fn prepare(&self, RemoveWorkQueue { name }: RemoveWorkQueue) -> Prepared<'_, WorkQueue> {
         let last_seen = self.perform(GetWorkQueue { name: name.clone() }).await?;
         Ok(self.change_collector(KIND, &name, |_| Ok(LinkChange::Remove))?.map(|()| last_seen))
     }
@@ -105,15 +97,11 @@ pub(super) fn of_new(body: &WorkValues, one_in_doubt: bool) -> Result<CollectorR
         timeout: USUAL_TIMEOUT,
         dead_letters: None,
     };
-    changed(usual, body, one_in_doubt)
+    changed(usual, body)
 }
 
 /// Returns `rules` with the fields that `values` specifies replaced. The others are unchanged.
-fn changed(
-    mut rules: WorkRules,
-    values: &WorkValues,
-    usual_one_in_doubt: bool,
-) -> Result<CollectorRules, Status> {
+fn changed(mut rules: WorkRules, values: &WorkValues) -> Result<CollectorRules, Status> {
     let WorkValues { filter, key, window, attempts, pause, timeout, dead_letters } = values;
     let wrong = |what, text: &str, expected| {
         Status::invalid_argument(format!("{what}: {text:?} is not possible; write {expected}"))
@@ -126,7 +114,7 @@ fn changed(
             .ok_or_else(|| wrong("key", text, "none, all, publisher, topic, or a level from topic.1 on"))?;
     }
     if window.as_deref() == Some("default") {
-        (rules.window, rules.one_in_doubt) = (USUAL_WINDOW, usual_one_in_doubt);
+        (rules.window, rules.one_in_doubt) = (USUAL_WINDOW, true);
     } else if let Some(text) = window {
         rules.one_in_doubt = false;
         rules.window = text

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_admin::backlog::{Backlog, ReceiverKind};
-use quartet_broker::{Capability, Direction, SETTINGS, Settings};
+use quartet_broker::{Direction, SETTINGS, Settings};
 use quartet_metrics::links::LinkReport;
 use quartet_replica::{ENTRIES_MISSING, MAX_CLOCK_SKEW, Status};
 
@@ -176,8 +176,7 @@ fn no_room(handle: &Handle) -> Option<Alarm> {
 /// Returns an alarm if this node's clock differs too much from the cluster's date. Only a serving node is checked, because others may lack
 /// a recent log entry with the date.
 pub(super) fn of_clock(handle: &Handle) -> Option<Alarm> {
-    let date = (handle.context.serves() && Capability::Calendar.is_in(handle.replica.cluster_version()))
-        .then(|| handle.replica.date())?;
+    let date = handle.context.serves().then(|| handle.replica.date())?;
     let own = quartet_replica::wall_clock().0;
     let (apart, side) = (own.abs_diff(date.0), if own < date.0 { "behind" } else { "ahead of" });
     let cause = format!("its clock is {} {side} the date of the cluster", words::span(apart));

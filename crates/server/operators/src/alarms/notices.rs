@@ -2,7 +2,7 @@
 //! shown, but leave the cluster healthy.
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
-use quartet_broker::{Capability, Limit, Undelivered};
+use quartet_broker::{Limit, Undelivered};
 
 use super::waiting::GIVEN_UP_AT_QUOTA;
 
@@ -22,13 +22,11 @@ const OF_CLIENTS: [Undelivered; 5] = [
 ];
 
 /// Whether `alarm` is only a notice, which leaves the cluster healthy.
-pub(super) fn is_notice(alarm: &Alarm, cluster_version: u16) -> bool {
+pub(super) fn is_notice(alarm: &Alarm) -> bool {
     let subject = alarm.subject.as_str();
     match alarm.kind() {
-        // Failed jobs are only a notice if the cluster keeps them. Earlier cluster versions drop a dead letter that nobody receives.
-        AlarmKind::MessagesDropped if subject == Undelivered::DeadLetter.name() => {
-            Capability::CommonGates.is_in(cluster_version)
-        }
+        // The work queue keeps a failed job that nobody receives.
+        AlarmKind::MessagesDropped if subject == Undelivered::DeadLetter.name() => true,
         AlarmKind::MessagesDropped => {
             ["mailbox_full", RIGHTS_CHANGED, BEYOND_TOKEN].contains(&subject)
                 || OF_CLIENTS.map(Undelivered::name).contains(&subject)

@@ -1,9 +1,7 @@
 //! Checks a link's definition against the cluster, and turns it into a change for the log.
 
 use quartet_admin::links::{ChangeLink, LinkAction};
-use quartet_broker::{
-    Broker, Capability, LinkChange, LinkView, MAX_LINKS, STARTS, Start, StreamRequest, link_client_id,
-};
+use quartet_broker::{Broker, LinkChange, LinkView, MAX_LINKS, STARTS, Start, StreamRequest, link_client_id};
 use quartet_clients::links::sparkplug::{Newcomers, subscriptions, subscriptions_with_certificates};
 use quartet_connection::read_start;
 use quartet_link::{LinkDefinition, LinkPlan};
@@ -11,7 +9,7 @@ use quartet_packet::TopicFilter;
 use quartet_replica::Replica;
 use tonic::Status;
 
-use crate::admin::service::{check_cluster_version, refused, topic_filter};
+use crate::admin::service::{refused, topic_filter};
 use crate::admin::tenants;
 
 /// Validates a link's new definition, and that it may replace the previous one. A stream that the link reads need not exist yet.
@@ -27,12 +25,6 @@ pub(in crate::admin) fn checked_plan(
             .map_err(|why| why.to_string())
     };
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
-    if let Some((option, since)) = plan.definition.new_option() {
-        check_cluster_version(replica, since, &format!("links with the option {option}"))?;
-    }
-    if plan.reads_tenant() {
-        check_cluster_version(replica, Capability::Tenants.first_version(), "links with fields of tenants")?;
-    }
     let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
     plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());
     // Parse the definition again: `retire` added the old remote filters, which may have made it too long for the link's runner to read.

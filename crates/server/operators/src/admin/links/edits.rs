@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_admin::links::{ChangeLink, ChangedLink, LinkAction, PatchLink, RenameLink};
 use quartet_admin::plan::Prepare;
-use quartet_broker::{Capability, LinkChange};
+use quartet_broker::LinkChange;
 use quartet_link::error::DefinitionError;
 use quartet_link::{LinkDefinition, LinkPlan, List};
 use serde_json::{Map, Value, json};
@@ -13,7 +13,7 @@ use tonic::Status;
 use super::definition::check_unused;
 use super::{change_from, draft, find, look_up, no_such_link};
 use crate::admin::plan::Prepared;
-use crate::admin::service::{Service, check_cluster_version, refused};
+use crate::admin::service::{Service, refused};
 
 /// The items that a request adds to lists, or removes from them, by the field of each list.
 type Items = BTreeMap<String, Vec<String>>;
@@ -32,7 +32,7 @@ impl Prepare<PatchLink> for Service {
     }
 }
 
-/// Sets the fields of `body`, and then changes single items. A node of 0.7.0 refuses `add` and `remove`, as it does every unknown field.
+/// Sets the fields of `body`, and then changes single items.
 fn patched(name: &str, old: LinkDefinition, mut body: Map<String, Value>) -> Result<LinkDefinition, Status> {
     let invalid = |why: DefinitionError| Status::invalid_argument(why.to_string());
     let added = take_items(&mut body, "add")?;
@@ -76,7 +76,6 @@ impl Prepare<RenameLink> for Service {
                 "the link's name is also its {option}; first set that with quartet link change {name} {option}"
             )));
         }
-        check_cluster_version(self.replica(), Capability::Switches.first_version(), "renamed links")?;
         quartet_link::check_name("link", &to).map_err(|why| Status::invalid_argument(why.to_string()))?;
         self.replica().read(|broker| match broker.inspect().link(&to) {
             Some(_) => Err(refused(format!("there is a link {to}; choose another name"))),

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quartet_broker::{KeyScope, PublishOnce, PublishOutcome};
+use quartet_broker::{PublishOnce, PublishOutcome};
 use quartet_packet::Utf8String;
 use tokio::sync::oneshot;
 
@@ -42,7 +42,7 @@ impl PublishGroups {
 
 impl Service {
     pub(super) fn fits_a_group(&self, publish: &PublishOnce) -> bool {
-        publish.scope != KeyScope::Earlier && publish.message.size() <= LARGEST && !self.is_wide(publish)
+        publish.message.size() <= LARGEST && !self.is_wide(publish)
     }
 
     /// Adds a message to its user's next group commit. The returned channel yields the outcome, or closes if the outcome is unknown.

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quartet_broker::{
-    Broker, Capability, ClusterCommand, KeyScope, PublishBatch, PublishOnce, PublishOutcome, ServerPacket,
-};
+use quartet_broker::{Broker, ClusterCommand, PublishBatch, PublishOnce, PublishOutcome, ServerPacket};
 use quartet_clients::internal_connection::InternalConnection;
 use tokio::sync::{Mutex, MutexGuard, Semaphore};
 
@@ -51,25 +49,16 @@ impl Service {
         mut pending: Vec<(usize, PublishOnce)>,
         mut answer: impl FnMut(usize, PublishOutcome),
     ) {
-        let is_batch = pending.len() > 1
-            && pending.iter().all(|(_, publish)| publish.scope != KeyScope::Earlier)
-            && Capability::PublishBatches.is_in(self.replica().cluster_version());
+        let is_batch = pending.len() > 1;
         let rounds = async {
             let mut connection =
                 self.handle.context.serves().then(|| InternalConnection::new(&self.handle.context))?;
             let (mut round, mut most) = (0, AT_ONCE);
             while !pending.is_empty() {
-                let messages = Vec::from_iter(
-                    pending.iter().take(if is_batch { most } else { 1 }).map(|(_, publish)| publish.clone()),
-                );
+                let messages = Vec::from_iter(pending.iter().take(most).map(|(_, publish)| publish.clone()));
                 let _turn = self.turn_if_wide(&messages).await;
                 let bytes: u32 = messages.iter().map(|publish| publish.message.size() + OVERHEAD).sum();
                 let _room = self.publish_window.bytes.acquire_many(bytes.clamp(SMALLEST, WINDOW)).await;
-                // Use a new requester id for each unbatched message. Its answer carries no round number, so a late answer could be mistaken
-                // for that of the next message.
-                if !is_batch && round > 0 {
-                    connection = InternalConnection::new(&self.handle.context);
-                }
                 let outcomes = ask(&mut connection, PublishBatch { round, messages }, is_batch).await?;
                 // Limit the next batch to twice what this one got done. Messages with many receivers use up an entry's capacity early, and
                 // the rest of the command was then replicated in vain.

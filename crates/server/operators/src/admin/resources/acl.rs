@@ -14,7 +14,7 @@ use tonic::Status;
 use super::Together;
 use super::{Outlook, ResourceKind, deserialize_fields, one_page};
 use crate::admin::Service;
-use crate::admin::access::{check_version, parse, pitfalls};
+use crate::admin::access::{parse, pitfalls};
 
 pub(super) struct Acl;
 
@@ -38,7 +38,6 @@ impl ResourceKind for Acl {
         if old.is_loaded() == new.is_loaded() && lines(old).eq(lines(&new)) {
             return Ok((before.clone(), None));
         }
-        check_version(replica, &new)?;
         outlook.warnings.extend(pitfalls::of(replica, &new));
         let loss = (!new.is_loaded()).then(|| "without an ACL, every client may do everything".to_owned());
         Ok((new.text().into(), loss))

@@ -14,7 +14,7 @@ use crate::admin::user_fields::hash_password;
 
 impl Perform<IsFileApplied> for Service {
     async fn perform(&self, IsFileApplied { owner, digest }: IsFileApplied) -> Result<FileState, Status> {
-        self.wait_for_version_and_check_owner(&owner).await?;
+        self.check_serving_and_owner(&owner)?;
         let hash = self.replica().read(|broker| {
             broker
                 .registry()
@@ -30,7 +30,7 @@ impl Perform<IsFileApplied> for Service {
 
 impl Perform<NoteAppliedFile> for Service {
     async fn perform(&self, NoteAppliedFile { owner, digest }: NoteAppliedFile) -> Result<Done, Status> {
-        self.wait_for_version_and_check_owner(&owner).await?;
+        self.check_serving_and_owner(&owner)?;
         let hash = in_turn(move || digest.map(|digest| hash_password(&digest, false, None)).transpose())
             .await?
             .map_err(Status::internal)?;

@@ -74,10 +74,10 @@ impl ResourceKind for CollectorKind {
         together.intent.links.push((self.internal_link_name(name), change));
         let name = name.to_owned();
         together.audited.extend(match (self, before, after) {
-            (Self::Stream, _, Value::Null) => audit_of(&RemoveStream { name, force: false }),
+            (Self::Stream, _, Value::Null) => audit_of(&RemoveStream { name }),
             (Self::Stream, Value::Null, _) => audit_of(&AddStream { name, body: deserialize_fields(after)? }),
             (Self::Stream, ..) => audit_of(&ChangeStream { name, body: deserialize_fields(after)? }),
-            (Self::Queue, _, Value::Null) => audit_of(&RemoveWorkQueue { name, force: false }),
+            (Self::Queue, _, Value::Null) => audit_of(&RemoveWorkQueue { name }),
             (Self::Queue, Value::Null, _) => {
                 audit_of(&AddWorkQueue { name, body: deserialize_fields(after)? })
             }
@@ -92,7 +92,7 @@ impl ResourceKind for CollectorKind {
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
-        force: bool,
+        _force: bool,
     ) -> BoxFuture<'a, Result<Vec<String>, Status>> {
         Box::pin(async move {
             let mut warnings = Vec::new();
@@ -100,9 +100,7 @@ impl ResourceKind for CollectorKind {
                 let name = resource.name.clone();
                 let of_queue = |warning| format!("the queue {}: {warning}", resource.name);
                 match (self, before, after) {
-                    (Self::Stream, _, Value::Null) => {
-                        drop(carry_out(service, RemoveStream { name, force }).await?)
-                    }
+                    (Self::Stream, _, Value::Null) => drop(carry_out(service, RemoveStream { name }).await?),
                     (Self::Stream, Value::Null, _) => {
                         drop(carry_out(service, AddStream { name, body: deserialize_fields(after)? }).await?)
                     }
@@ -110,7 +108,7 @@ impl ResourceKind for CollectorKind {
                         carry_out(service, ChangeStream { name, body: deserialize_fields(after)? }).await?,
                     ),
                     (Self::Queue, _, Value::Null) => {
-                        drop(carry_out(service, RemoveWorkQueue { name, force }).await?)
+                        drop(carry_out(service, RemoveWorkQueue { name }).await?)
                     }
                     (Self::Queue, Value::Null, _) => warnings.extend(
                         carry_out(service, AddWorkQueue { name, body: deserialize_fields(after)? })

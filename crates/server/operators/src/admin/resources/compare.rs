@@ -1,7 +1,6 @@
 //! Compares the resources of a file with the cluster.
 
 use quartet_admin::Perform;
-use quartet_admin::plan::reason_to_need_force;
 use quartet_admin::resources::{ApplyResources, CompareResources, Comparisons, Difference, Kind, Resource};
 use quartet_broker::MAX_EDITS;
 use quartet_replica::Replica;
@@ -21,21 +20,7 @@ pub(super) struct Changes {
 
 impl Perform<CompareResources> for Service {
     async fn perform(&self, request: CompareResources) -> Result<Comparisons, Status> {
-        let (mut compared, ..) = self.compare(request.clone()).await?;
-        // The command of 0.6.0 expects a loss in a difference.
-        if !request.is_planned {
-            let changed = request
-                .resources
-                .iter()
-                .zip(&compared.results)
-                .filter_map(|(one, result)| Some((one, result.as_ref().ok()?.as_ref()?)));
-            let changes = [request.earlier, results(request.kind, changed)].concat();
-            if let Some(first) =
-                compared.results.iter_mut().flatten().flatten().next().filter(|first| first.loss.is_none())
-            {
-                first.loss = reason_to_need_force(&self.losses_of(changes).await?);
-            }
-        }
+        let (compared, ..) = self.compare(request).await?;
         Ok(compared)
     }
 }

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_broker::AnnotationKind::{MadeUser, ReplacedSecret};
-use quartet_broker::{Broker, Capability, SecretHash, UserEdit};
+use quartet_broker::{Broker, SecretHash, UserEdit};
 
 use crate::admin::registry::Annotations;
 
@@ -25,7 +25,7 @@ pub(in crate::admin) fn replaced_by(broker: &Broker, edits: &[UserEdit]) -> Anno
         };
         Some((key, Some(text.into())))
     };
-    edits.iter().filter(|_| Capability::Switches.is_in(broker.cluster_version())).filter_map(note).collect()
+    edits.iter().filter_map(note).collect()
 }
 
 /// Whether the file left the user without a secret, and an operator has given it one.

@@ -111,13 +111,13 @@ impl ResourceKind for Links {
         &'a self,
         service: &'a Service,
         changes: &'a [(Resource, Difference)],
-        force: bool,
+        _force: bool,
     ) -> BoxFuture<'a, Result<Vec<String>, Status>> {
         Box::pin(async move {
             for (resource, Difference { before, after, .. }) in changes {
                 let name = resource.name.clone();
                 if after.is_null() {
-                    carry_out(service, RemoveLink { name, force }).await?;
+                    carry_out(service, RemoveLink { name }).await?;
                     continue;
                 }
                 if definition(before) != definition(after) {

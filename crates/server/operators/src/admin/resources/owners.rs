@@ -4,7 +4,7 @@
 //! `--if-changed` applies their file again.
 
 use quartet_admin::resources::{CompareResources, Difference, Kind, Resource};
-use quartet_broker::{AnnotationKey, AnnotationKind, Capability};
+use quartet_broker::{AnnotationKey, AnnotationKind};
 use quartet_replica::Replica;
 use tonic::Status;
 
@@ -56,7 +56,7 @@ pub(super) fn declare(
     Difference { before, after, .. }: &Difference,
 ) -> Annotations {
     let (replica, origin) = (&outlook.replica, rules.owner_annotation_key(name, before));
-    if before.is_null() || !Capability::Switches.is_in(replica.cluster_version()) {
+    if before.is_null() {
         return Vec::new();
     }
     // The ACL has no maker, and the key of a setting's makers changes with its value.

@@ -6,13 +6,11 @@ use quartet_admin::Perform;
 use quartet_admin::resources::{Applied, Attempt, FinishRun, NextRights, Run, StageUsers};
 use quartet_admin::users::Done;
 use quartet_broker::Bar;
-use quartet_broker::{
-    AnnotationKind, Broker, Capability, MAX_EDITS, RegistryChange, RejectReason, StagedUser,
-};
+use quartet_broker::{AnnotationKind, Broker, MAX_EDITS, RegistryChange, RejectReason, StagedUser};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-use crate::admin::service::{Service, check_cluster_version, refused};
+use crate::admin::service::{Service, refused};
 
 /// Another run counts as interrupted if it changes no user for this long. Its slowest request hashes passwords for a few seconds.
 const SILENCE: Duration = Duration::from_secs(10);
@@ -28,7 +26,6 @@ pub(super) fn name_of(Run { owner, number }: &Run) -> Box<str> {
 
 impl Perform<StageUsers> for Service {
     async fn perform(&self, StageUsers { run, users }: StageUsers) -> Result<Attempt, Status> {
-        check_cluster_version(self.replica(), Capability::Switches.first_version(), "staged users")?;
         if users.len() > MAX_EDITS {
             return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} users")));
         }

@@ -8,8 +8,8 @@ use quartet_admin::resources::{
 use quartet_admin::work_queues::GetWorkQueue;
 use quartet_admin::{Audited, Effect, Perform};
 use quartet_broker::{
-    Broker, Capability, ChangeLink, Expects, Intent, LinkChange, LogIndex, MAX_EDITS, RegistryChange,
-    RejectReason, Settings, Switch, Unchanged,
+    ChangeLink, Expects, Intent, LinkChange, LogIndex, MAX_EDITS, RegistryChange, RejectReason, Settings,
+    Switch, Unchanged,
 };
 use quartet_replica::Replica;
 use tonic::{Code, Status};
@@ -18,7 +18,7 @@ use super::compare::Changes;
 use super::{handler_for, stage};
 use crate::admin::registry::{Annotations, Reach};
 use crate::admin::scan::in_turn;
-use crate::admin::service::{Service, check_cluster_version, refused};
+use crate::admin::service::{Service, refused};
 use crate::admin::{settings, tenants};
 
 /// Changes that take effect together.
@@ -140,7 +140,7 @@ impl Perform<PlanResources> for Service {
         Ok(ResourcesPlan {
             warnings: self.find_warnings(&intent).await?,
             losses: self.count_losses(intent, Effect::CostlyStep).await?,
-            can_switch: Capability::Switches.is_in(self.replica().read(Broker::cluster_version)),
+            can_switch: true,
         })
     }
 }
@@ -150,7 +150,6 @@ impl Perform<SwitchResources> for Service {
         &self,
         SwitchResources { run, resources, staged, force, adopts }: SwitchResources,
     ) -> Result<Attempt, Status> {
-        check_cluster_version(self.replica(), Capability::Switches.first_version(), "changes in one step")?;
         self.check_ready_and_commit_noop(&run.owner).await?;
         let mut together = Together::new(self.replica());
         let batches = Vec::from_iter(

@@ -55,7 +55,6 @@ impl ResourceKind for Tenants {
             return Ok((Value::Null, loss.map(|all| format!("it deletes {}", all.join(", ")))));
         }
         let edit = complete(resource, before)?;
-        tenants::check_quotas(&outlook.replica, &edit)?;
         let quotas = edit.quotas.iter().filter_map(|(quota, most)| Some((*quota, (*most)?))).collect();
         let is_disabled = edit.is_disabled.unwrap_or(before["disabled"] == true);
         let after = spelled(quotas, edit.note.as_deref().unwrap_or_default(), is_disabled);

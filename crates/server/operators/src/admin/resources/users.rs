@@ -10,7 +10,7 @@ use quartet_admin::resources::{Difference, GENERATED, Resource};
 use quartet_admin::users::{ImportUsers, UserBatch, UserFields};
 use quartet_authentication::secret;
 use quartet_broker::{AnnotationKey, AnnotationKind, Broker, Page, Settings, User};
-use quartet_broker::{Capability, SecretEdit, TenantId, UserEdit};
+use quartet_broker::{SecretEdit, TenantId, UserEdit};
 use quartet_replica::Replica;
 use serde_json::{Value, json};
 use tonic::Status;
@@ -70,7 +70,7 @@ impl ResourceKind for Users {
             if had_none {
                 given.no_secret = false;
                 warnings.push(format!("{name:?} was given a secret by hand, and keeps it; name it in the file, or remove no_secret"));
-            } else if Capability::Switches.is_in(replica.cluster_version()) {
+            } else {
                 notes.push((AnnotationKind::ReplacedSecret.of(name), None));
             }
         }
@@ -90,12 +90,7 @@ impl ResourceKind for Users {
             warnings.push(format!(
                 "the secret of {name:?} was replaced by hand, and stays so; give the file the new one"
             ));
-        } else if is_named
-            && !is_kept
-            && old.is_some()
-            && (replaced.is_some() || had_none || !is_current)
-            && Capability::Switches.is_in(replica.cluster_version())
-        {
+        } else if is_named && !is_kept && old.is_some() && (replaced.is_some() || had_none || !is_current) {
             notes.push((AnnotationKind::ReplacedSecret.of(name), None));
         }
         if !is_kept && same.is_some() && !is_current && given.keep_old.is_none() {
@@ -126,7 +121,6 @@ impl ResourceKind for Users {
             && is_current
             && !is_kept
             && clock.read_end(text) != Ok(*end)
-            && Capability::Switches.is_in(replica.cluster_version())
         {
             after["keep_old"] = text.into();
         }

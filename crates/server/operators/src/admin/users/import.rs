@@ -5,7 +5,6 @@ use std::collections::HashSet;
 use quartet_admin::Audited;
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::users::{ImportUsers, ImportedUsers, UserFields};
-use quartet_broker::Capability;
 use quartet_broker::Intent;
 use quartet_broker::{Broker, MAX_EDITS, SecretEdit, SecretHash, User, UserEdit};
 use tonic::Status;
@@ -63,11 +62,10 @@ impl Service {
         let present = self
             .replica()
             .read(|broker| Vec::from_iter(users.iter().map(|fields| secrets_of(broker, &fields.name))));
-        let moves_ends = Capability::Switches.is_in(self.replica().cluster_version());
         let add_secrets = move || {
             for (place, (fields, edit)) in users.iter().zip(&mut edits).enumerate() {
                 let secret = match secrets {
-                    Secrets::Compared => compared_secret(fields, &present[place], moves_ends, clock),
+                    Secrets::Compared => compared_secret(fields, &present[place], clock),
                     Secrets::Unchecked => {
                         user_fields::edit(fields, stand_in(fields), clock).map(|edit| edit.secret)
                     }
@@ -157,7 +155,6 @@ fn without_secrets(users: &[UserFields], clock: Clock) -> Result<Vec<UserEdit>, 
 fn compared_secret(
     fields: &UserFields,
     present: &[SecretHash],
-    moves_ends: bool,
     clock: Clock,
 ) -> Result<Option<SecretEdit>, String> {
     let Some(same) = user_fields::same_secret(fields, present) else {
@@ -170,7 +167,7 @@ fn compared_secret(
     if Some(same) != present.first() {
         return Ok(Some(SecretEdit::Rotate(same.clone(), until)));
     }
-    Ok(if moves_ends { Some(SecretEdit::KeepOld(until)) } else { None })
+    Ok(Some(SecretEdit::KeepOld(until)))
 }
 
 /// Whether `edit` only grants access, and so cannot disconnect or lock out any client.

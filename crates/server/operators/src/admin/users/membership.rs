@@ -60,7 +60,7 @@ impl Service {
                     }
                 } else if let Some(name) = &fields.tenant {
                     let wanted = tenant_id(broker, name)?;
-                    // Omit the field if the user neither has nor gets a tenant, because older releases cannot decode it.
+                    // An edit with this field counts as a move, so omit it if the user neither has nor gets a tenant.
                     edit.tenant = wanted.or(present).map(|_| wanted);
                     match fields.end_sessions {
                         true => {

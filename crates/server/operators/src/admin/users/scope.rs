@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use quartet_broker::{ApiToken, Broker, Capability, TenantId, UsedName, User, UserEdit};
+use quartet_broker::{ApiToken, Broker, TenantId, UsedName, User, UserEdit};
 use tonic::Status;
 
 use crate::admin::Service;
@@ -72,7 +72,10 @@ impl Scope {
             return Err("needs one of them, and no other".to_owned());
         }
         match user {
-            Some(user) if edit.is_disabled == Some(false) && is_disabled_by_operator(broker, user) => {
+            Some(user)
+                if edit.is_disabled == Some(false)
+                    && broker.registry().is_disabled_by_operator(&user.name) =>
+            {
                 return Err(
                     "was disabled by an operator, so only an operator can enable or remove it".to_owned()
                 );
@@ -129,15 +132,9 @@ impl Scope {
     }
 }
 
-/// Whether an operator, rather than a scoped token, disabled the user. Always false before cluster version 6, which does not record that.
-fn is_disabled_by_operator(broker: &Broker, user: &User) -> bool {
-    Capability::Annotations.is_in(broker.cluster_version())
-        && broker.registry().is_disabled_by_operator(&user.name)
-}
-
 impl Service {
-    /// Rejects edits outside the scope of the current request's token. Returns the scope if the cluster version can check it again when the
-    /// edits are applied.
+    /// Rejects edits outside the scope of the current request's token. Returns the scope, which is checked again when the edits are
+    /// applied.
     pub(super) fn check_scope(&self, edits: &[UserEdit]) -> Result<Option<Scope>, Status> {
         let Some(scope) = Scope::now() else { return Ok(None) };
         let list = self.replica().access().borrow().list.clone();
@@ -157,7 +154,7 @@ impl Service {
                     ))
                 })?;
             }
-            Ok(Capability::Annotations.is_in(broker.cluster_version()).then_some(scope))
+            Ok(Some(scope))
         })
     }
 }

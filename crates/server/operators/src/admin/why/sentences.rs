@@ -398,9 +398,8 @@ impl ClientFacts<'_> {
     /// Notes why the explanation may be incomplete: a node did not answer, or this node's state may be stale.
     fn gaps(&self) -> Vec<Finding> {
         let silent = self.nodes.iter().filter(|(_, answer)| answer.is_none());
-        let silent = silent.map(|(name, _)| {
-            format!("{name} is down or has an older release, so what has happened there is missing.")
-        });
+        let silent =
+            silent.map(|(name, _)| format!("{name} does not answer, so what has happened there is missing."));
         let stale = (!self.is_current)
             .then(|| "The node that answers has no leader or lags, so this may be out of date.".to_owned());
         silent.chain(stale).map(|text| finding(Note, text)).collect()

@@ -1,8 +1,7 @@
 //! Signed cookies of the form `END.NONCE.ORIGIN.PART.SIGNATURE`, where END is the expiry time. A cookie is valid on every node that has the
 //! signing key, and no node stores it. The NONCE of the console's cookie ends in `-` and the hash of its page's key (`page_key.rs`).
 //!
-//! A cookie for a token from the tokens file has no PART field. Cookies of release 0.3.0 have no ORIGIN field either. Old and new releases
-//! accept each other's cookies.
+//! A cookie for a token from the tokens file has no PART field.
 
 use std::time::SystemTime;
 

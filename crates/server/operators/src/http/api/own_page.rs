@@ -14,8 +14,8 @@
 use hyper::HeaderMap;
 use hyper::header::{AsHeaderName, HOST, ORIGIN, REFERER};
 
-/// Whether the request was sent by the console's own page. `signed_in_at` is the origin stored in the cookie, if any.
-pub(super) fn is_sender(headers: &HeaderMap, signed_in_at: Option<&str>) -> bool {
+/// Whether the request was sent by the console's own page. `signed_in_at` is the origin stored in the cookie.
+pub(super) fn is_sender(headers: &HeaderMap, signed_in_at: &str) -> bool {
     if let Some(site) = text(headers, "sec-fetch-site") {
         return site == "same-origin";
     }
@@ -29,7 +29,7 @@ pub(super) fn is_sender(headers: &HeaderMap, signed_in_at: Option<&str>) -> bool
     // then a page on another port.
     let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     let is_host = Some(host) == text(headers, HOST) && (has_port || headers.contains_key(ORIGIN));
-    is_host || signed_in_at.is_some_and(|origin| is_origin(origin, scheme, host))
+    is_host || is_origin(signed_in_at, scheme, host)
 }
 
 /// Browsers write an origin in small letters and without the default port. `public_url` may be written otherwise.
@@ -54,7 +54,7 @@ mod tests {
         for (name, value) in lines {
             headers.insert(*name, value.parse().expect("a header"));
         }
-        is_sender(&headers, Some("http://q.example:81"))
+        is_sender(&headers, "http://q.example:81")
     }
 
     #[test]
@@ -89,9 +89,9 @@ mod tests {
     #[test]
     fn public_url_may_have_capitals_and_the_default_port() {
         let headers = HeaderMap::from_iter([(ORIGIN, "https://q.example".parse().expect("a header"))]);
-        assert!(is_sender(&headers, Some("https://Q.Example:443")));
+        assert!(is_sender(&headers, "https://Q.Example:443"));
         for other in ["https://q.example:80", "https://q.example:4430", "http://q.example:443"] {
-            assert!(!is_sender(&headers, Some(other)), "{other}");
+            assert!(!is_sender(&headers, other), "{other}");
         }
     }
 }

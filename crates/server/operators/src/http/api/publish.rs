@@ -9,25 +9,23 @@ mod reserve;
 mod results;
 
 use axum::body::Body;
-use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_ENCODING, ORIGIN, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::MAXIMUM_BATCH;
 use quartet_authentication::OPERATOR_PREFIX;
-use quartet_broker::{Capability, IDEMPOTENCY_KEY, Message, PublishOutcome, TenantState, TokenRole};
+use quartet_broker::{IDEMPOTENCY_KEY, Message, TenantState, TokenRole};
 use quartet_clients::http_publishers::{HttpRefusal, HttpSender};
 use quartet_link::message_json::request;
 use quartet_metrics::CountGauge;
 use quartet_packet::PublishProperty;
-use quartet_text_file::plain_line_ends;
 use tokio::sync::Mutex;
 use tonic::{Code, Status};
 
 use super::body::{self, BodyRoom};
 use super::user_login::{self, UserLogins};
 use super::{Api, HttpPeer, refusal};
-use crate::admin::publish::{HttpPublisher, PublishResult};
+use crate::admin::publish::HttpPublisher;
 use crate::http::answer::Answer;
 use reserve::Reserve;
 use results::{Refused, Verdict};
@@ -44,8 +42,6 @@ const FROM_A_PAGE: HttpRefusal = HttpRefusal::Login(
 struct Keyed {
     key: Option<Vec<u8>>,
     message: Message,
-    /// The payload that an earlier try may have had, on the other side of [`Capability::LineEnds`]. `None` if there is no difference.
-    other_payload: Option<Bytes>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -221,8 +217,7 @@ impl Api {
             return Err(Status::invalid_argument("the header Idempotency-Key is empty"));
         }
         let uses_property = self.admin.handle.replica.uses_keys();
-        let version = self.admin.handle.replica.cluster_version();
-        let read = |json: &str| parse_message_and_key(json, route, header, uses_property, version);
+        let read = |json: &str| parse_message_and_key(json, route, header, uses_property);
         if route == PublishRoute::One {
             return Ok(vec![read(&text)]);
         }
@@ -238,34 +233,6 @@ impl Api {
         Ok(messages.into_iter().map(read).collect())
     }
 
-    /// Publishes the messages. If a key is in use, the message may be a retry across the upgrade, so it is tried with its other payload.
-    async fn publish_or_retry_other_line_endings(
-        &self,
-        publisher: &HttpPublisher,
-        messages: Vec<&Keyed>,
-    ) -> Vec<PublishResult> {
-        let all = messages.iter().map(|one| (one.key.as_deref(), one.message.clone())).collect();
-        let mut results = self.admin.publish_all(publisher, all).await;
-        let mut places = Vec::new();
-        let mut again = Vec::new();
-        for (result, one) in results.iter_mut().zip(messages) {
-            if let Ok(Some(PublishOutcome::KeyInUse)) = result
-                && let Some(payload) = one.other_payload.clone()
-            {
-                again.push((one.key.as_deref(), Message { payload, ..one.message.clone() }));
-                places.push(result);
-            }
-        }
-        if !again.is_empty() {
-            // Box this rare step, so that the task of each request stays small.
-            let second = Box::pin(self.admin.publish_all(publisher, again)).await;
-            for (place, result) in places.into_iter().zip(second) {
-                *place = result;
-            }
-        }
-        results
-    }
-
     /// Publishes the valid messages, and reports what became of each.
     async fn publish_and_report(
         &self,
@@ -273,9 +240,8 @@ impl Api {
         messages: Vec<Result<Keyed, String>>,
         sender: &HttpSender<'_>,
     ) -> Vec<Verdict> {
-        let results =
-            self.publish_or_retry_other_line_endings(publisher, messages.iter().flatten().collect()).await;
-        let mut results = results.into_iter();
+        let valid = messages.iter().flatten().map(|one| (one.key.as_deref(), one.message.clone()));
+        let mut results = self.admin.publish_all(publisher, valid.collect()).await.into_iter();
         let mut verdicts = Vec::new();
         let is_disabled =
             publisher.tenancy().is_some_and(|tenancy| tenancy.tenant.state == TenantState::Disabled);
@@ -310,9 +276,8 @@ fn parse_message_and_key(
     route: PublishRoute,
     header: Option<&[u8]>,
     uses_property: bool,
-    cluster_version: u16,
 ) -> Result<Keyed, String> {
-    let (own, mut message) = request::read(json).map_err(|why| why.to_string())?;
+    let (own, message) = request::read(json).map_err(|why| why.to_string())?;
     if route == PublishRoute::Batch && own.is_none() && header.is_some() {
         return Err(
             "the header Idempotency-Key does not protect a batch; give each message the field key".to_owned()
@@ -329,35 +294,5 @@ fn parse_message_and_key(
         })
     };
     let key = own.map(String::into_bytes).or_else(|| header.map(<[u8]>::to_vec)).or_else(property);
-    let mut other_payload = None;
-    if key.is_some() && message.payload.contains(&b'\r') && json.contains('\r') {
-        let plain = request::read(&plain_line_ends(json)).ok().map(|(_, plain)| plain.payload);
-        other_payload = plain.filter(|plain| *plain != message.payload);
-    }
-    if !Capability::LineEnds.is_in(cluster_version)
-        && let Some(plain) = &mut other_payload
-    {
-        std::mem::swap(plain, &mut message.payload);
-    }
-    Ok(Keyed { key, message, other_payload })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn payload_with_a_key_keeps_its_line_ends_once_no_node_of_0_6_can_get_the_retry() {
-        let payloads = |payload: &str, key: Option<&[u8]>, version| {
-            let json = format!("{{\r\n\"topic\": \"t\", \"payload\": {payload}}}");
-            let Keyed { message, other_payload, .. } =
-                parse_message_and_key(&json, PublishRoute::One, key, false, version).expect("valid");
-            (message.payload, other_payload)
-        };
-        let (written, plain) = (Bytes::from("[\r\n]"), Bytes::from("[\n]"));
-        assert_eq!(payloads("[\r\n]", Some(b"k"), 7), (written.clone(), Some(plain.clone())));
-        assert_eq!(payloads("[\r\n]", Some(b"k"), 6), (plain, Some(written.clone())));
-        assert_eq!(payloads("[\r\n]", None, 6), (written, None));
-        assert_eq!(payloads(r#""\r\n""#, Some(b"k"), 6), ("\r\n".into(), None));
-    }
+    Ok(Keyed { key, message })
 }

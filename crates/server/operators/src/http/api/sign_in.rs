@@ -11,7 +11,7 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use quartet_admin::exchanges;
-use quartet_broker::{ApiToken, Capability, CookieId, TokenDigest};
+use quartet_broker::{ApiToken, CookieId, TokenDigest};
 use serde_json::json;
 
 use super::Requester;
@@ -60,7 +60,7 @@ impl Credential {
     pub(super) fn cookies(head: &Parts) -> Vec<Self> {
         let headers = &head.headers;
         cookie::values(headers, COOKIE_PREFIX)
-            .filter(|cookie| own_page::is_sender(headers, origin_in(cookie).as_deref()))
+            .filter(|cookie| origin_in(cookie).is_some_and(|origin| own_page::is_sender(headers, &origin)))
             .filter(|cookie| cookie::is_for_page(cookie, page_key::of_request(head)))
             .map(|cookie| Self::Cookie(cookie.to_owned()))
             .collect()
@@ -176,10 +176,7 @@ impl SignIns {
                 ended.push_front(id_of(cookie));
                 ended.truncate(MAXIMUM_ENDED);
             }
-            // Replicate the sign-out if the cluster version supports that. Otherwise it applies only on this node.
-            if Capability::Registry.is_in(self.admin.handle.replica.cluster_version())
-                && let Err(status) = self.admin.sign_out(id_of(cookie), LONGEST_SIGN_IN).await
-            {
+            if let Err(status) = self.admin.sign_out(id_of(cookie), LONGEST_SIGN_IN).await {
                 answer = Answer::error(
                     StatusCode::BAD_GATEWAY,
                     &format!("signed out on this node alone: {}", status.message()),

@@ -187,7 +187,7 @@ impl SingleSignOn {
         let roles = Vec::from_iter(roles.iter().map(|(_, values)| values));
         let mut all =
             json!([purpose, self.replica.read(Broker::seed), self.config.issuer.whole(), role_claim, roles]);
-        // Without tenants the key stays that of 0.6.0, so that sign-ins outlast the upgrade.
+        // Nodes of 0.8.0 must derive the same key, and they leave an empty list out.
         if !self.config.entra_tenants.is_empty() {
             all = json!([all, self.config.entra_tenants]);
         }

@@ -50,7 +50,7 @@ impl Streams {
     /// Streams a backup. The response starts only once the first part is ready, so that an earlier failure can still be returned as an HTTP
     /// error.
     pub(super) async fn backup(&self) -> Result<Answer, Status> {
-        let mut parts = self.admin.perform(Backup { will_confirm: Some(false) }).await?;
+        let mut parts = self.admin.perform(Backup { will_confirm: false }).await?;
         let first = parts.next().await.transpose()?;
         let all = stream::iter(first.map(Ok)).chain(parts);
         Ok(Answer::stream("application/octet-stream", all.map(|part| part.map(|part| part.content)).boxed()))
