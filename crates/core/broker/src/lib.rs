@@ -35,9 +35,9 @@
 //! assert_eq!(broker.digest(), broker.recompute_digest());
 //! ```
 //!
-//! The modules form layers, called floors. Each floor uses only the floors that are listed before it:
+//! The modules form layers. Each uses only the layers that are listed before it:
 //!
-//! | floor | what it holds |
+//! | layer | what it holds |
 //! | --- | --- |
 //! | `values/` | names, messages, settings and effects |
 //! | `stores/` | tables that belong to no receiver: retained and delayed messages, users, the ACL |

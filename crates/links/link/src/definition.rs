@@ -1,6 +1,6 @@
 //! A link as an operator defines it. The same JSON is in the HTTP API and in the replicated state.
 
-use quartet_broker::{Capability, Namespace};
+use quartet_broker::Namespace;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,12 +11,6 @@ const MAX_BYTES: usize = 16 << 10;
 
 /// Maximum number of characters in the name of a link or secret. A link's name becomes part of identifiers at the target.
 const LONGEST_NAME: usize = 48;
-
-#[rustfmt::skip]
-const OLD_OPTIONS: [&str; 17] = [
-    "to", "filters", "batch", "table", "columns", "kafka_topic", "kafka_key", "remote_filters", "retired_filters", "local_prefix",
-    "remote_prefix", "client_id", "header_secrets", "password_secret", "authority_secret", "certificate_secret", "key_secret",
-];
 
 /// The definition of a link. It names secrets, and holds none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,27 +180,6 @@ impl LinkDefinition {
             || firsts
                 .next()
                 .is_some_and(|first| !["+", "#"].contains(&first) && firsts.all(|other| other == first))
-    }
-
-    /// The option that needs the newest cluster version, and that version. `None` if 0.3.0 can read all options.
-    #[must_use]
-    pub fn new_option(&self) -> Option<(String, u16)> {
-        let is_local = self.to.starts_with("local:");
-        let since = |name: &str| match name {
-            "derive_keys" | "skip_columns" | "pass_deletions" => {
-                Some(Capability::KeysAcrossLinks.first_version())
-            }
-            "all_tenants" => Some(Capability::SafeDefaults.first_version()),
-            "order" => Some(Capability::TenantIsolation.first_version()),
-            "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.first_version()),
-            "decode" | "linger" => Some(Capability::LinkNotes.first_version()),
-            _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.first_version()),
-        };
-        self.fields()
-            .keys()
-            .rev()
-            .filter_map(|name| Some((name.clone(), since(name)?)))
-            .max_by_key(|(_, since)| *since)
     }
 
     /// The inverse of [`from_json`](Self::from_json).

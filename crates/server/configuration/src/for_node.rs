@@ -217,6 +217,7 @@ impl Config {
             self.node.peer_threads.map_or_else(|| usual_peer_threads(usable_cores()), usize::from);
         replica.settings = self.settings.clone();
         replica.access_list = self.access.file.is_some();
+        // Keep a batch and its headers within `maximum_message_size`.
         let gathered =
             cluster.maximum_batch_size.0.min(cluster.maximum_message_size.0.saturating_sub(HEADERS));
         replica.limits.batch_bytes = count(gathered);

@@ -4,7 +4,7 @@
 //! During a rolling upgrade, nodes of two releases apply the same log, so new rules may start only when all nodes know them.
 //! [`Upgrade`](crate::Upgrade) raises the version on every node at the same entry.
 //!
-//! `values/capability.rs` lists what each cluster version adds.
+//! `values/capability.rs` lists what the newest cluster version adds, and `values/old_rule.rs` how the oldest ones differed.
 
 /// The feature level at which an empty state starts, until an `Upgrade` command raises it.
 pub(crate) const FIRST_CLUSTER_VERSION: u16 = 1;

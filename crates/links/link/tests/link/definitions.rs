@@ -74,19 +74,10 @@ fn postgres_urls_of_hosting_services_are_accepted_with_the_right_sslmode() {
 }
 
 #[test]
-fn definition_with_only_old_options_needs_no_newer_cluster_version() {
-    let old = json!({ "filters": ["a/#"], "batch": 5, "header_secrets": ["A=b"] });
-    let definition = plan("http://a/in?q={\"a\":1}&r={x}", old).expect("a link").definition;
-    assert_eq!((definition.new_option(), definition.fields().len()), (None, 4));
-    assert_eq!(
-        plan("http://a", json!({ "where": "." }))
-            .expect("a link")
-            .definition
-            .new_option()
-            .map(|(name, _)| name)
-            .as_deref(),
-        Some("where")
-    );
+fn definition_stores_only_the_options_that_are_given() {
+    let given = json!({ "filters": ["a/#"], "batch": 5, "header_secrets": ["A=b"] });
+    let definition = plan("http://a/in?q={\"a\":1}&r={x}", given).expect("a link").definition;
+    assert_eq!(definition.fields().len(), 4);
 }
 
 #[test]

@@ -299,7 +299,7 @@ pub struct EndSecret {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AwaitEntry {
     pub index: u64,
-    /// The entry bans addresses. The log lacks the addresses of connections made before cluster version 4
+    /// The entry bans addresses. Only 0.8.0 reads this, and requires it
     pub bans_addresses: bool,
 }
 
