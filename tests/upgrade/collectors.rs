@@ -1,8 +1,9 @@
 //! In a cluster formed by 0.3.0, a new work queue takes over the members and the messages of a shared subscription.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Cluster, Connect, LIMIT, Version, story};
+use quartet_tests::{Client, Cluster, LIMIT, Version, story};
 
+use super::handshakes::for_ever;
 use super::replace_all;
 use super::stored::THIRD;
 use crate::storage::backlog_operator::run;
@@ -12,7 +13,7 @@ fn they_come_with_the_upgrade() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = THIRD.run_in_last_release().await?;
         let connect = async |cluster: &Cluster, id: &str| {
-            Client::connect(cluster.address(0), &Connect::kept(Version::V5, id)).await
+            Client::connect(cluster.address(0), &for_ever(Version::V5, id)).await
         };
         // At cluster version 3, `$stream/…` is an ordinary filter.
         let filters = [("$share/jobs/plant/#", 1), ("$stream/plant@earliest", 1)];

@@ -1,8 +1,9 @@
 //! Tests that what was stored at cluster version 4, with the faults of that version, does no harm after the upgrade.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Connect, LIMIT, Version, story};
+use quartet_tests::{Client, LIMIT, Version, story};
 
+use super::handshakes::for_ever;
 use super::stored::FOURTH;
 use super::{replace_all, upgraded};
 use crate::storage::backlog_operator::{publish_many, run};
@@ -16,7 +17,7 @@ fn stored_queue_subscription_gets_no_jobs_that_the_acl_denies() -> Result<()> {
         let mut cluster = FOURTH.run_in_last_release().await?;
         run(&cluster, "queue add jobs --filter jobs/#", 0).await?;
         let address = cluster.address(0);
-        let connect = async |id: &str| Client::connect(address, &Connect::kept(Version::V5, id)).await;
+        let connect = async |id: &str| Client::connect(address, &for_ever(Version::V5, id)).await;
         let filters = [("$queue/jobs", 1), ("$share/jobs/jobs/#", 1)];
         ensure!(connect("press-2").await?.subscribe(1, &filters[..1]).await? == [1]);
         // Release 0.4.0 granted that subscription under these rules too.
@@ -51,7 +52,7 @@ fn full_streams_and_work_queues_of_0_4_keep_working_after_the_upgrade() -> Resul
         ] {
             run(&cluster, words, 0).await?;
         }
-        let connect = Connect::kept(Version::V5, "worker");
+        let connect = for_ever(Version::V5, "worker");
         let mut worker = Client::connect(cluster.address(0), &connect).await?;
         worker.subscribe(1, &[("$share/jobs/jobs/#", 1)]).await?;
         // The worker acknowledges nothing. In 0.4.0 the jobs that pile up under one key can then exceed the queue's limit.

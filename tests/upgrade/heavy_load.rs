@@ -25,7 +25,7 @@ fn has_payload_files(cluster: &Cluster, node: usize) -> bool {
 #[test]
 fn last_release_reads_the_log_that_was_written_under_a_heavy_load() -> Result<()> {
     story(LIMIT, async {
-        let (version, old) = last_release()?;
+        let (_, old) = last_release()?;
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         start_all(&mut cluster).await?;
         let mut reader = Subscriber::new(Connect::kept(Version::V5, "away"));

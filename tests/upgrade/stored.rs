@@ -208,7 +208,7 @@ impl Release {
     }
 
     /// Runs the last release on this release's recorded data. It keeps the recorded cluster version, and stores what it is given in that
-    /// version's way.
+    /// version's way. Before version 5, each start then moves the time up to a day closer to today, so sessions must not expire.
     pub(super) async fn run_in_last_release(&self) -> Result<Cluster> {
         let mut cluster = self.unpack(1)?;
         start_all(&mut cluster).await?;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::Args;
 use quartet_admin::membership::Upgrade;
+use quartet_broker::FLOOR_CLUSTER_VERSION;
 
 use super::change::ask_leader;
 use super::cluster_version::ClusterVersion;
@@ -39,9 +40,11 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let target = arguments.target;
     // Check for old nodes here: the leader would not fail, but would choose the highest cluster version that all nodes support.
+    // Below the floor, that is what the operator needs.
     let members = target.members().await?;
     if let Some(ClusterVersion { in_force, newest, old, .. }) = ClusterVersion::of(&members)
         && newest > in_force
+        && in_force >= FLOOR_CLUSTER_VERSION.into()
         && !old.is_empty()
     {
         bail!(
