@@ -98,7 +98,7 @@ setup-tests:
 quick: PROGRAMS = $(if $(findstring /,$(T)),$(firstword $(subst /, ,$(T))),cluster exactly_once)
 quick: setup ## The process tests that have T in their name: make quick T=failover
 	$(if $(T),,$(error say which tests: make quick T=failover))
-	$(CARGO) test --locked --profile edit $(addprefix --test ,$(PROGRAMS)) '$(lastword $(subst /, ,$(T)))'
+	scripts/edit.sh test $(addprefix --test ,$(PROGRAMS)) '$(lastword $(subst /, ,$(T)))'
 
 core: setup ## The tests of the pure crates, and 300 seeds of the simulation
 	@scripts/core.sh

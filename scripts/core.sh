@@ -9,4 +9,4 @@ selection=("${crates[@]/#/--package=quartet-}" --package=quartet --package=quart
 for crate in "${crates[@]}"; do
   if compgen -G "crates/*/$crate/tests/$crate/main.rs" >/dev/null; then selection+=("--test=$crate"); fi
 done
-exec cargo test --locked --profile edit "${selection[@]}" -- --quiet
+exec scripts/edit.sh test "${selection[@]}" -- --quiet

@@ -112,7 +112,7 @@ impl SimulationRun {
         // Suggest the same kind of build as this one, because a failed debug assertion reproduces only with assertions on.
         let program = match (cfg!(feature = "mutants"), cfg!(debug_assertions)) {
             (true, _) => "scripts/test-simulation.sh",
-            (false, true) => "cargo run --profile edit --bin quartet-sim",
+            (false, true) => "scripts/edit.sh run --bin quartet-sim",
             (false, false) => "cargo run --bin quartet-sim",
         };
         let planted = self.planted.map_or_else(String::new, |planted| format!(" --planted {planted}"));

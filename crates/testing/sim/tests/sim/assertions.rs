@@ -1,5 +1,4 @@
-//! Checks that openraft's debug assertions are enabled where they should be: in `scripts/test-simulation.sh`, and in the Cargo profile
-//! `edit`.
+//! Checks that openraft's debug assertions are enabled where they should be: in `scripts/test-simulation.sh`, and in `scripts/edit.sh`.
 //!
 //! Two tests of `snapshots.rs` trip a `debug_assert!` of openraft, and fail if it does not panic there.
 
