@@ -17,6 +17,10 @@ async fn unfinished_upgrade() -> Result<Cluster> {
     let restored = restore.current_dir(cluster.node_directory(0)).output().await?;
     ensure!(restored.status.success(), "{restored:?}");
     start_all(&mut cluster).await?;
+    // Their jobs have no workers, which the status would soon call a trouble.
+    for queue in ["checkpoint", "tail"] {
+        cluster.run(0, &["queue", "remove", queue, "--force"]).await?.expect_code(0)?;
+    }
     cluster.healthy().await?;
     ensure!(cluster_version(&cluster).await? == [LAST - 1; 3]);
     Ok(cluster)

@@ -331,7 +331,9 @@ async fn a_node_that_dies_while_it_receives_a_snapshot_gets_it_again() {
         let counted = until("so much of it has come", async || {
             let counted = cluster.node(at).replica.status().counters;
             let enough = counted.snapshot_bytes_received >= mebibytes << 20;
-            (enough || counted.snapshots_installed > 0).then_some(counted)
+            // On a busy machine, the last round may have got all of it before the node was aborted.
+            let has_all = cluster.node(at).replica.status().purged > behind;
+            (enough || has_all || counted.snapshots_installed > 0).then_some(counted)
         })
         .await;
         interrupted += u32::from(counted.snapshot_bytes_received > 0 && counted.snapshots_installed == 0);
