@@ -115,7 +115,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         ),
         ("kafka-ffi", &[]),
         ("sparkplug", &["packet"]),
-        ("egress", &[]),
+        ("egress", &["text-file"]),
         ("units", &[]),
         ("test-ports", &[]),
         ("packet", &[]),
@@ -125,9 +125,9 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("connection", &["acl", "broker", "packet"]),
         ("replica-core", &["broker", "codec", "packet"]),
         ("raft-log", &["host", "replica-core"]),
-        ("import", &["acl", "broker", "link", "packet"]),
+        ("import", &["acl", "broker", "link", "packet", "text-file"]),
         ("link", &["broker", "connection", "packet", "sparkplug"]),
-        ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress"]),
+        ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress", "text-file"]),
         ("replica", &["host", "acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
         ("text-file", &["acl"]),
         ("metrics", &["host", "admin", "broker", "connection", "link", "link-runner", "packet", "replica"]),
@@ -239,7 +239,7 @@ fn crates_depend_only_downwards() -> Result<()> {
             ],
         ),
         ("admin", &["host"]),
-        ("client", &["packet", "egress"]),
+        ("client", &["packet", "egress", "text-file"]),
         (
             "quartet",
             &[
@@ -285,7 +285,7 @@ fn crates_depend_only_downwards() -> Result<()> {
         ),
         ("fuzz-support", &["sparkplug", "acl", "connection", "broker", "packet", "websocket"]),
         ("tests", &["host"]),
-        ("bench", &["client", "packet", "units"]),
+        ("bench", &["client", "packet", "text-file", "units"]),
     ];
     let mut faults = Vec::new();
     let mut seen = BTreeSet::new();

@@ -6,13 +6,8 @@ use super::table::escaped;
 
 /// Returns the path as a single shell argument, in quotes if necessary.
 pub(crate) fn quoted(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    match !text.is_empty()
-        && text.chars().all(|letter| letter.is_alphanumeric() || "/._-+:@".contains(letter))
-    {
-        true => text.into_owned(),
-        false => format!("'{}'", escaped(&text).replace('\'', r"'\''")),
-    }
+    // Quoting fails only for a NUL, which is escaped by then.
+    shlex::try_quote(&escaped(&path.to_string_lossy())).unwrap_or_default().into_owned()
 }
 
 #[cfg(test)]
@@ -23,6 +18,6 @@ mod tests {
     fn paths_are_quoted_only_if_they_contain_special_characters() {
         assert_eq!(quoted(Path::new("./quartet-dev")), "./quartet-dev");
         assert_eq!(quoted(Path::new("my dir")), "'my dir'");
-        assert_eq!(quoted(Path::new("it's")), "'it'\\''s'");
+        assert_eq!(quoted(Path::new("it's")), "\"it's\"");
     }
 }

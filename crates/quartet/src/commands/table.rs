@@ -145,7 +145,7 @@ impl Table {
             let lines = if wraps && cell.width() > width {
                 wrap(&cell.text, width)
             } else {
-                vec![cell.text.as_str()]
+                vec![cell.text.as_str().into()]
             };
             Some((lines, cell.style, self.aligns[column], width))
         });
@@ -154,7 +154,7 @@ impl Table {
             // Spaces are only written before text, so no line ends with them.
             let mut spaces = 0;
             for (lines, style, align, width) in &cells {
-                let text = lines.get(line).copied().unwrap_or_default();
+                let text = lines.get(line).map_or("", AsRef::as_ref);
                 let fill = width.saturating_sub(text.width());
                 let (before, after) = if *align == Align::Right { (fill, 0) } else { (0, fill) };
                 spaces += before;

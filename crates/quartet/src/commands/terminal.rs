@@ -1,6 +1,9 @@
 //! Detects the width of the terminal, and wraps text to a given width.
 
-use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+use std::borrow::Cow;
+
+use textwrap::{Options, WordSplitter};
+use unicode_width::UnicodeWidthStr;
 
 /// Returns the terminal's width in characters, or `None` if standard output is a pipe or a file.
 pub(super) fn width() -> Option<usize> {
@@ -10,24 +13,9 @@ pub(super) fn width() -> Option<usize> {
 }
 
 /// Breaks a text at spaces, and within words that are longer than a line.
-pub(super) fn wrap(mut text: &str, width: usize) -> Vec<&str> {
-    let mut lines = Vec::new();
-    loop {
-        let mut used = 0;
-        let beyond = text.char_indices().find(|(at, character)| {
-            used += character.width().unwrap_or(0);
-            used > width && *at > 0
-        });
-        let Some((end, next)) = beyond else { break };
-        let (line, rest) = match text[..end + next.len_utf8()].rfind(' ') {
-            Some(space) if space > 0 => (&text[..space], &text[space + 1..]),
-            Some(_) | None => text.split_at(end),
-        };
-        lines.push(line);
-        text = rest;
-    }
-    lines.push(text);
-    lines
+pub(super) fn wrap(text: &str, width: usize) -> Vec<Cow<'_, str>> {
+    // Flags and client ids have hyphens.
+    textwrap::wrap(text, Options::new(width).word_splitter(WordSplitter::NoHyphenation))
 }
 
 /// Joins words into lines without breaking any word. `first` is the maximum width of the first line, and `others` that of later lines.

@@ -30,6 +30,7 @@ use std::time::Instant;
 use futures::future::OptionFuture;
 use quartet_broker::ConnectionId;
 use quartet_replica::{Replica, Serving};
+use sd_notify::NotifyState;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -57,7 +58,6 @@ use quartet_operators::http::{self, Http};
 use quartet_operators::life::{Life, Phase};
 use quartet_operators::probes::Probes;
 use quartet_operators::sys_report::SysReport;
-use systemd::Notification;
 
 /// Why a node does not start, or stops by itself.
 #[derive(Debug, thiserror::Error)]
@@ -334,14 +334,15 @@ async fn report_no_users(context: Arc<ClientContext>) {
 
 /// Tells systemd that the start is complete, and then each time this node begins or stops serving clients.
 async fn report_serving(replica: Replica) {
-    systemd::notify(Notification::Ready);
+    // This does not wait for other nodes, since they may be waiting for this one.
+    systemd::notify(NotifyState::Ready);
     let mut serving = replica.serving();
     let mut last = Serving::Forming;
     loop {
         let now = *serving.borrow_and_update();
         if now != last {
             let word = if now.is_yes() { "serving clients" } else { now.reason() };
-            systemd::notify(Notification::Status(word));
+            systemd::notify(NotifyState::Status(word));
             last = now;
         }
         if serving.changed().await.is_err() {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use quartet_broker::Capability;
 use quartet_connection::StopReason;
 
-use crate::systemd::{self, Notification};
+use crate::systemd;
 use quartet_clients::context::ClientContext;
 use quartet_edge::grpc;
 use quartet_operators::life::{Life, Phase};
@@ -36,7 +36,7 @@ const HAND_OVER_SHARE: u32 = 5;
 /// Reports the node as not ready, and serves clients as before until balancers have noticed.
 pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
     life.enter(Phase::Draining);
-    systemd::notify(Notification::Stopping);
+    systemd::notify(sd_notify::NotifyState::Stopping);
     let wait = context.reloadable().drain_wait;
     if !wait.is_zero() {
         tracing::info!(

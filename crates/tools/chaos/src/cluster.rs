@@ -22,7 +22,6 @@ pub use ailment::Ailment;
 pub use local::LocalCluster;
 pub use process::{STOP_TIMEOUT, ServerProcess, describe_exit, send_signal};
 pub use site_layout::SiteLayout;
-pub use system::has_socket;
 pub(crate) use system::require_linux;
 pub use targets::{TargetBrokers, TargetCommands};
 pub use wires::{WireState, Wires};

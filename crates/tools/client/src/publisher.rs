@@ -10,7 +10,7 @@ use quartet_packet::{ConnAck, Packet, PacketId, PubAck, PubRec, Publish, QoS, Ve
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::backoff::Backoff;
+use super::backoff;
 use super::live_connection::{ConnectionLoss, LiveConnection, reason_text};
 use super::repeated_failures::{RepeatedFailures, unanswered};
 use super::session_state::{Received, SessionEvent, SessionState};
@@ -212,7 +212,7 @@ impl Publisher<'_> {
     /// Connects, retrying for up to `PATIENCE`. For the `first` connection it gives up sooner if the broker does not listen or keeps
     /// closing without CONNACK.
     async fn connect(&mut self, clean: bool, first: bool) -> Result<(LiveConnection, ConnAck), Error> {
-        let mut backoff = Backoff::default();
+        let mut waits = backoff::waits();
         let deadline = Instant::now() + PATIENCE;
         loop {
             let asked = Instant::now();
@@ -230,7 +230,7 @@ impl Publisher<'_> {
                         _ => why,
                     },
                 };
-            let wait = backoff.next_wait();
+            let wait = waits.next().unwrap_or(backoff::LONGEST);
             if Instant::now() + wait > deadline {
                 return Err(Error::Lost { address: self.options.address(), patience: PATIENCE, last });
             }

@@ -14,7 +14,7 @@ use quartet_packet::{
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::backoff::Backoff;
+use super::backoff;
 use super::live_connection::{ConnectionLoss, LiveConnection, reason_text};
 use super::repeated_failures::{RepeatedFailures, unanswered};
 use super::session_state::{Received, SessionEvent, SessionState};
@@ -158,7 +158,7 @@ struct Subscriber<'a> {
 
 impl Subscriber<'_> {
     async fn run(&mut self) -> Result<(), Error> {
-        let mut backoff = Backoff::default();
+        let mut waits = backoff::waits();
         loop {
             // Without `persistent` the first connection begins clean, and before 5.0 every connection does.
             let clean =
@@ -173,7 +173,7 @@ impl Subscriber<'_> {
             .await;
             let why = match opened {
                 Ok((connection, connack)) => {
-                    backoff.reset();
+                    waits = backoff::waits();
                     self.connection = Some(connection);
                     let Err(loss) = self.serve(&connack, clean).await else { return Ok(()) };
                     // The connection still works, so it ends with DISCONNECT and the will is not published.
@@ -192,7 +192,7 @@ impl Subscriber<'_> {
                 Err(loss) => format!("no connection yet: {}", self.retry_reason(loss)?),
             };
             (self.notify)(&why);
-            sleep(backoff.next_wait().max(self.failures.wait())).await;
+            sleep(waits.next().unwrap_or(backoff::LONGEST).max(self.failures.wait())).await;
         }
     }
 

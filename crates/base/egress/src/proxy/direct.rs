@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 /// A name with all names below it, an address, a network, or `*` for all. A port may follow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectHost {
@@ -15,8 +17,7 @@ pub struct DirectHost {
 enum Hosts {
     All,
     Domain(String),
-    /// An address, and how many of its first bits count.
-    Network(IpAddr, u32),
+    Network(IpNet),
 }
 
 impl DirectHost {
@@ -42,12 +43,7 @@ impl DirectHost {
                 host.strip_suffix(domain.as_str())
                     .is_some_and(|front| front.is_empty() || front.ends_with('.'))
             }
-            (Hosts::Network(IpAddr::V4(own), bits), Ok(IpAddr::V4(other))) => {
-                (own.to_bits() ^ other.to_bits()).leading_zeros() >= *bits
-            }
-            (Hosts::Network(IpAddr::V6(own), bits), Ok(IpAddr::V6(other))) => {
-                (own.to_bits() ^ other.to_bits()).leading_zeros() >= *bits
-            }
+            (Hosts::Network(network), Ok(address)) => network.contains(&address),
             (Hosts::Domain(_) | Hosts::Network(..), _) => false,
         };
         is_host && self.port.is_none_or(|own| own == port)
@@ -62,9 +58,9 @@ impl Hosts {
         let (address, bits) =
             text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
         if let Ok(address) = address.trim_matches(['[', ']']).parse::<IpAddr>() {
-            let most = if address.is_ipv4() { 32 } else { 128 };
-            let bits = bits.map_or(Some(most), |bits| bits.parse().ok()).filter(|bits| *bits <= most)?;
-            return Some(Self::Network(address, bits));
+            let network =
+                bits.map_or(Some(address.into()), |bits| IpNet::new(address, bits.parse().ok()?).ok());
+            return network.map(Self::Network);
         }
         let domain = text.strip_prefix("*.").unwrap_or(text).trim_matches('.');
         let is_name = domain.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));

@@ -27,7 +27,7 @@ pub(super) fn inode(_local: std::net::SocketAddrV4, _remote: std::net::SocketAdd
 }
 
 /// Whether `/proc` shows that a process has a socket open.
-pub fn has_socket(pid: u32, inode: u64) -> bool {
+pub(super) fn has_socket(pid: u32, inode: u64) -> bool {
     let wanted = format!("socket:[{inode}]");
     let Ok(open) = fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
     let is_wanted = |file: fs::DirEntry| {

@@ -1,51 +1,33 @@
 //! IP networks such as `10.0.0.0/8`, for bans and for the trusted proxies of a listener.
 
 use core::fmt;
-use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use core::net::IpAddr;
 use core::str::FromStr;
+
+use ipnet::IpNet;
 
 /// An IP network: all addresses with the same prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Network {
-    /// The first address of the network.
-    first: IpAddr,
-    /// The length of the prefix in bits.
-    prefix: u8,
-}
+pub struct Network(IpNet);
 
 impl Network {
     /// The network that contains `address` and has a prefix of `prefix` bits. `None` if the address has fewer bits.
     #[must_use]
     pub fn of(address: IpAddr, prefix: u8) -> Option<Self> {
-        first(address, prefix).map(|first| Self { first, prefix })
+        Some(Self(IpNet::new(address, prefix).ok()?.trunc()))
     }
 
     /// The network's first address, and its prefix length in bits.
     #[must_use]
     pub fn parts(self) -> (IpAddr, u8) {
-        (self.first, self.prefix)
+        (self.0.addr(), self.0.prefix_len())
     }
 
     /// Whether the address belongs to this network. An IPv4-mapped IPv6 address is treated as IPv4.
     #[must_use]
     pub fn contains(self, address: IpAddr) -> bool {
-        first(address.to_canonical(), self.prefix) == Some(self.first)
+        self.0.contains(&address.to_canonical())
     }
-}
-
-/// Clears all but the first `prefix` bits of an address. `None` if the address has fewer bits.
-fn first(address: IpAddr, prefix: u8) -> Option<IpAddr> {
-    let host_bits = |bits: u32| bits.checked_sub(prefix.into());
-    Some(match address {
-        IpAddr::V4(address) => {
-            let mask = u32::MAX.checked_shl(host_bits(u32::BITS)?).unwrap_or(0);
-            Ipv4Addr::from_bits(address.to_bits() & mask).into()
-        }
-        IpAddr::V6(address) => {
-            let mask = u128::MAX.checked_shl(host_bits(u128::BITS)?).unwrap_or(0);
-            Ipv6Addr::from_bits(address.to_bits() & mask).into()
-        }
-    })
 }
 
 /// Why a text is not a [`Network`].
@@ -76,21 +58,19 @@ impl FromStr for Network {
             None => longest,
             Some(prefix) => prefix.parse().map_err(|_| NetworkError::Malformed)?,
         };
-        match first(address, prefix) {
-            None => Err(NetworkError::PrefixTooLong(longest)),
-            Some(first) if first != address => Err(NetworkError::HostBits(first, prefix)),
-            // Client addresses are converted from IPv4-mapped IPv6 to IPv4 before they are compared, so convert the network too.
-            Some(first) if first.to_canonical() != first => {
-                Ok(Self { first: first.to_canonical(), prefix: prefix.saturating_sub(96) })
-            }
-            Some(first) => Ok(Self { first, prefix }),
+        let (first, _) = Self::of(address, prefix).ok_or(NetworkError::PrefixTooLong(longest))?.parts();
+        if first != address {
+            return Err(NetworkError::HostBits(first, prefix));
         }
+        // Client addresses are converted from IPv4-mapped IPv6 to IPv4 before they are compared, so convert the network too.
+        let prefix = if first.to_canonical() == first { prefix } else { prefix.saturating_sub(96) };
+        Self::of(first.to_canonical(), prefix).ok_or(NetworkError::Malformed)
     }
 }
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.first, self.prefix)
+        write!(f, "{}", self.0)
     }
 }
 
@@ -106,6 +86,7 @@ mod tests {
             ("10.0.0.0/8", "10.255.0.1", "11.0.0.0"),
             ("192.0.2.7", "192.0.2.7", "192.0.2.6"),
             ("10.0.0.0/8", "::ffff:10.1.2.3", "::ffff:11.1.2.3"),
+            ("::ffff:10.0.0.0/104", "10.1.2.3", "11.1.2.3"),
             ("0.0.0.0/0", "203.0.113.1", "::1"),
             ("fd00::/8", "fdff::1", "fe80::1"),
             ("::/0", "2001:db8::1", "10.0.0.1"),

@@ -71,7 +71,7 @@ mod tests {
     use std::net::{SocketAddr, TcpListener, TcpStream};
 
     use super::*;
-    use crate::cluster::has_socket;
+    use crate::cluster::system::has_socket;
 
     fn ipv4(address: std::io::Result<SocketAddr>) -> SocketAddrV4 {
         match address.expect("bound") {
