@@ -9,7 +9,7 @@ use quartet_tests::{LIMIT, Loopback, quartet, story};
 use crate::admin::first_hour::says;
 
 #[test]
-fn toml_syntax_errors_name_their_likely_cause() -> Result<()> {
+fn toml_syntax_errors_name_their_line_and_cause() -> Result<()> {
     story(LIMIT, async {
         let directory = tempfile::tempdir()?;
         let file = directory.path().join("mosquitto.conf").display().to_string();
@@ -18,24 +18,17 @@ fn toml_syntax_errors_name_their_likely_cause() -> Result<()> {
             anyhow::Ok(quartet(["config", "check", &file]).await?.expect_code(1)?.stderr)
         };
         let mistakes = [
-            ("name = node-1 # mine", "the quotes are missing; write name = \"node-1\"\n"),
-            ("address = 127.0.0.1:1883", "write address = \"127.0.0.1:1883\""),
-            ("drain_wait = 10s", "write drain_wait = \"10s\""),
+            ("name = node-1 # mine", "text in quotes"),
             ("data_dir = “data”", "typographic quotation mark"),
-            ("insecure = True", "write insecure = true"),
-            ("pid_file = \"pid", "the closing quote is missing"),
-            ("level: debug", "the = is missing"),
-            ("; mine", "a comment begins with #"),
-            ("allow_anonymous true", "a line of a mosquitto.conf"),
-            ("seeds = [a=b:1, c=d:2]", "write seeds = [\"a=b:1\", \"c=d:2\"]"),
-            ("address = [::]:1883", "write address = \"[::]:1883\""),
+            ("pid_file = \"pid", "expected `\"`"),
+            ("level: debug", ":2:6: this is not TOML: invalid unquoted key"),
             ("name = 1\nname = 2", "duplicate key"),
         ];
         for (line, cause) in mistakes {
             let said = check(&format!("[node]\n{line}\n[log]\nlevel = \"info\"\n")).await?;
             ensure!(said.contains(cause) && said.lines().count() == 1, "{line}: {said}");
         }
-        let (lines, causes): (Vec<_>, Vec<_>) = mistakes.into_iter().take(5).unzip();
+        let (lines, causes): (Vec<_>, Vec<_>) = mistakes.into_iter().take(2).unzip();
         says(&check(&lines.join("\n")).await?, &causes)?;
         for text in ["# mine\nmax_keepalive 60\nlistener 1883\n", "#listener\n"] {
             says(&check(text).await?, &[&format!("`quartet import {file}`")])?;
@@ -78,7 +71,7 @@ fn doctor_reports_all_problems_in_one_run_before_the_first_start() -> Result<()>
         fs::write(&file, "name = a")?;
         says(
             &quartet(["doctor", &file]).await?.expect_code(1)?.stdout,
-            &["clock", "quotes are missing", "not checked"],
+            &["clock", "text in quotes", "not checked"],
         )
     })
 }

@@ -58,13 +58,8 @@ impl Reader<'_> {
         let line = self.line(error.span().unwrap_or_default().start);
         let text = self.text.lines().nth(line - 1).unwrap_or_default();
         let lookalike = quartet_text_file::lookalike(text).map(|(_, found)| format!("here is {found}"));
-        // Give no hint for a line that may hold a secret, because `likely_cause` may quote the line.
-        let is_secret = [Kind::User, Kind::Link]
-            .into_iter()
-            .flat_map(nameable)
-            .any(|field| text.split('=').next().map(str::trim) == Some(field));
-        let cause = lookalike.or_else(|| quartet_configuration::likely_cause(text).filter(|_| !is_secret));
-        (line, cause.unwrap_or_else(|| format!("this is no TOML: {}", error.message())))
+        let remedy = "write each key once, as KEY = VALUE, and text in quotes";
+        (line, lookalike.unwrap_or_else(|| format!("this is no TOML: {}; {remedy}", error.message())))
     }
 
     /// Reads the file's top level, or the tables in `[limits]`.

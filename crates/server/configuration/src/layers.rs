@@ -201,8 +201,8 @@ impl Source<'_> {
         Origin::File { path: Arc::clone(&self.path), line, column }
     }
 
-    /// Reports the first TOML syntax error, and later ones only if their cause is recognized. The rest may be mere consequences of the
-    /// first.
+    /// Reports the first TOML syntax error, and later ones only in lines with a lookalike character. The rest may be mere consequences of
+    /// the first.
     fn syntax_problems(&self, errors: &[toml::de::Error]) -> Vec<Problem> {
         let mut errors: Vec<_> =
             errors.iter().map(|error| (error.span().map_or(0, |span| span.start), error)).collect();
@@ -219,8 +219,12 @@ impl Source<'_> {
                 problems.is_empty().then(|| error.message().lines().collect::<Vec<_>>().join(", "));
             if let Some((column, found)) = line.split('#').next().and_then(text_file::lookalike) {
                 problems.push(Problem::new(self.origin(begin + column), format!("here is {found}")));
-            } else if let Some(cause) = syntax::likely_cause(line).or(of_parser) {
-                problems.push(Problem::new(self.origin(at), format!("this is not TOML: {cause}")));
+            } else if let Some(cause) = of_parser {
+                // The parser takes `node-1` for a wrong `nan`, so its words alone can mislead.
+                let text = format!(
+                    "this is not TOML: {cause}; write each key once, as KEY = VALUE, and text in quotes"
+                );
+                problems.push(Problem::new(self.origin(at), text));
             }
         }
         problems

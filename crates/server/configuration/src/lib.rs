@@ -58,7 +58,6 @@ use problem::Problem;
 pub use problem::{Error, without_long_middle};
 use quartet_text_file as text_file;
 use reader::ConfigReader;
-pub use syntax::likely_cause;
 
 /// The maximum size of the file, in bytes. A configuration has a few hundred lines, so a larger file was named by mistake. Parsing
 /// can take 500 times the size.
