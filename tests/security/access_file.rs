@@ -116,7 +116,7 @@ fn unusable_acl_file_prevents_startup_and_on_reload_keeps_the_current_acl() -> R
             (None, "acl: there is no such file"),
             (Some(b""), "acl:1:1: the list says nothing"),
             (Some(b"allow everyone all a/#\nallow user ann all a/#/b\n"), "acl:2:20: "),
-            (Some(b"allow everyone all M\xfcller/#\n"), "acl:1: byte 0xfc is not UTF-8"),
+            (Some(b"allow everyone all M\xfcller/#\n"), "acl:1: it is not UTF-8"),
         ];
         for (text, said) in faults {
             if let Some(text) = text {

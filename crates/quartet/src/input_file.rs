@@ -1,7 +1,7 @@
 //! Reads a command's input from a file, or from standard input if the path is `-`.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
@@ -35,17 +35,6 @@ impl SizeLimit {
             words::bytes(most)
         )
     }
-
-    /// Reads all of a file or a pipe. `None` if that is too much.
-    pub(crate) fn read(self, source: impl Read, known_size: u64) -> io::Result<Option<Vec<u8>>> {
-        let most = self.here();
-        if known_size > most {
-            return Ok(None);
-        }
-        let mut bytes = Vec::with_capacity(usize::try_from(known_size).unwrap_or(0));
-        source.take(most + 1).read_to_end(&mut bytes)?;
-        Ok((bytes.len() as u64 <= most).then_some(bytes))
-    }
 }
 
 /// The bytes that this process may use, by its container, its machine and `ulimit`.
@@ -71,13 +60,13 @@ pub(crate) fn check_entries(path: &Path, count: usize, bytes_each: u64, what: &s
 /// Reads the text at `path`, or standard input for `-`.
 pub(crate) fn read(path: &Path, limit: SizeLimit) -> anyhow::Result<String> {
     let (place, bytes) = if path == Path::new("-") {
-        ("standard input".to_owned(), limit.read(io::stdin(), 0))
+        ("standard input".to_owned(), text_file::read_at_most(io::stdin(), 0, limit.here()))
     } else {
         let Some((size, file)) = open(path) else {
             // This says why the file cannot be opened, and what to do.
             return text_file::read(path, limit.here()).map_err(|fault| anyhow!(fault.at(path)));
         };
-        (path.display().to_string(), limit.read(file, size))
+        (path.display().to_string(), text_file::read_at_most(file, size, limit.here()))
     };
     let Some(bytes) = bytes.with_context(|| format!("{place}: it cannot be read"))? else {
         bail!("{place}: {}. Is it the right one? Then give it in parts", limit.excess());

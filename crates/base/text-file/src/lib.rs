@@ -1,18 +1,13 @@
 //! Reads the text files that people edit by hand: configuration, ACLs, passwords, tokens, keys and certificates.
 //!
-//! ```text
-//!   bytes ─► size limit ─► byte order mark, UTF-16 ─► UTF-8 ─► line ends ─► String, lines end with \n
-//!                │ no                                  │ no: the line, and what to do
-//!                ▼                                     ▼
-//!          TextFileError ◄─────────────────────────────┘
-//! ```
-//! Only the encoding, the byte order mark, the line ends and similar traces of the program that saved the file are normalized. Callers use
-//! [`TextFileError::at`] to put the file name and the line number into an error message.
+//! A file is UTF-8, or UTF-16 if its byte order mark says so. Nothing is guessed: any other file is an error that names the line and the
+//! cause. [`TextFileError::at`] puts the file's name before that.
 
 use std::fmt;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
+use std::string::FromUtf8Error;
 
 use nix::unistd::{Uid, User};
 use quartet_acl::Lookalike;
@@ -42,6 +37,7 @@ impl TextFileError {
                 "it is a link to a file that does not exist; fix the link".to_owned()
             }
             ErrorKind::NotFound => "there is no such file; write it, or fix the path".to_owned(),
+            ErrorKind::IsADirectory => "it is a directory; name a file in it".to_owned(),
             ErrorKind::PermissionDenied => {
                 let user = Uid::effective();
                 let name =
@@ -96,7 +92,7 @@ impl std::error::Error for TextFileError {}
 /// Reads a text file of at most `most` bytes.
 ///
 /// # Errors
-/// Fails if the file cannot be read, is too large, or is not text in a supported encoding.
+/// Fails if the file cannot be read, is too large, or is not [`text`].
 pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
     text(read_bytes(path, most)?)
 }
@@ -110,57 +106,66 @@ pub fn secret(bytes: Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// Reads a PEM file. The text around its parts may have any encoding, and lines may be indented. A file that is not PEM is read as a
-/// [`secret`].
+/// Reads a file for [`pem`].
 ///
 /// # Errors
-/// The file cannot be read.
+/// Fails if the file cannot be read, or has more than `most` bytes.
 pub fn read_pem(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
-    let bytes = secret(read_bytes(path, most)?);
-    if !bytes.windows(BEGIN.len()).any(|word| word == BEGIN) {
-        return Ok(bytes);
-    }
-    let mut pem = Vec::with_capacity(bytes.len() + 1);
-    for line in bytes.split(|byte| matches!(byte, b'\n' | b'\r')) {
-        let line = line.strip_prefix(UTF_8_MARK).unwrap_or(line).trim_ascii();
-        if !line.is_empty() {
-            pem.extend_from_slice(line);
-            pem.push(b'\n');
-        }
-    }
-    Ok(pem)
+    Ok(pem(read_bytes(path, most)?))
 }
 
-const BEGIN: &[u8] = b"-----BEGIN ";
+/// Gives PEM the one form that all its parsers read. The text around its parts may have any encoding, lines may be indented, and files
+/// may be joined without a line end. What is not PEM is treated as a [`secret`].
+pub fn pem(bytes: Vec<u8>) -> Vec<u8> {
+    let bytes = secret(bytes);
+    let text = String::from_utf8_lossy(&bytes);
+    if !text.contains(BEGIN) {
+        return bytes;
+    }
+    let text = text.replace('\u{feff}', "");
+    let lines = text.split(['\n', '\r']).map(str::trim_ascii).flat_map(|line| {
+        // A parser forgets the rest of a line that begins with the END mark, and with it a part that begins there.
+        let joined = if line.starts_with("-----END ") { line.rfind(BEGIN) } else { None };
+        let (end, begin) = line.split_at(joined.unwrap_or(0));
+        [end.trim_ascii(), begin]
+    });
+    let lines = lines.filter(|line| !line.is_empty());
+    String::from_iter(lines.flat_map(|line| [line, "\n"])).into_bytes()
+}
+
+const BEGIN: &str = "-----BEGIN ";
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
 
-fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
-    let unreadable = |error| TextFileError::unreadable(path, &error);
-    let too_large = || {
+/// Reads a file as it is.
+///
+/// # Errors
+/// Fails if the file cannot be read, or has more than `most` bytes.
+pub fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
+    let bytes = File::open(path).and_then(|file| read_at_most(&file, file.metadata()?.len(), most));
+    bytes.map_err(|error| TextFileError::unreadable(path, &error))?.ok_or_else(|| {
         TextFileError::whole(format!(
             "it has more than the {most} bytes that such a file may have; is it the right one?"
         ))
-    };
-    let about = fs::metadata(path).map_err(unreadable)?;
-    if about.is_dir() {
-        return Err(TextFileError::whole("it is a directory; name a file in it"));
-    }
-    if about.len() > most {
-        return Err(too_large());
-    }
-    let mut bytes = Vec::new();
-    // Limit the read too: the size may change during the read, and a pipe has no size.
-    File::open(path).and_then(|file| file.take(most + 1).read_to_end(&mut bytes)).map_err(unreadable)?;
-    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > most {
-        return Err(too_large());
-    }
-    Ok(bytes)
+    })
 }
 
-/// Decodes a text in any supported encoding.
+/// Reads all of a file or a pipe, or returns `None` if it has more than `most` bytes. `known_size` is 0 for a pipe.
 ///
 /// # Errors
-/// Fails if the bytes are not plain text in UTF-8 or UTF-16.
+/// Fails if `source` does.
+pub fn read_at_most(source: impl Read, known_size: u64, most: u64) -> io::Result<Option<Vec<u8>>> {
+    if known_size > most {
+        return Ok(None);
+    }
+    let mut bytes = Vec::with_capacity(usize::try_from(known_size).unwrap_or(0));
+    source.take(most + 1).read_to_end(&mut bytes)?;
+    Ok((bytes.len() as u64 <= most).then_some(bytes))
+}
+
+/// Decodes a text, and ends its lines with `\n`.
+///
+/// # Errors
+/// Fails if the bytes are not plain text in UTF-8, or in UTF-16 with a byte order mark.
 pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
     let text = decode(bytes)?;
     // A file can be large, so it is copied only if it changes.
@@ -170,117 +175,51 @@ pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
 /// Like [`text`], but keeps the line ends.
 ///
 /// # Errors
-/// Fails if the bytes are not plain text in UTF-8 or UTF-16.
-pub fn decode(bytes: Vec<u8>) -> Result<String, TextFileError> {
-    let mut text = match bytes.as_slice() {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(TextFileError::whole("it is saved as UTF-32; save it as UTF-8"));
-        }
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        all => match unmarked_utf16(all) {
-            Some(text) => text,
-            None => utf8(bytes)?,
-        },
-    };
-    // Old editors end a file with Ctrl-Z.
-    if text.ends_with('\u{1a}') {
-        text.pop();
-    }
-    if let Some(at) = text.find('\0') {
-        let wrong =
-            "there is a NUL byte: the file was cut off while it was written, or is no text; write it anew";
-        return Err(TextFileError::in_line(line_of(text.as_bytes(), at), wrong));
-    }
-    if text.starts_with(r"{\rtf") {
-        return Err(TextFileError::whole("it is a formatted document (RTF); save it as plain text"));
-    }
-    Ok(text)
-}
-
-fn utf8(mut bytes: Vec<u8>) -> Result<String, TextFileError> {
+/// Fails if the bytes are not plain text in UTF-8, or in UTF-16 with a byte order mark.
+pub fn decode(mut bytes: Vec<u8>) -> Result<String, TextFileError> {
     if bytes.starts_with(UTF_8_MARK) {
         bytes.drain(..UTF_8_MARK.len());
     }
-    if bytes.starts_with(b"PK\x03\x04") {
-        return Err(TextFileError::whole(
-            "it is a document of a spreadsheet or a ZIP archive; save it as plain text",
-        ));
-    }
-    String::from_utf8(bytes).map_err(|error| {
-        let at = error.utf8_error().valid_up_to();
-        let bytes = error.as_bytes();
-        let byte = bytes.get(at).copied().unwrap_or_default();
-        let wrong = format!(
-            "byte 0x{byte:02x} is not UTF-8: it was saved in another encoding, as Windows-1252 (\"ANSI\"); save it as UTF-8, or \
-             convert it: iconv -f WINDOWS-1252 -t UTF-8"
-        );
-        TextFileError::in_line(line_of(bytes, at), wrong)
-    })
+    // An error has the text in which U+FFFD stands for what cannot be decoded.
+    let (decoded, wrong) = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => {
+            (String::from_utf16le(rest).map_err(|_| String::from_utf16le_lossy(rest)), BROKEN_UTF_16)
+        }
+        [0xfe, 0xff, rest @ ..] => {
+            (String::from_utf16be(rest).map_err(|_| String::from_utf16be_lossy(rest)), BROKEN_UTF_16)
+        }
+        _ => (String::from_utf8(bytes).map_err(FromUtf8Error::into_utf8_lossy), NOT_UTF_8),
+    };
+    let (Ok(text) | Err(text)) = &decoded;
+    // Old programs end a file with Ctrl-Z, which would become part of the last name or password.
+    let marks = ['\0', '\u{1a}'].into_iter().chain(decoded.is_err().then_some(char::REPLACEMENT_CHARACTER));
+    let Some((at, mark)) = marks.filter_map(|mark| Some((text.find(mark)?, mark))).min() else {
+        return decoded.map_err(|_| TextFileError::whole(wrong));
+    };
+    let wrong = match mark {
+        '\0' => HAS_NUL,
+        '\u{1a}' => "there is a Ctrl-Z, with which old programs end a file; remove it",
+        _ => wrong,
+    };
+    Err(TextFileError::in_line(plain_line_ends(&text[..at]).matches('\n').count() + 1, wrong))
 }
 
-fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Result<String, TextFileError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let mut text = String::with_capacity(pairs.len());
-    for decoded in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
-        let Ok(character) = decoded else {
-            let wrong = "it begins as UTF-16 and goes on otherwise; save the file as UTF-8";
-            return Err(TextFileError::in_line(line_of(text.as_bytes(), text.len()), wrong));
-        };
-        text.push(character);
-    }
-    match rest {
-        [] => Ok(text),
-        _ => Err(TextFileError::in_line(
-            line_of(text.as_bytes(), text.len()),
-            "it is UTF-16 and half a character is missing: it was cut off, or added to in another encoding; save it as UTF-8",
-        )),
-    }
-}
-
-/// Decodes UTF-16 that has no byte order mark, or returns `None` if the encoding is not certain. The input must contain NUL bytes, which
-/// UTF-8 text lacks, and must decode to more than half ASCII, which rules out the wrong byte order.
-fn unmarked_utf16(bytes: &[u8]) -> Option<String> {
-    if !bytes.contains(&0) {
-        return None;
-    }
-    [u16::from_le_bytes, u16::from_be_bytes].into_iter().find_map(|unit| {
-        let text = utf16(bytes, unit).ok()?;
-        let (count, ascii) = (text.chars().count(), text.chars().filter(char::is_ascii).count());
-        (!text.contains('\0') && ascii * 2 > count).then_some(text)
-    })
-}
-
-/// The number of the line that holds this byte, counted from 1, with any kind of line end.
-fn line_of(bytes: &[u8], at: usize) -> usize {
-    let before = bytes.get(..at).unwrap_or(bytes);
-    let ends = before.iter().enumerate();
-    let ends = ends.filter(|(at, byte)| match byte {
-        b'\n' => true,
-        b'\r' => bytes.get(at + 1).is_some_and(|next| !matches!(next, b'\r' | b'\n')),
-        _ => false,
-    });
-    ends.count() + 1
-}
+const NOT_UTF_8: &str = "it is not UTF-8: it was saved in another encoding, as Windows-1252 (\"ANSI\"); save it as UTF-8, or convert it: \
+    iconv -f WINDOWS-1252 -t UTF-8";
+const BROKEN_UTF_16: &str =
+    "it begins as UTF-16, but was cut off, or added to in another encoding; save it as UTF-8";
+const HAS_NUL: &str = "there is a NUL byte, as in a spreadsheet's own format, UTF-32, UTF-16 without a byte order mark, or a file that was \
+    cut off; save it as plain text in UTF-8";
 
 /// Converts these line ends to `\n`: `\r\n` (Windows), `\r` (old Macs) and `\r\r\n` (Windows, converted twice).
 pub fn plain_line_ends(text: &str) -> String {
-    if !text.contains('\r') {
-        return text.to_owned();
-    }
     let mut plain = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(at) = rest.find('\r') {
-        plain.push_str(&rest[..at]);
-        plain.push('\n');
-        let behind = rest[at..].trim_start_matches('\r');
-        rest = match behind.strip_prefix('\n') {
-            Some(behind) => behind,
-            // No `\n` follows, so each `\r` is a line end of an old Mac. Consume only one, to keep empty lines.
-            None => &rest[at + 1..],
-        };
+    for line in text.split_inclusive('\n') {
+        match line.strip_suffix('\n') {
+            Some(line) => plain.extend([&line.trim_end_matches('\r').replace('\r', "\n"), "\n"]),
+            None => plain.push_str(&line.replace('\r', "\n")),
+        }
     }
-    plain.push_str(rest);
     plain
 }
 

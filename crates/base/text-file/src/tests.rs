@@ -1,5 +1,6 @@
 //! Tests the decoding of files in the encodings and with the line ends that editors, spreadsheets and other systems use.
 
+use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::*;
@@ -20,11 +21,8 @@ fn all_supported_encodings_and_line_ends_decode_to_the_same_text() {
         marked(&windows).into_bytes(),
         TEXT.replace('\n', "\r").into_bytes(),
         TEXT.replace('\n', "\r\r\n").into_bytes(),
-        format!("{windows}\u{1a}").into_bytes(),
         utf16_of(&marked(&windows), u16::to_le_bytes),
         utf16_of(&marked(TEXT), u16::to_be_bytes),
-        utf16_of(TEXT, u16::to_le_bytes),
-        utf16_of(&windows, u16::to_be_bytes),
     ];
     for bytes in saved {
         let shown = format!("{bytes:02x?}");
@@ -35,20 +33,20 @@ fn all_supported_encodings_and_line_ends_decode_to_the_same_text() {
 
 #[test]
 fn decoding_errors_report_line_number_and_cause() {
-    let cases: [(&[u8], Option<usize>, &str); 9] = [
-        (b"ann:1\r\nb\xf6b:2\r\n", Some(2), "Windows-1252"),
-        (b"ann:1\rb\xf6b:2\r", Some(2), "byte 0xf6 is not UTF-8"),
-        (b"ann:1\nbob:2\n\0\0\0", Some(3), "NUL byte"),
-        (b"\xff\xfea\0\n\0b", Some(2), "half a character"),
-        (b"\xff\xfea\0\n\0\x00\xd8b\0", Some(2), "goes on otherwise"),
-        (b"\xff\xfe\0\0a\0\0\0", None, "UTF-32"),
-        (b"a\0\n\0bob:1\n", Some(1), "NUL byte"),
-        (b"{\\rtf1\\ansi allow}", None, "plain text"),
-        (b"PK\x03\x04\x14\0", None, "spreadsheet"),
+    let cases: [(&[u8], usize, &str); 9] = [
+        (b"ann:1\r\nb\xf6b:2\r\n", 2, "Windows-1252"),
+        (b"ann:1\rb\xf6b:2\r", 2, "not UTF-8"),
+        (b"ann:1\nbob:2\n\0\0\0", 3, "NUL byte"),
+        (b"ann:1\r\nbob:2\x1a", 2, "Ctrl-Z"),
+        (b"\xff\xfea\0\n\0b", 2, "cut off"),
+        (b"\xff\xfea\0\n\0\x00\xd8b\0", 2, "another encoding"),
+        (b"\xff\xfe\0\0a\0\0\0", 1, "UTF-32"),
+        (b"a\0\n\0\xf6\0", 1, "UTF-16 without a byte order mark"),
+        (b"PK\x03\x04\x14\0\xf6", 1, "spreadsheet"),
     ];
     for (bytes, line, said) in cases {
         let fault = text(bytes.to_vec()).expect_err(said);
-        assert_eq!(fault.line(), line, "{fault}");
+        assert_eq!(fault.line(), Some(line), "{fault}");
         assert!(fault.wrong().contains(said), "{fault}");
     }
 }
@@ -93,4 +91,21 @@ fn secrets_may_be_binary_and_pem_may_be_inside_text() {
     let behind_latin = [b"subject: M\xfcller\r\n", indented.as_bytes()].concat();
     assert!(pem(&behind_latin).ends_with(part));
     assert_eq!(pem(b"\x30\x82 no pem "), String::from_utf8_lossy(b"\x30\x82 no pem "));
+}
+
+#[test]
+fn joined_pem_files_get_a_line_end_between_them() {
+    let part = "-----BEGIN A-----\nAAAA\n-----END A-----";
+    for between in ["", " ", "\u{feff}", "Bag Attributes\n"] {
+        let read = String::from_utf8(pem(format!("{part}{between}{part}").into_bytes())).expect("text");
+        assert_eq!(read.lines().filter(|line| *line == "-----BEGIN A-----").count(), 2, "{read}");
+    }
+    let commented = format!("# -----BEGIN A-----\n{part}\n");
+    assert_eq!(pem(commented.clone().into_bytes()), commented.as_bytes());
+}
+
+#[test]
+fn pipe_is_read_only_up_to_the_limit() {
+    assert_eq!(read_at_most(io::repeat(1), 0, 5).expect("read"), None);
+    assert_eq!(read_at_most(&b"12345"[..], 0, 5).expect("read").as_deref(), Some(&b"12345"[..]));
 }

@@ -160,12 +160,10 @@ fn set_all(users: &mut PasswordFile, text: &str, source: &str, hashing: Hashing)
 
 /// All of standard input, as text.
 fn standard_input() -> anyhow::Result<String> {
-    let mut bytes = Vec::new();
-    stdin().lock().take(LARGEST + 1).read_to_end(&mut bytes).context("standard input")?;
-    ensure!(
-        u64::try_from(bytes.len()).is_ok_and(|size| size <= LARGEST),
-        "standard input has more than {LARGEST} bytes, which no password file may have"
-    );
+    let bytes = text_file::read_at_most(stdin(), 0, LARGEST).context("standard input")?;
+    let bytes = bytes.with_context(|| {
+        format!("standard input has more than {LARGEST} bytes, which no password file may have")
+    })?;
     text_file::text(bytes).map_err(|fault| anyhow!("standard input: {fault}"))
 }
 

@@ -229,9 +229,10 @@ fn read_lines(sender: &mpsc::Sender<std::io::Result<Bytes>>) {
 
 fn read_file(path: &Path) -> anyhow::Result<Bytes> {
     let payload = if path.as_os_str() == "-" {
-        LONGEST.read(stdin(), 0)
+        quartet_text_file::read_at_most(stdin(), 0, LONGEST.here())
     } else {
-        File::open(path).and_then(|file| LONGEST.read(&file, file.metadata()?.len()))
+        File::open(path)
+            .and_then(|file| quartet_text_file::read_at_most(&file, file.metadata()?.len(), LONGEST.here()))
     };
     let Some(payload) = payload.with_context(|| format!("{}: it cannot be read", path.display()))? else {
         let why = match LONGEST.here() == LONGEST.largest {

@@ -13,15 +13,19 @@ use crate::report::{FORMAT, Messages, Percentiles, Report};
 /// Ratios this close to 1 are not coloured: two runs with the same settings differ by as much.
 const NOISE: f64 = 0.05;
 
+/// The most bytes of a result, with much to spare.
+const LARGEST: u64 = 128 << 20;
+
 /// Reads a report that `quartet bench --json` has written.
 ///
 /// # Errors
 ///
 /// The file cannot be read or is not a result.
 pub fn read(path: &Path) -> Result<Report, Error> {
-    let text = crate::input::read(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
+    let text = quartet_text_file::read(path, LARGEST)
+        .map_err(|source| Error::Read { path: path.to_owned(), source })?;
     let not_one = |source| Error::NotAResult { path: path.to_owned(), source };
-    let value: Value = serde_json::from_slice(&text).map_err(not_one)?;
+    let value: Value = serde_json::from_str(&text).map_err(not_one)?;
     if let Some(found) = value.get("format").and_then(Value::as_u64)
         && found != FORMAT
     {

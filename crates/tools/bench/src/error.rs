@@ -12,8 +12,8 @@ pub enum Error {
     Read {
         /// The file's path.
         path: PathBuf,
-        /// The underlying I/O error.
-        source: io::Error,
+        /// Why it cannot be read.
+        source: quartet_text_file::TextFileError,
     },
     /// A file is not a report written by `quartet bench --json`.
     #[error("{} holds no result of quartet bench --json: {source}", path.display())]

@@ -21,7 +21,6 @@ mod formatting;
 mod frames;
 mod histogram;
 mod holder;
-mod input;
 mod load_connection;
 mod load_state;
 mod logins;

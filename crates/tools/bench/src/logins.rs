@@ -5,6 +5,9 @@ use std::rc::Rc;
 use crate::Error;
 use crate::options::Options;
 
+/// The most bytes of the file: enough for the logins of a million users.
+const LARGEST: u64 = 128 << 20;
+
 /// The user name and password that one client sends in CONNECT.
 #[derive(Debug)]
 pub(crate) struct Login {
@@ -29,8 +32,7 @@ impl Logins {
                 path.display()
             ))
         };
-        let bytes = crate::input::read(path).map_err(|error| wrong(error.to_string()))?;
-        let text = String::from_utf8(bytes).map_err(|error| wrong(error.to_string()))?;
+        let text = quartet_text_file::read(path, LARGEST).map_err(|error| wrong(error.to_string()))?;
         let mut logins = Vec::new();
         for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.is_empty()) {
             let (name, password) =

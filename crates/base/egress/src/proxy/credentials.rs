@@ -1,7 +1,5 @@
 //! The user and password for a proxy. No error and no `Debug` output shows them.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -51,15 +49,9 @@ pub fn check_credentials(path: &Path) -> Result<(), String> {
 }
 
 fn read(path: &Path) -> Result<HeaderValue, String> {
-    let mut text = String::new();
-    File::open(path).and_then(|file| file.take(LONGEST + 1).read_to_string(&mut text)).map_err(|error| {
-        format!(
-            "{}: it cannot be read: {error}; check the path, its owner, and that it is UTF-8",
-            path.display()
-        )
-    })?;
-    let login = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
-    let is_login = text.len() as u64 <= LONGEST && login.contains(':') && !login.contains(char::is_control);
+    let text = quartet_text_file::read(path, LONGEST).map_err(|fault| fault.at(path))?;
+    let login = text.trim_end_matches('\n');
+    let is_login = login.contains(':') && !login.contains(char::is_control);
     basic(login.as_bytes())
         .filter(|_| is_login)
         .ok_or_else(|| format!("{}: it has no login; write one line with USER:PASSWORD", path.display()))

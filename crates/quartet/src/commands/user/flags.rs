@@ -1,7 +1,5 @@
 //! Flags shared by several `quartet user` subcommands.
 
-use std::io::Read;
-
 use anyhow::{Context, ensure};
 use clap::Args;
 use quartet_admin::users::UserFields;
@@ -63,14 +61,15 @@ pub(super) struct UserFlags {
 
 impl PasswordFlags {
     pub(super) fn read(&self, user: &str) -> anyhow::Result<Option<String>> {
-        let mut bytes = Vec::new();
-        match (self.stdin, self.ask) {
-            (true, _) => {
-                _ = std::io::stdin().take(LONGEST).read_to_end(&mut bytes).context("standard input")?
-            }
-            (_, true) => bytes = prompt::new_password(user)?,
+        let bytes = match (self.stdin, self.ask) {
+            (true, _) => text_file::read_at_most(std::io::stdin(), 0, LONGEST)
+                .context("standard input")?
+                .with_context(|| {
+                    format!("standard input has more than {LONGEST} bytes; give one password")
+                })?,
+            (_, true) => prompt::new_password(user)?,
             _ => return Ok(None),
-        }
+        };
         let text = String::from_utf8(text_file::secret(bytes)).ok().context("the password is not UTF-8")?;
         let password = text.trim_end_matches(['\r', '\n']);
         ensure!(!password.is_empty(), "the password is empty; nothing is changed");
