@@ -8,7 +8,7 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::crypto::{
     CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature_with_raw_key,
 };
-use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
@@ -28,9 +28,62 @@ pub fn builder(
     ClientConfig::builder_with_provider(Arc::clone(&PROVIDER)).with_protocol_versions(versions)
 }
 
-/// The certificates in a PEM text; `None` if it is damaged or has none.
-pub fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
-    CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>().ok().filter(|all| !all.is_empty())
+/// Why a file gives no certificates, and what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum CertificateFileError {
+    /// The file is damaged.
+    #[error("it is not whole PEM: {}; copy it again", match .0 {
+        // The library's own message prints lines as lists of byte values.
+        pem::Error::MissingSectionEnd { .. } => "a part has no end",
+        pem::Error::IllegalSectionStart { .. } => "a part begins with a broken line",
+        pem::Error::Base64Decode(_) => "a part is no base64",
+        _ => "a part cannot be read",
+    })]
+    Damaged(#[from] pem::Error),
+    /// The name of the file's form, and the arguments of `openssl` that convert it.
+    #[error(
+        "it has {0}, and TLS needs parts that begin with -----BEGIN CERTIFICATE-----; `openssl {1}` converts it"
+    )]
+    OtherForm(&'static str, &'static str),
+    /// The file holds something else.
+    #[error("there is no certificate in it; it needs a part that begins with -----BEGIN CERTIFICATE-----")]
+    Empty,
+}
+
+/// The certificates in a file that [`quartet_text_file::pem`] has tidied, at least one.
+pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateFileError> {
+    // The parser skips what it does not know, so a part of a chain would be missing without a word.
+    if let Some((form, remedy)) = other_form(pem) {
+        return Err(CertificateFileError::OtherForm(form, remedy));
+    }
+    let found: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>()?;
+    if found.is_empty() { Err(CertificateFileError::Empty) } else { Ok(found) }
+}
+
+fn other_form(file: &[u8]) -> Option<(&'static str, &'static str)> {
+    /// The identifier of signed data, 1.2.840.113549.1.7.2.
+    const PKCS_7: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02";
+    /// The version 3, and the start of a sequence.
+    const PKCS_12: &[u8] = b"\x02\x01\x03\x30";
+    let has_line = |start: &[u8]| file.split(|byte| *byte == b'\n').any(|line| line.starts_with(start));
+    // A binary file is one sequence of ASN.1, whose tag and length take up to five bytes.
+    let begins = |content| {
+        file.starts_with(b"\x30")
+            && (2..=5).any(|at| file.get(at..).is_some_and(|rest| rest.starts_with(content)))
+    };
+    if has_line(b"-----BEGIN TRUSTED CERTIFICATE-") {
+        Some(("a TRUSTED CERTIFICATE", "storeutl -certs FILE"))
+    } else if has_line(b"-----BEGIN PKCS7-") {
+        Some(("PKCS #7", "pkcs7 -print_certs -in FILE"))
+    } else if begins(PKCS_7) {
+        Some(("PKCS #7 in DER", "pkcs7 -inform DER -print_certs -in FILE"))
+    } else if begins(PKCS_12) {
+        Some(("PKCS #12", "pkcs12 -nodes -in FILE"))
+    } else if x509_parser::parse_x509_certificate(file).is_ok() {
+        Some(("a certificate in DER", "x509 -inform DER -in FILE"))
+    } else {
+        None
+    }
 }
 
 /// What a server presents in the handshake.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quartet_egress::{tls, trust};
+use quartet_text_file::pem;
 use rustls::ClientConfig;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
@@ -27,7 +28,7 @@ pub(crate) fn config(runner: &Runner, check: Check) -> Result<ClientConfig, Secr
     let (Some(certificate), Some(key)) = (&definition.certificate_secret, &definition.key_secret) else {
         return Ok(builder.with_no_client_auth());
     };
-    let private = PrivateKeyDer::from_pem_slice(runner.secrets.read(key)?.as_bytes());
+    let private = PrivateKeyDer::from_pem_slice(&pem(runner.secrets.read(key)?.into()));
     let private = private.map_err(|_| SecretError::NoPrivateKey { key: key.clone() })?;
     let config = builder.with_client_auth_cert(certificates(runner, certificate)?, private);
     config.map_err(|error| SecretError::KeyMismatch {
@@ -55,6 +56,6 @@ fn verifier(runner: &Runner, check: Check) -> Result<Arc<dyn ServerCertVerifier>
 }
 
 fn certificates(runner: &Runner, name: &str) -> Result<Vec<CertificateDer<'static>>, SecretError> {
-    tls::certificates(runner.secrets.read(name)?.as_bytes())
-        .ok_or_else(|| SecretError::NoCertificate { name: name.to_owned() })
+    tls::certificates(&pem(runner.secrets.read(name)?.into()))
+        .map_err(|why| SecretError::NoCertificate { name: name.to_owned(), why: why.into() })
 }

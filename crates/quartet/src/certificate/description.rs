@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use aws_lc_rs::digest::{SHA256, digest};
 use quartet_edge::tls::defect::{CertificateDefect, CertificateUse};
 use quartet_edge::tls::holder::{HolderNames, HolderRole, alternative_names, host};
+use quartet_egress::tls::{CertificateFileError, certificates};
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
@@ -36,6 +37,9 @@ pub(crate) struct CertificateDescription {
 }
 
 pub(crate) fn of_file(path: &Path, text: &[u8]) -> anyhow::Result<Vec<CertificateDescription>> {
+    if let Err(other @ CertificateFileError::OtherForm(..)) = certificates(text) {
+        bail!("{}: {other}", path.display());
+    }
     let mut found = Vec::new();
     let mut keys = 0;
     for pem in Pem::iter_from_buffer(text) {

@@ -75,8 +75,7 @@ impl Url {
         let fault = |wrong: &str| AuthFileError::of_file(setting, authority.unwrap_or(Path::new("")), wrong);
         let read = |path| {
             let pem = file_error::read(setting, path, LARGEST)?;
-            tls::certificates(&pem)
-                .ok_or_else(|| fault("there is no certificate in it; it needs the CA's certificate in PEM"))
+            tls::certificates(&pem).map_err(|wrong| fault(&wrong.to_string()))
         };
         let client = WebClient::trusting(authority.map(read).transpose()?).map_err(|wrong| fault(&wrong))?;
         Ok(client.through(proxies.clone()))

@@ -21,8 +21,8 @@ pub enum SecretError {
     HeaderValue { name: HeaderName },
     #[error("the secret {key} has no private key in PEM without a password")]
     NoPrivateKey { key: String },
-    #[error("the secret {name} has no certificate in PEM")]
-    NoCertificate { name: String },
+    #[error("the secret {name}: {why}")]
+    NoCertificate { name: String, why: Box<quartet_egress::tls::CertificateFileError> },
     #[error("the secrets {certificate} and {key} cannot be used together: {error}")]
     KeyMismatch { certificate: String, key: String, error: Box<rustls::Error> },
     #[error(

@@ -61,14 +61,15 @@ pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, Secr
     if url.tls {
         // Build a TLS configuration only to validate the secrets, because its errors name a bad secret without quoting the content.
         tls::config(runner, Check::AuthorityAndHost)?;
+        let tidy = |pem: String| String::from_utf8_lossy(&quartet_text_file::pem(pem.into())).into_owned();
         settings.set(
             "ssl.ca.pem",
-            runner.secret(&definition.authority_secret)?.unwrap_or_else(authorities_of_machine),
+            runner.secret(&definition.authority_secret)?.map_or_else(authorities_of_machine, tidy),
         );
         for (name, secret) in
             [("ssl.certificate.pem", &definition.certificate_secret), ("ssl.key.pem", &definition.key_secret)]
         {
-            settings.extend(runner.secret(secret)?.map(|pem| (name.to_owned(), pem)));
+            settings.extend(runner.secret(secret)?.map(|pem| (name.to_owned(), tidy(pem))));
         }
     }
     Ok(settings)

@@ -85,7 +85,7 @@ async fn error_for_unusable_secret_shows_its_name_but_not_its_value() -> Result<
         runner(format!("https://{}", answering(b"").await?), json!({ "authority_secret": "password" }))?;
     let why = runner.try_out(None).await.target.expect_err("no CA");
     assert!(matches!(why, Failure::Secret(SecretError::NoCertificate { .. })), "{why}");
-    assert_eq!(why.to_string(), "the secret password has no certificate in PEM");
+    assert!(why.to_string().starts_with("the secret password: there is no certificate in it"), "{why}");
     Ok(())
 }
 

@@ -17,7 +17,7 @@ use super::file_error::{FileProblem, TlsFileError};
 use super::revocation::Revocation;
 use super::validity::Validity;
 use super::verifier::RecordingVerifier;
-use super::{ClientCertificate, Config, Purpose, chain, pem};
+use super::{ClientCertificate, Config, PemFile, Purpose, chain, pem};
 use crate::tls::defect::{CertificateDefect, CertificateUse};
 use crate::tls::holder::HolderNames;
 
@@ -36,6 +36,10 @@ impl KeyMaterial {
     /// The first problem found in the files.
     pub(super) fn read(config: &Config) -> Result<Self, TlsFileError> {
         let mut chain = pem::certificates(&config.certificate)?;
+        // This comes first, since the checks below would blame a CA for not being the node's certificate.
+        if let Some(place @ 1..) = place_of_own(&chain, &config.key) {
+            return Err(config.certificate.fault(FileProblem::OwnNotFirst(place + 1)));
+        }
         if let Some(file) = &config.chain {
             chain::complete(&mut chain, &pem::certificates(file)?);
         }
@@ -148,6 +152,12 @@ impl KeyMaterial {
         client.alpn_protocols = names(config);
         Ok(client)
     }
+}
+
+/// The index of the first certificate that fits the key. `None` also if the key cannot be used.
+fn place_of_own(chain: &[CertificateDer<'static>], key: &PemFile) -> Option<usize> {
+    let key = PROVIDER.key_provider.load_private_key(pem::key(key).ok()?).ok()?;
+    chain.iter().position(|one| CertifiedKey::new(vec![one.clone()], Arc::clone(&key)).keys_match().is_ok())
 }
 
 fn names(config: &Config) -> Vec<Vec<u8>> {

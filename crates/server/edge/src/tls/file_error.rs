@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rustls::pki_types::pem;
+use quartet_egress::tls::CertificateFileError;
 use x509_parser::time::ASN1Time;
 
 use super::PemFile;
@@ -24,11 +24,12 @@ pub struct TlsFileError {
 pub(super) enum FileProblem {
     #[error("{0}")]
     Unreadable(text_file::TextFileError),
-    #[error("it is not whole PEM: {}; copy it again", in_words(.0))]
-    NotPem(pem::Error),
-    #[error("there is no certificate in it; it needs a part that begins with -----BEGIN CERTIFICATE-----")]
-    NoCertificate,
-    #[error("there is no private key in it; it needs a part that begins with -----BEGIN PRIVATE KEY-----")]
+    #[error("{0}")]
+    Content(CertificateFileError),
+    #[error(
+        "there is no private key in it; it needs a part that begins with -----BEGIN PRIVATE KEY-----, which `openssl pkey -in FILE` makes \
+         of DER or PKCS #12"
+    )]
     NoKey,
     #[error(
         "its key is encrypted, and a node cannot ask for the password; `openssl pkey -in FILE` decrypts it"
@@ -36,6 +37,10 @@ pub(super) enum FileProblem {
     EncryptedKey,
     #[error("the key does not fit the certificate in {0:?}; put both of one issue there")]
     OtherKey(PathBuf),
+    #[error(
+        "the key fits its certificate number {0}; put that one first, and each CA after what it has signed"
+    )]
+    OwnNotFirst(usize),
     #[error("its certificate has expired on {0}; put a renewed one there")]
     Expired(ASN1Time),
     #[error(
@@ -98,15 +103,5 @@ impl PemFile {
     /// An error for this file.
     pub(super) fn fault(&self, wrong: FileProblem) -> TlsFileError {
         TlsFileError { setting: self.setting.clone(), path: self.path.clone(), wrong }
-    }
-}
-
-/// Describes a PEM error in plain words. The library's own message prints lines as lists of byte values.
-fn in_words(error: &pem::Error) -> &'static str {
-    match error {
-        pem::Error::MissingSectionEnd { .. } => "a part has no end",
-        pem::Error::IllegalSectionStart { .. } => "a part begins with a broken line",
-        pem::Error::Base64Decode(_) => "a part is no base64",
-        _ => "a part cannot be read",
     }
 }

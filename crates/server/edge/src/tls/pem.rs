@@ -1,5 +1,6 @@
 //! Reads certificates and keys from PEM files.
 
+use quartet_egress::tls;
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -15,13 +16,7 @@ const LARGEST: u64 = 1 << 20;
 /// # Errors
 /// What is wrong with the file.
 pub(super) fn certificates(file: &PemFile) -> Result<Vec<CertificateDer<'static>>, TlsFileError> {
-    let pem = read(file, LARGEST)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    match found {
-        Ok(found) if found.is_empty() => Err(file.fault(FileProblem::NoCertificate)),
-        Ok(found) => Ok(found),
-        Err(error) => Err(file.fault(FileProblem::NotPem(error))),
-    }
+    tls::certificates(&read(file, LARGEST)?).map_err(|wrong| file.fault(FileProblem::Content(wrong)))
 }
 
 /// The first private key of a file.
@@ -35,7 +30,7 @@ pub(super) fn key(file: &PemFile) -> Result<PrivateKeyDer<'static>, TlsFileError
         file.fault(match error {
             _ if encrypted => FileProblem::EncryptedKey,
             Error::NoItemsFound => FileProblem::NoKey,
-            error => FileProblem::NotPem(error),
+            error => FileProblem::Content(error.into()),
         })
     })
 }

@@ -111,7 +111,7 @@ fn lists(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, Fil
         return match lists {
             Ok(lists) if lists.is_empty() => Err(FileProblem::NoList),
             Ok(lists) => Ok(lists),
-            Err(error) => Err(FileProblem::NotPem(error)),
+            Err(error) => Err(FileProblem::Content(error.into())),
         };
     }
     let (mut lists, mut rest) = (Vec::new(), bytes);

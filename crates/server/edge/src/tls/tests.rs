@@ -50,6 +50,43 @@ fn error_for_an_invalid_tls_file_names_the_file_and_a_remedy() {
     assert!(fault.starts_with("x = \"/nowhere/ca.pem\": there is no such file"), "{fault}");
 }
 
+#[test]
+fn pem_files_that_are_joined_without_a_line_end_lose_nothing() {
+    let authority = Authority::new();
+    let (own, key) = authority.issue(2000, 3000);
+    let (second, _) = authority.issue(2000, 3000);
+    let joined = [own.trim_end(), second.trim_end(), &key].concat();
+    authority.write(&joined, &joined);
+    let config = authority.config();
+    assert_eq!(pem::certificates(&config.certificate).expect("read").len(), 2);
+    assert!(TlsConfigs::read(&config).is_ok());
+}
+
+#[test]
+fn certificate_in_another_form_or_place_is_refused_for_that_cause() {
+    let authority = Authority::new();
+    let (own, key) = authority.issue(2000, 3000);
+    let (other, _) = authority.issue(2000, 3000);
+    authority.write(&own, &key);
+    let config = authority.config();
+    let der = pem::certificates(&config.certificate).expect("read")[0].to_vec();
+    let trusted = own.replace("CERTIFICATE", "TRUSTED CERTIFICATE");
+    let cases: [(Vec<u8>, &str); 7] = [
+        (trusted.clone().into(), "a TRUSTED CERTIFICATE"),
+        ((trusted + &other).into(), "a TRUSTED CERTIFICATE"),
+        (own.replace("CERTIFICATE", "PKCS7").into(), "openssl pkcs7 -print_certs"),
+        (b"\x30\x82\x01\x90\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02\xa0".into(), "PKCS #7 in DER"),
+        (b"\x30\x82\x04\x10\x02\x01\x03\x30\x82".into(), "PKCS #12"),
+        (der, "openssl x509 -inform DER"),
+        ((other + &own).into(), "certificate number 2; put that one first"),
+    ];
+    for (content, said) in cases {
+        fs::write(&config.certificate.path, content).expect("written");
+        let fault = TlsConfigs::read(&config).err().expect(said).to_string();
+        assert!(fault.starts_with("listener.0.certificate = ") && fault.contains(said), "{fault}");
+    }
+}
+
 /// A certificate without extensions, as `openssl x509 -req` makes it.
 const VERSION_1: &str = "\
 -----BEGIN CERTIFICATE-----

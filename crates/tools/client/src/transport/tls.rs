@@ -1,6 +1,5 @@
 //! TLS towards a broker: the flags, their files, the handshake, and advice when it fails.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, fs, io};
@@ -176,22 +175,12 @@ fn is_hash_name(name: &str) -> bool {
 const LARGEST_PEM: u64 = 16 << 20;
 
 fn read(flag: &str, path: &Path) -> Result<Vec<u8>, TlsError> {
-    let mut text = Vec::new();
-    let mut file = fs::File::open(path).map_err(|error| file_error(flag, path, error))?.take(LARGEST_PEM + 1);
-    file.read_to_end(&mut text).map_err(|error| file_error(flag, path, error))?;
-    if file.limit() == 0 {
-        return Err(file_error(
-            flag,
-            path,
-            "it has more than the 16 MiB that such a file may have; is it the right one?",
-        ));
-    }
-    Ok(text)
+    quartet_text_file::read_pem(path, LARGEST_PEM).map_err(|fault| file_error(flag, path, fault))
 }
 
 fn certificates(flag: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read(flag, path)?;
-    tls::certificates(&text).ok_or_else(|| file_error(flag, path, "it has no certificate in PEM"))
+    tls::certificates(&text).map_err(|why| file_error(flag, path, why))
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
