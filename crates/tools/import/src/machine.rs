@@ -17,6 +17,9 @@ pub trait Machine {
     /// Whether there is such a file or directory, even if it may not be read.
     fn exists(&self, path: &Path) -> bool;
 
+    /// Whether two paths lead to the same file or directory.
+    fn is_same(&self, one: &Path, other: &Path) -> bool;
+
     /// Reads a file of at most `most` bytes.
     ///
     /// # Errors

@@ -50,6 +50,12 @@ use plugins::Plugins;
 /// reports.
 const LARGEST_FILE: u64 = 256 << 20;
 
+/// Where Mosquitto's packages put the configuration. One that stands there is no copy, so its paths mean this machine's files.
+const INSTALLED: &str = "/etc/mosquitto";
+
+/// The system's CAs, as bridges name them. Debian's package has a directory `certs` for other files beside the configuration.
+const SYSTEM_AUTHORITIES: &str = "/etc/ssl/certs";
+
 /// Where the nodes will run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
@@ -120,7 +126,13 @@ impl Import<'_> {
     /// Locates a file that the configuration refers to. The path may not exist on this machine: in a container Mosquitto saw
     /// `/mosquitto/config/passwd`, but outside it the file is next to the configuration. So the trailing components of a missing path are
     /// tried in the configuration's directory and its parents. Windows paths are handled the same way.
-    fn find(&self, named: &str) -> PathBuf {
+    ///
+    /// The configuration may be a copy from another machine, so it is an error if both the named file and one nearby exist.
+    fn find(&self, line: &Line) -> Result<PathBuf, String> {
+        self.find_named(&line.value).map_err(|why| line.fault(&why))
+    }
+
+    fn find_named(&self, named: &str) -> Result<PathBuf, String> {
         let parts: Vec<_> = named.split(['/', '\\']).filter(|part| !part.is_empty()).collect();
         let named = Path::new(named);
         let ends = (0..parts.len()).map(|skipped| parts[skipped..].iter().collect::<PathBuf>());
@@ -129,18 +141,34 @@ impl Import<'_> {
             let levels = if end.iter().count() > 1 { 3 } else { 1 };
             self.directory.ancestors().take(levels).map(move |above| above.join(&end))
         });
-        let mut places = [self.directory.join(named), named.to_owned()].into_iter().chain(nearby);
-        places.find(|place| self.machine.exists(place)).unwrap_or_else(|| self.directory.join(named))
+        let places = [self.directory.join(named), named.to_owned()].into_iter().chain(nearby);
+        let mut places = places.filter(|place| self.machine.exists(place));
+        let Some(found) = places.next() else { return Ok(self.directory.join(named)) };
+        let is_of_this_machine = named.is_absolute() && found == named;
+        let is_meant = named == Path::new(SYSTEM_AUTHORITIES)
+            || self.machine.is_same(self.directory, Path::new(INSTALLED));
+        if is_of_this_machine
+            && !is_meant
+            && let Some(rival) = places.find(|place| !self.machine.is_same(place, named))
+        {
+            return Err(format!(
+                "it may mean {} of this machine, or {} near the configuration; write the path of the second into this line, or \
+                 rename the second to import the first",
+                named.display(),
+                rival.display()
+            ));
+        }
+        Ok(found)
     }
 
     /// Reads the file whose path is the value of this configuration line.
     fn file(&self, line: &Line) -> Result<Vec<u8>, String> {
-        self.machine.bytes(&self.find(&line.value), LARGEST_FILE).map_err(|why| line.fault(&why))
+        self.machine.bytes(&self.find(line)?, LARGEST_FILE).map_err(|why| line.fault(&why))
     }
 
     /// Reads, as text, the file whose path is the value of this configuration line.
     fn text(&self, line: &Line) -> Result<String, String> {
-        lines::text(&self.find(&line.value), self.file(line)?, self.machine).map_err(|why| line.fault(&why))
+        lines::text(&self.find(line)?, self.file(line)?, self.machine).map_err(|why| line.fault(&why))
     }
 
     /// Sets the Quartet configuration key that corresponds to `line`, and reports the line as imported unchanged.

@@ -46,6 +46,10 @@ impl Machine for ThisMachine {
         path.try_exists().unwrap_or_else(|error| error.kind() == ErrorKind::PermissionDenied)
     }
 
+    fn is_same(&self, one: &Path, other: &Path) -> bool {
+        matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+    }
+
     fn bytes(&self, path: &Path, most: u64) -> Result<Vec<u8>, String> {
         let (file, start) = match &self.pipe {
             Some(pipe) if pipe.path == path => {
@@ -56,8 +60,8 @@ impl Machine for ThisMachine {
         let size = file.metadata().map_or(0, |metadata| metadata.len());
         // The import keeps what it makes of a file beside the file.
         let limit = SizeLimit { largest: most, memory_per_byte: 4 };
-        let bytes =
-            limit.read(start.as_slice().chain(file), size).map_err(|error| unreadable(path, &error))?;
+        let bytes = text_file::read_at_most(start.as_slice().chain(file), size, limit.here());
+        let bytes = bytes.map_err(|error| unreadable(path, &error))?;
         bytes.ok_or_else(|| format!("{}: {}", path.display(), limit.excess()))
     }
 

@@ -20,10 +20,11 @@ pub(super) fn carry(
     name: String,
     import: &mut Import<'_>,
 ) -> Result<String, String> {
-    let (bytes, path) = (import.file(line)?, import.find(&line.value));
+    let (bytes, path) = (import.file(line)?, import.find(line)?);
     let Some(text) = path.to_str().filter(|_| import.placement == Placement::ThisMachine) else {
         let text = format!(
-            "{what}: {name} is a copy. Renewals do not reach it: have each one copied there, on every node"
+            "{what}: {name} is a copy of {}. Renewals do not reach it: have each one copied there, on every node",
+            path.display()
         );
         line.say(Outcome::Differs, text);
         import.installation.files.insert(name.clone(), bytes);
@@ -52,10 +53,13 @@ pub(super) fn carry_authorities(
     if let [Some(file), None] = named {
         return carry(file, what, name, import);
     }
-    let text = format!(
-        "{what}: {name} is a copy of these certificates. Renewals do not reach it: change it when they change"
-    );
-    named.into_iter().flatten().for_each(|line| line.say(Outcome::Differs, &text));
+    for line in named.into_iter().flatten() {
+        let text = format!(
+            "{what}: {name} is a copy of the certificates in {}. Renewals do not reach it: change it when they change",
+            import.find(line)?.display()
+        );
+        line.say(Outcome::Differs, text);
+    }
     import.installation.files.insert(name.clone(), bytes);
     Ok(name)
 }
@@ -75,7 +79,7 @@ pub(super) fn authorities(
     let mut all = file.map(|line| import.file(line)).transpose()?;
     let Some(line) = directory else { return Ok(all) };
     let mut found = Vec::new();
-    for path in import.machine.files(&import.find(&line.value)).map_err(|why| line.fault(&why))? {
+    for path in import.machine.files(&import.find(line)?).map_err(|why| line.fault(&why))? {
         // OpenSSL trusts only the files that `openssl rehash` has named.
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let is_hashed = name.split_once('.').is_some_and(|(hash, number)| {
@@ -109,7 +113,8 @@ pub(super) fn names(pem: &Pem) -> Option<(Vec<u8>, Vec<u8>)> {
 
 /// The certificates in a file.
 pub(super) fn all_in(file: &[u8]) -> Vec<Pem> {
-    Pem::iter_from_buffer(file).map_while(Result::ok).filter(|pem| pem.label == "CERTIFICATE").collect()
+    let file = quartet_text_file::pem(file.to_vec());
+    Pem::iter_from_buffer(&file).map_while(Result::ok).filter(|pem| pem.label == "CERTIFICATE").collect()
 }
 
 fn append(file: &mut Vec<u8>, certificate: &Pem) {

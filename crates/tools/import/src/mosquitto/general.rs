@@ -144,7 +144,9 @@ pub(super) fn database(
     let [location, file] = ["persistence_location", "persistence_file"].map(|option| general.get(option));
     let named = Path::new(location.map_or("", |line| &line.value))
         .join(file.map_or("mosquitto.db", |line| &line.value));
-    let path = import.find(&named.to_string_lossy());
+    let path = import
+        .find_named(&named.to_string_lossy())
+        .map_err(|why| location.or(file).unwrap_or(line).fault(&why))?;
     let exists = import.machine.exists(&path);
     for line in location.into_iter().chain(file) {
         let text = if exists { "is read" } else { "is not written yet" };

@@ -106,7 +106,7 @@ pub(super) fn read(file: &Path, import: &Import<'_>) -> Result<Vec<Line>, String
     for line in of_file(file, 0, import)? {
         let mut included = Vec::new();
         if line.option == "include_dir" {
-            let directory = import.find(&line.value);
+            let directory = import.find(&line)?;
             let mut files = import.machine.files(&directory).map_err(|why| line.fault(&why))?;
             files.retain(|file| file.as_os_str().as_encoded_bytes().ends_with(b".conf"));
             // Sort the included files by name as Mosquitto does: A, a, B, b.

@@ -68,7 +68,7 @@ pub(super) fn name(listener: &Section<'_>, own: &[u8], authorities: &[u8], impor
 /// The files that may be certificates, beside the configuration and beside the listener's own files.
 fn nearby(listener: &Section<'_>, import: &Import<'_>) -> BTreeSet<PathBuf> {
     let files = ["cafile", "certfile"].into_iter().filter_map(|option| listener.get(option));
-    let beside = files.filter_map(|line| import.find(&line.value).parent().map(Path::to_owned));
+    let beside = files.filter_map(|line| import.find(line).ok()?.parent().map(Path::to_owned));
     let directories: BTreeSet<_> = beside.chain([import.directory.to_owned()]).collect();
     let paths = directories.iter().flat_map(|directory| import.machine.files(directory).unwrap_or_default());
     paths

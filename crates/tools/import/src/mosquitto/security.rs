@@ -20,7 +20,7 @@ struct SharedFile {
 impl SharedFile {
     /// Whether `line` names this file, or a file with the same content.
     fn is_named_by(&self, line: &Line, import: &Import<'_>) -> Result<bool, String> {
-        Ok(self.path == import.find(&line.value) || self.text == import.text(line)?)
+        Ok(self.path == import.find(line)? || self.text == import.text(line)?)
     }
 }
 
@@ -72,7 +72,7 @@ impl Security {
         ];
         for (lines, shared, new) in kinds {
             for line in lines {
-                let path = import.find(&line.value);
+                let path = import.find(line)?;
                 match shared.as_ref().or(new.as_ref()) {
                     Some(known) if known.is_named_by(line, import)? => {}
                     Some(_) => return Ok(Some(line)),
@@ -110,13 +110,17 @@ impl Security {
         self.has_store |= rules.store.is_some();
         let how = if rules.tenant.is_some() { "has the rules" } else { "is a copy" };
         for line in &rules.access_lists {
-            line.say(Outcome::Same, format!("access.file {how} of {}", import.find(&line.value).display()));
+            line.say(Outcome::Same, format!("access.file {how} of {}", import.find(line)?.display()));
         }
         if let Some(line) = rules.store.and_then(|store| store.files().1) {
-            line.say(Outcome::Same, "access.file has its rules");
+            line.say(Outcome::Same, format!("access.file has the rules of {}", import.find(line)?.display()));
         }
         for line in &rules.passwords {
-            line.say(Outcome::Same, format!("users of the cluster: {}", self.users.len()));
+            let path = import.find(line)?;
+            line.say(
+                Outcome::Same,
+                format!("users of the cluster: {}, from {}", self.users.len(), path.display()),
+            );
         }
         Ok(None)
     }
@@ -125,7 +129,7 @@ impl Security {
     fn own_list(&self, rules: &Rules<'_>, import: &mut Import<'_>) -> Result<Option<String>, String> {
         match (rules.tenant, &self.access_list, &rules.access_lists[..]) {
             (Some(_), Some(shared), [line]) if !self.has_store && !shared.is_named_by(line, import)? => {
-                let (path, text) = (import.find(&line.value), import.text(line)?);
+                let (path, text) = (import.find(line)?, import.text(line)?);
                 Ok(Some(access_list::copy(&path, &text, line.option != "acl_file", import)))
             }
             _ => Ok(None),

@@ -22,6 +22,10 @@ mod tests {
             self.0.keys().any(|file| file.starts_with(path))
         }
 
+        fn is_same(&self, one: &Path, other: &Path) -> bool {
+            one == other
+        }
+
         fn bytes(&self, path: &Path, _: u64) -> Result<Vec<u8>, String> {
             self.1.borrow_mut().push(path.to_owned());
             self.0.get(path).cloned().ok_or_else(|| format!("{}: there is no such file", path.display()))
@@ -585,5 +589,48 @@ mod tests {
             refused += usize::from(build(&damaged).is_err());
         }
         assert!(refused > whole.len());
+    }
+
+    #[test]
+    fn file_of_this_machine_is_not_taken_for_the_one_beside_a_copied_configuration() {
+        let files: [(&str, &[u8]); 7] = [
+            ("/srv/passwd", b"eve:$7$hash\n"),
+            ("/srv/conf.d/README", b""),
+            ("/etc/m/conf.d/a.conf", b"listener 1\n"),
+            ("/srv/mosquitto.db", b""),
+            ("/etc/m/mosquitto.db", b""),
+            ("/srv/pem", b"a certificate"),
+            ("/srv/only", b"eve:$7$hash\n"),
+        ];
+        for (conf, name) in [
+            ("password_file /srv/passwd", "passwd"),
+            ("include_dir /srv/conf.d", "conf.d"),
+            ("persistence true\npersistence_location /srv/", "mosquitto.db"),
+            ("listener 1\ncertfile /srv/pem\nkeyfile pem", "pem"),
+        ] {
+            let said = read_with(conf, &files).err().expect(conf);
+            assert!(said.contains(&format!("/srv/{name} of this machine, or /etc/m/{name} ")), "{said}");
+        }
+        for (named, read) in [
+            ("/etc/m/passwd", "/etc/m/passwd"),
+            ("/gone/passwd", "/etc/m/passwd"),
+            ("/srv/only", "/srv/only"),
+        ] {
+            let line = format!("password_file {named}");
+            let installation = read_with(&line, &files).expect("one file");
+            assert_eq!(note(&installation, &line).1, format!("users of the cluster: 1, from {read}"));
+        }
+    }
+
+    #[test]
+    fn installed_configuration_means_the_files_that_it_names() {
+        let files = [
+            ("/etc/mosquitto/mosquitto.conf", "password_file /srv/passwd"),
+            ("/etc/mosquitto/passwd", ""),
+            ("/srv/passwd", "ann:$7$hash"),
+        ];
+        let machine = Files(files.map(|(path, text)| (path.into(), text.into())).into(), RefCell::default());
+        let installation = mosquitto::read(Path::new(files[0].0), None, Placement::ThisMachine, &machine);
+        assert!(note(&installation.expect("read"), files[0].1).1.ends_with("1, from /srv/passwd"));
     }
 }
