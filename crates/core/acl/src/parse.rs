@@ -42,6 +42,14 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, Vec<Problem>> {
             format!("{} bytes are over the limit of {MAXIMUM_TEXT}: make rules for groups", text.len());
         problems.add(LineNumber::FIRST, 1, said);
     }
+    let is_of_emqx =
+        |line: &str| line.trim_start().starts_with("{allow") || line.trim_start().starts_with("{deny");
+    if let Some((_, number)) = text.split('\n').zip(1..).find(|(line, _)| is_of_emqx(line)) {
+        let said = "this is an acl.conf of EMQX: `quartet import` converts it, from the backup that `emqx ctl data export` makes";
+        let line = LineNumber::new(number).unwrap_or(LineNumber::FIRST);
+        // Each other line would only be an unknown word.
+        return Err(Vec::from([Problem { line, column: 1, text: said.into() }]));
+    }
     let mut reader = ListParser {
         format: format(text),
         default_allows: None,

@@ -183,4 +183,11 @@ mod tests {
             assert_eq!(AccessList::parse_typed(text).expect("a list").text(), text);
         }
     }
+
+    #[test]
+    fn acl_conf_of_emqx_is_named_once() {
+        let problems = AccessList::parse_typed("%% all\n{allow, all}.\n{deny, all}.\n").expect_err("refused");
+        let said = problems[0].to_string();
+        assert!(problems.len() == 1 && said.starts_with("line 2, ") && said.contains("EMQX"), "{problems:?}");
+    }
 }

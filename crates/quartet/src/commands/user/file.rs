@@ -1,6 +1,6 @@
 //! Parses the input file of `quartet user import`: JSON lines, a CSV table with headings, or a password file.
 
-use super::table::{COLUMNS, UserTable, column};
+use super::table::{COLUMNS, UserTable, column, is_other_heading};
 
 use std::collections::HashMap;
 
@@ -63,6 +63,13 @@ impl<'a> UserFile<'a> {
         } else {
             UserTable::open(text, ignored_columns)?
         };
+        if table.is_none()
+            && let Some((line, first)) = filled_lines(text).next()
+            && is_other_heading(first.trim().trim_matches([',', ';']))
+            && !first.contains(':')
+        {
+            return Err((line, format!("{first:?} may be a heading or a user; make `name` the first line")));
+        }
         Ok(Self { text, table, are_generated })
     }
 
@@ -167,8 +174,15 @@ fn unknown_field(line: &str) -> Option<String> {
 fn of_line(line: &str) -> Result<UserFields, String> {
     let (name, secret) = line.split_once(':').map_or((line, None), |(name, secret)| (name, Some(secret)));
     if name.contains([',', ';', '\t']) || name.starts_with(['"', '<', '{', '[', '|']) {
+        let cells = Vec::from_iter(name.split([',', ';', '\t', '|']).map(|cell| cell.trim_matches('"')));
+        // Only a row of headings is quoted, since a cell of any other row may be a secret.
+        let first =
+            match is_other_heading(cells[0]) || cells.iter().any(|cell| column(cell) == Some("password")) {
+                true => format!(" that begins with {:?}", cells[0]),
+                false => String::new(),
+            };
         return Err(format!(
-            "it has the columns of a table; put a line of headings first, out of: {}",
+            "it is a row of a table{first}, and no column has the heading `name`; the first line needs headings, out of: {}",
             COLUMNS.join(", ")
         ));
     }
@@ -232,6 +246,16 @@ mod tests {
     fn errors_report_the_line_number_and_never_quote_a_secret() {
         for (text, line, said) in [
             ("ann,hunter2\n", 1, "headings"),
+            ("hunter2,ann\n", 1, "headings"),
+            ("Login,password\nann,hunter2\n", 1, "begins with \"Login\""),
+            ("client_id\npress-1\n", 1, "\"client_id\" may be a heading"),
+            ("# devices\nDevice ID\npress-1\n", 2, "may be a heading"),
+            ("Login\nann\n", 1, "may be a heading"),
+            ("name,disabled\nann,VERO\n", 2, "not \"VERO\""),
+            ("name,disabled\nann,hunter2\n", 2, "true or false"),
+            ("name,note\na,b\n,\nUser,Site\n", 4, "second table"),
+            ("name,note\na,b\n,\nExported on Monday,\n", 4, "a remark"),
+            ("name,note\na,b\n,\nTotal,1\n", 4, "a remark"),
             ("name,password,note\na,x,\"Hall 2\nb,hunter2,Hall 3\n", 2, "quotation mark"),
             ("name,password,note\na,x,\"Hall 2\nb,hunter2,12\"\n", 2, "looks like a row"),
             ("name,password\na,x\nname,password\n", 3, "second table"),
@@ -255,6 +279,20 @@ mod tests {
                 faults[0].0 == line && faults[0].1.contains(said) && !faults[0].1.contains("hunter2"),
                 "{text}: {faults:?}"
             );
+        }
+    }
+
+    #[test]
+    fn ordinary_tables_give_the_same_users_as_clean_ones() {
+        for (text, clean) in [
+            ("user_id,username\n7,a\n", "name\na\n"),
+            ("user_id\na\nb\n", "name\na\nb\n"),
+            ("user_id,password,is_superuser\na,x,false\n", "name,password\na,x\n"),
+            ("name,group\na,admin\n,\nb,user\n", "name,group\na,admin\nb,user\n"),
+            ("site;name\nHall 1;a\n;\nHall 2;b\n", "name\na\nb\n"),
+            ("name;disabled\na;VRAI\nb;FAUX\n", "name,disabled\na,true\nb,false\n"),
+        ] {
+            assert_eq!(json(text), json(clean), "{text}");
         }
     }
 

@@ -109,11 +109,16 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         warn(&format!("these columns are not read: {:?}", file.passed_over()))?;
     }
     let all = words::count(names.len() as u64, "user");
+    // It shows a heading that was taken for a user.
+    let first = file.users().next().unwrap_or_default().name;
     let summary = if arguments.plan.dry_run {
         print_plan(&arguments, &file, names.len() as u64).await?;
-        format!("{all} without a fault; nothing is imported")
+        format!("{all} without a fault, the first is {first:?}; nothing is imported")
     } else {
-        format!("{all} imported, {} of them new", grouped(import(&arguments, &file, names).await?))
+        format!(
+            "{all} imported, {} of them new; the first is {first:?}",
+            grouped(import(&arguments, &file, names).await?)
+        )
     };
     match arguments.secrets.as_deref() == Some(Path::new("-")) && !arguments.plan.dry_run {
         true => Ok(writeln!(anstream::stderr(), "{summary}")?),

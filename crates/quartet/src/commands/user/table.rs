@@ -31,6 +31,9 @@ const OF_ACCESS: [&str; 18] = [
 /// Number of lines at the top of the file that are searched for the headings, not counting empty lines and comments.
 const FIRST_LINES: usize = 10;
 
+/// The most bytes of a word for true or false, such as `VERDADERO`.
+const LONGEST_FLAG: usize = 9;
+
 pub(super) struct UserTable<'a> {
     /// The user field that each column holds, or `None` for an ignored column.
     columns: Vec<Option<&'static str>>,
@@ -48,12 +51,19 @@ fn plain(heading: &str) -> String {
 /// Maps a heading to its name in `COLUMNS`, ignoring case, spaces, hyphens and underscores.
 pub(super) fn column(heading: &str) -> Option<&'static str> {
     match heading.trim().to_lowercase().replace([' ', '\u{a0}', '-', '_'], "").as_str() {
-        "user" | "username" => Some("name"),
+        "user" | "username" | "userid" => Some("name"),
         "group" => Some("groups"),
         "clientid" => Some("client_ids"),
         "notes" => Some("note"),
         word => COLUMNS.into_iter().find(|known| known.bytes().filter(|byte| *byte != b'_').eq(word.bytes())),
     }
+}
+
+/// Whether a list of names may stand under this word, although it is no heading for names here.
+pub(super) fn is_other_heading(word: &str) -> bool {
+    const WORDS: [&str; 9] =
+        ["id", "login", "account", "client", "device", "deviceid", "devicename", "serial", "serialnumber"];
+    column(word).is_some_and(|known| known != "name") || WORDS.contains(&plain(word).as_str())
 }
 
 fn may_decide_access(heading: &str) -> bool {
@@ -117,10 +127,14 @@ impl<'a> UserTable<'a> {
         let Some((line, separator, mut found)) = find_headings(text)? else { return Ok(None) };
         while found.pop_if(|heading| heading.trim().is_empty()).is_some() {}
         let (mut columns, mut passed_over) = (Vec::new(), Vec::new());
+        // Beside a column of names, `user_id` is a number of the program that has written the table.
+        let is_id = |heading: &str| plain(heading) == "userid";
+        let is_read = |heading: &str| ignored.iter().all(|other| plain(other) != plain(heading));
+        let has_names = found.iter().any(|one| column(one) == Some("name") && !is_id(one) && is_read(one));
         for heading in found {
-            let is_wanted = ignored.iter().all(|other| plain(other) != plain(&heading));
+            let is_wanted = is_read(&heading);
             let (known, remedy) = (
-                column(&heading).filter(|_| is_wanted),
+                column(&heading).filter(|_| is_wanted && !(has_names && is_id(&heading))),
                 format!("rename it, or add --ignore-column {heading:?}"),
             );
             match known {
@@ -172,11 +186,16 @@ impl<'a> UserTable<'a> {
         if cells[0].starts_with('#') && self.columns[0] != Some("password") {
             return Err("it may be a comment or a user; remove the row, or its #".to_owned());
         }
-        let has_heading =
-            || cells.iter().any(|cell| cell.split([',', ';', '\t']).any(|part| column(part).is_some()));
+        let is_whole = cells.len() >= self.columns.len();
+        let name = self.columns.iter().zip(cells).find(|(column, _)| **column == Some("name"));
+        let name = name.map_or("", |(_, cell)| cell.trim());
+        let is_heading = |cell: &str| cell.split([',', ';', '\t']).any(|part| column(part).is_some());
+        // An empty row may just set two blocks of users apart.
+        let is_doubtful = follows_gap && (!is_whole || name.is_empty() || is_heading(name));
+        let has_heading = || cells.iter().any(|cell| is_heading(cell));
         if headings(cells) > 1
             || cells.iter().any(|cell| cell.eq_ignore_ascii_case("name"))
-            || follows_gap && has_heading()
+            || is_doubtful && has_heading()
         {
             return Err(
                 "it looks like the headings of a second table; import each table from a file of its own"
@@ -187,10 +206,11 @@ impl<'a> UserTable<'a> {
             return Err("it has more cells than there are headings; put quotation marks around a cell that has the separator".to_owned());
         }
         let first = cells[0].trim();
-        let is_prose = first.contains(' ')
-            || plain(first).is_empty()
-            || ["total", "sum"].contains(&plain(first).as_str());
-        if is_prose && self.columns.len() > 1 && (cells.len() == 1 || follows_gap) {
+        let is_sum = ["total", "sum"].contains(&plain(first).as_str());
+        let is_prose = is_sum || first.contains(' ') || plain(first).is_empty();
+        // A spreadsheet fills the row of a remark with empty cells, and that of a sum with a number.
+        let is_apart = is_doubtful || follows_gap && (is_sum || filled(cells) == 1);
+        if is_prose && self.columns.len() > 1 && (cells.len() == 1 || is_apart) {
             return Err("it may be a user or a remark below the table; remove it, or give it all its \
                 cells and remove the empty line before it"
                 .to_owned());
@@ -208,9 +228,13 @@ fn set(user: &mut UserFields, column: &str, raw: &str, dates: DateOrder) -> Resu
     let list = || Some(cell.split([',', ';']).map(str::trim).filter_map(filled).collect());
     let flag = || match trimmed.to_lowercase().as_str() {
         "" => Ok(None),
-        "true" | "yes" | "1" | "y" | "wahr" => Ok(Some(true)),
-        "false" | "no" | "0" | "n" | "falsch" => Ok(Some(false)),
-        _ => Err(format!("{column} is true or false")),
+        "true" | "yes" | "1" | "y" | "wahr" | "vrai" => Ok(Some(true)),
+        "false" | "no" | "0" | "n" | "falsch" | "faux" => Ok(Some(false)),
+        // Any other cell may be a secret that has slipped into this column.
+        _ if trimmed.len() > LONGEST_FLAG || !trimmed.chars().all(char::is_alphabetic) => {
+            Err(format!("{column} is true or false"))
+        }
+        _ => Err(format!("{column} is true or false, not {trimmed:?}")),
     };
     match column {
         "name" => trimmed.clone_into(&mut user.name),
