@@ -141,7 +141,11 @@ const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
 /// # Errors
 /// Fails if the file cannot be read, or has more than `most` bytes.
 pub fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
-    let bytes = File::open(path).and_then(|file| read_at_most(&file, file.metadata()?.len(), most));
+    let bytes = File::open(path).and_then(|file| {
+        // A directory has a size too, but must fail as a directory.
+        let about = file.metadata()?;
+        read_at_most(file, if about.is_file() { about.len() } else { 0 }, most)
+    });
     bytes.map_err(|error| TextFileError::unreadable(path, &error))?.ok_or_else(|| {
         TextFileError::whole(format!(
             "it has more than the {most} bytes that such a file may have; is it the right one?"

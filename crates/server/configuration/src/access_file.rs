@@ -308,7 +308,9 @@ mod tests {
         assert!(faults[0].starts_with(&format!("{shown}:2:7: ")), "{faults:?}");
         assert!(faults[1].starts_with(&format!("{shown}:3:15: ")), "{faults:?}");
         assert!(said(b"")[0].contains("the list says nothing"));
-        assert!(said(b"allow everyone all M\xfcller/#\n")[0].starts_with(&format!("{shown}:1: byte 0xfc")));
+        assert!(
+            said(b"allow everyone all M\xfcller/#\n")[0].starts_with(&format!("{shown}:1: it is not UTF-8"))
+        );
     }
 
     #[test]
