@@ -65,6 +65,10 @@ pub fn parse_size(text: &str) -> Result<ByteSize, String> {
 
 /// Reads a span of time. The error says what is wrong.
 pub fn parse_span(text: &str) -> Result<Span, String> {
+    // The library reads months, where the writer may mean minutes.
+    if text.contains('M') {
+        return Err("ambiguous unit \"M\"".to_owned());
+    }
     let span = humantime::parse_duration(text).map_err(|error| match error {
         // The library's own text recommends nanoseconds.
         DurationError::UnknownUnit { unit, .. } if unit.is_empty() => "the unit is missing".to_owned(),
@@ -182,6 +186,7 @@ mod tests {
         for (text, wrong) in [
             ("10", "the unit is missing"),
             ("10 parsecs", "unknown unit \"parsecs\""),
+            ("10M", "ambiguous unit \"M\""),
             ("1500us", "only whole milliseconds are possible"),
             ("400000000000 d", "the span does not fit 64 bits of milliseconds"),
         ] {
