@@ -9,8 +9,7 @@ export PYTHONDONTWRITEBYTECODE := 1
 CARGO := cargo
 BUILT := $(or $(CARGO_TARGET_DIR),target)
 QUICK := $(BUILT)/debug/quartet
-# Where `make build` leaves the release build. Users' scripts and aliases know this place.
-QUARTET := $(or $(CARGO_TARGET_DIR),$(HOME)/.cache/quartet/target)/release/quartet
+QUARTET := $(BUILT)/release/quartet
 
 # A CXX in the environment, as conda sets one, would take the place of scripts/cxx.sh. So that script calls it instead.
 ifeq ($(origin CXX) $(words $(CXX)),environment 1)
@@ -62,7 +61,6 @@ build-quick: ## Make the quick build, target/debug/quartet
 build: ## Make the release build: optimised, with RocksDB and OpenSSL compiled in
 	@scripts/setup.sh build
 	OPENSSL_NO_VENDOR=0 $(CARGO) build --locked --release --bin quartet
-	@[ $(BUILT)/release/quartet -ef $(QUARTET) ] || { mkdir -p $(dir $(QUARTET)) && install -C $(BUILT)/release/quartet $(QUARTET); }
 	@echo "built $(QUARTET)"
 
 build-pgo: ## Make the profile-guided build: the release build, optimised again for a recorded load

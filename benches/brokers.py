@@ -14,7 +14,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 HOST = "127.0.0.1"
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path.home() / ".cache/quartet/target"))
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parents[1] / "target"))
 PEERS = Path(os.environ.get("QUARTET_PEERS", Path.home() / ".cache/quartet/peers"))
 
 # Seconds. Three RabbitMQ nodes need half a minute on two cores.

@@ -265,7 +265,6 @@ def print_quotas(used: dict[str, float], counts: Counter[str], notices: list[str
 def compare(program: Path, seconds: float) -> None:
     # The quiet tenant has its own process, so that the threads of the loud one do not hold it up.
     with Quartet("the cluster", program).running(None) as cluster, ProcessPoolExecutor(1) as process:
-        quartet(cluster, "settings set tenant_quotas_are_notices=true")
         talk = partial(converse, cluster.ports, enrol(cluster, "quiet"))
         loud = Loud(cluster, enrol(cluster, "loud"))
         # The first seconds only warm the nodes up.

@@ -189,7 +189,7 @@ groups:
 
       - alert: QuartetMessagesNotQueued
         # Of the cluster, not of each node: one that joins gets all that was ever counted at once.
-        expr: increase(max by (job) (quartet_messages_overflowed_total)[10m:30s]) > 0
+        expr: increase(max by (job) (quartet_messages_undelivered_total{reason="queue_full"})[10m:30s]) > 0
         labels:
           severity: warning
         annotations:

@@ -16,7 +16,7 @@ tests:
       - {series: 'quartet_serving{job="q", instance="a"}', values: "1x80"}
       - {series: 'quartet_serving{job="q", instance="b"}', values: "1x80"}
       - {series: 'quartet_serving{job="q", instance="c"}', values: "1x80"}
-      - {series: 'quartet_messages_overflowed_total{job="q", instance="a"}', values: "5x80"}
+      - {series: 'quartet_messages_undelivered_total{job="q", instance="a", reason="queue_full"}', values: "5x80"}
       - {series: 'quartet_fsync_seconds_bucket{job="q", instance="a", le="0.01"}', values: "0+100x80"}
       - {series: 'quartet_fsync_seconds_bucket{job="q", instance="a", le="+Inf"}', values: "0+100x80"}
     alert_rule_test:
@@ -100,7 +100,7 @@ tests:
       - {series: 'quartet_fsync_seconds_bucket{job="q", instance="a", le="0.1"}', values: "0x80"}
       - {series: 'quartet_fsync_seconds_bucket{job="q", instance="a", le="0.2"}', values: "0+10x80"}
       - {series: 'quartet_fsync_seconds_bucket{job="q", instance="a", le="+Inf"}', values: "0+10x80"}
-      - {series: 'quartet_messages_overflowed_total{job="q", instance="a"}', values: "0x40 1+10x40"}
+      - {series: 'quartet_messages_undelivered_total{job="q", instance="a", reason="queue_full"}', values: "0x40 1+10x40"}
     alert_rule_test:
       - alertname: QuartetSlowDisk
         eval_time: 16m
@@ -162,8 +162,8 @@ tests:
     input_series:
       - {series: 'quartet_raft_term{job="q", instance="a"}', values: "40x80"}
       - {series: 'quartet_raft_term{job="q", instance="b"}', values: "0x40 40x40"}
-      - {series: 'quartet_messages_overflowed_total{job="q", instance="a"}', values: "500x80"}
-      - {series: 'quartet_messages_overflowed_total{job="q", instance="b"}', values: "0x40 500x40"}
+      - {series: 'quartet_messages_undelivered_total{job="q", instance="a", reason="queue_full"}', values: "500x80"}
+      - {series: 'quartet_messages_undelivered_total{job="q", instance="b", reason="queue_full"}', values: "0x40 500x40"}
     alert_rule_test:
       - {alertname: QuartetElectionsRepeat, eval_time: 12m, exp_alerts: []}
       - {alertname: QuartetMessagesNotQueued, eval_time: 12m, exp_alerts: []}

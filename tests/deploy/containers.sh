@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 root=$PWD
-target=${CARGO_TARGET_DIR:-$HOME/.cache/quartet/target}
+target=${CARGO_TARGET_DIR:-$root/target}
 quartet=$target/release/quartet
 cache=$HOME/.cache/quartet/containers
 version=$("$quartet" --version | cut -d' ' -f2)

@@ -36,6 +36,7 @@ const SMALL: &str = r#"
 [limits]
 maximum_packet_size = "32 KiB"
 receive_maximum = 5
+receive_excess = "disconnect"
 topic_alias_maximum = 3
 maximum_properties_size = "1 KiB"
 publishes_per_second = 100
@@ -232,7 +233,8 @@ async fn connect_rate(cluster: &Cluster) -> Result<()> {
         ensure!(turn < 100, "no limit");
         let (mut client, code) = connack(cluster, &connect).await?;
         ensure!(code == 0, "connect {turn} was refused with 0x{code:02x}");
-        client.send_regardless(&frame::disconnect()).await;
+        // A connection that ends with DISCONNECT does not count, so end it with a packet of the reserved type 0.
+        client.send_regardless(&[0, 0]).await;
         client.closed().await?;
     }
     ensure!(began.elapsed() > Duration::from_millis(1_900), "it took only {:?}", began.elapsed());

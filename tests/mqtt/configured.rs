@@ -17,6 +17,7 @@ maximum_keep_alive = "2s"
 maximum_packet_size = "1 KiB"
 topic_alias_maximum = 0
 receive_maximum = 3
+receive_excess = "disconnect"
 [settings]
 maximum_session_expiry = "3s"
 session_expiry_before_v5 = "2s"

@@ -38,12 +38,6 @@ fn pub_with_a_key_publishes_once_and_sub_consumes_only_the_jobs_that_it_prints()
             );
         }
         plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await?;
-        plant.cluster.metric_becomes(0, "quartet_work_queue_failed_jobs{work_queue=\"jobs\"}", 0).await?;
-
-        plant.run("settings set idempotency_keys=false").await?;
-        plant.cluster.agrees_and_is_drained().await?;
-        let refused = client(&plant, publish).await?;
-        ensure!(refused.code != Some(0), "{refused:?}");
-        refused.says(&["settings set idempotency_keys=true"])
+        plant.cluster.metric_becomes(0, "quartet_work_queue_failed_jobs{work_queue=\"jobs\"}", 0).await
     })
 }

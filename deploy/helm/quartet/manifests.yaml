@@ -620,7 +620,7 @@ spec:
         summary: '{{ $labels.instance }} has a damaged file of waiting messages, and no peer has given it a good copy.'
         description: Its receivers wait. Bring back the nodes that are missing, and check this disk.
     - alert: QuartetMessagesNotQueued
-      expr: increase(max by (job) (quartet_messages_overflowed_total)[10m:30s]) > 0
+      expr: increase(max by (job) (quartet_messages_undelivered_total{reason="queue_full"})[10m:30s]) > 0
       labels:
         severity: warning
       annotations:

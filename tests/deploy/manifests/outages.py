@@ -28,7 +28,7 @@ CAUSES = {
     "QuartetPublishersGiveUp": {"waits_given_up_total": "0+1"},
     "QuartetPublishersRefused": {"messages_refused_total": "0+1"},
     "QuartetBacklogDamaged": {"backlog_damaged_files": "1"},
-    "QuartetMessagesNotQueued": {"messages_overflowed_total": "0+1"},
+    "QuartetMessagesNotQueued": {'messages_undelivered_total reason="queue_full"': "0+1"},
     "QuartetPublishersDenied": {"publishes_denied_total": "0+1"},
     "QuartetChangeDropsMessages": {"stored_messages_denied_total": "0+1"},
     "QuartetMessagesUndelivered": {'messages_undelivered_total reason="too_large"': "0+1"},

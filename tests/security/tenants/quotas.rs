@@ -145,7 +145,6 @@ fn own_quotas_are_notices_that_name_their_tenant() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let plant = &hosting.plant;
-        plant.run("settings set tenant_quotas_are_notices=true").await?;
         plant.run("tenant change acme --subscriptions 1 --stored-bytes 1KiB --qos0-bytes 20KiB").await?;
         plant.run("queue add acme:jobs --filter acme/jobs").await?;
         let mut client = hosting.connect(0, "plc").await?;
@@ -166,11 +165,7 @@ fn own_quotas_are_notices_that_name_their_tenant() -> Result<()> {
         ] {
             hosting.shows("status --json", &format!("{cause} (acme)")).await?;
         }
-        plant.run("status").await?;
-        plant.run("settings set tenant_quotas_are_notices=false").await?;
-        publish(plant, 0, &hosting.basic(0), "4", json!({"topic": "jobs", "payload": "x".repeat(600)}))
-            .await?;
-        hosting.shows("status", "degraded").await
+        plant.run("status").await.map(drop)
     })
 }
 

@@ -93,16 +93,12 @@ fn revoking_a_certificate_or_deleting_a_password_entry_disconnects_the_client() 
         expect_thrown_out(people.remove(0)).await?;
         presses[0].publish("t", "still in", 1, 1).await?;
 
-        // With this setting off, as in clusters formed by 0.3.0, a user removed from the password file stays connected.
-        cluster.run(0, &["settings", "set", "close_revoked_connections=false"]).await?.expect_code(0)?;
         passwd(&[Path::new("-D"), &passwords, Path::new("bob")], "").await?;
-        cluster.run(0, &["reload"]).await?.expect_code(0)?;
+        expect_thrown_out(people.remove(0)).await?;
         ensure!(answer(cluster.address(0), &login("other", "bob", "secret")).await? == WRONG_PASSWORD);
-        people[0].silence().await?;
-        people[0].publish("t", "still in", 1, 1).await?;
 
         // Disabling a user in the cluster disconnects it, even if it logged in by certificate or password file.
-        for (name, client) in [("press-8", presses.remove(0)), ("cy", people.remove(1))] {
+        for (name, client) in [("press-8", presses.remove(0)), ("cy", people.remove(0))] {
             cluster.run(0, &["user", "add", name, "--no-secret"]).await?.expect_code(0)?;
             cluster.run(0, &["user", "disable", name]).await?.expect_code(0)?;
             expect_thrown_out(client).await?;

@@ -18,7 +18,7 @@ pub struct Config {
     /// The maximum number of entries that a leader has proposed but not yet applied.
     pub entries_in_flight: usize,
     /// The minimum time between two small log entries. With zero, only the leader's adaptive batching delays entries. `None`
-    /// leaves it to the setting `group_commit`.
+    /// leaves it to group commit.
     pub commit_interval: Option<Duration>,
     /// The node closes its client connections after this time without a leader.
     pub leaderless: Duration,

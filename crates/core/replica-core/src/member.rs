@@ -219,8 +219,8 @@ impl Member {
             return Spacing::Fixed(interval);
         }
         match self.group_commit.gathers_until(now) {
-            Some(gathers_until) if self.facts.has_group_commit => Spacing::GroupCommit { gathers_until },
-            Some(_) | None => Spacing::None,
+            Some(gathers_until) => Spacing::GroupCommit { gathers_until },
+            None => Spacing::None,
         }
     }
 

@@ -14,7 +14,6 @@ pub(crate) struct StateFacts {
     pub(crate) reach: u64,
     pub(crate) has_work: bool,
     pub(crate) has_system: bool,
-    pub(crate) has_group_commit: bool,
     /// The replicated time at which the state next needs a log entry, for example to expire a session. `None` if nothing is scheduled.
     pub(crate) deadline: Option<Timestamp>,
     /// Whether the leader of an idle cluster may propose its periodic entries less often.
@@ -28,7 +27,6 @@ impl StateFacts {
         (self.applied, self.time, self.cluster_version) =
             (broker.index(), broker.time(), broker.cluster_version());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
-        self.has_group_commit = broker.settings().group_commit;
         // The state may be waiting for the leader to read messages from disk and propose them. A lost proposal is retried only after an
         // entry is applied, so set an immediate deadline to force an entry.
         self.deadline =

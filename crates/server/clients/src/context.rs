@@ -124,7 +124,7 @@ impl ClientContext {
         let places = Places::new(&limits);
         let most_half_open = limits.maximum_half_open.min((places.all() / 2).max(1));
         let half_open = Arc::new(HalfOpenSockets::new(most_half_open, metrics.half_open.clone()));
-        let connect_limiter = Arc::new(ConnectLimiter::new(limits.connects, places.fixed));
+        let connect_limiter = Arc::new(ConnectLimiter::new(limits.connects, places.capacity));
         Self {
             origin: replica.origin(),
             serving: replica.serving(),

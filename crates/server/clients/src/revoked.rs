@@ -79,8 +79,7 @@ pub async fn watch(context: Arc<ClientContext>, certificates: Arc<Certificates>)
         if now != lists {
             (lists, lists_changed) = (now, Some(Instant::now()));
         }
-        let has_changed = !gone.is_empty() || lists_changed.is_some_and(|at| at.elapsed() < AFTER_A_CHANGE);
-        if has_changed && context.replica.read(|broker| broker.settings().close_revoked_connections) {
+        if !gone.is_empty() || lists_changed.is_some_and(|at| at.elapsed() < AFTER_A_CHANGE) {
             context.mailboxes.stop_where(StopReason::Revoked, |mailbox| mailbox.proofs.are_lost(&gone));
         }
     }

@@ -116,7 +116,7 @@ impl Config {
                 .or(Span::seconds(600)),
             commit_interval: section.key("commit_interval", Restart,
                 "Minimum time between two small log entries, up to 50ms; set it on all nodes. Under light load it saves CPU time and disk \
-                 syncs, and delays each acknowledgement by about this long. If it is set, even to 0, `settings.group_commit` has no effect.")
+                 syncs, and delays each acknowledgement by about this long. Any value, even 0, turns group commit off.")
                 .optional_if(|span: &Span| match *span <= Span::milliseconds(50) {
                     true => Ok(()),
                     false => Err("more than 50 ms: every client would wait for it, and little more is saved; 8ms is usual".to_owned()),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_connection::{AdmissionPolicy, PublishRate, ResponseInformation};
+use quartet_connection::{AdmissionPolicy, ExcessAction, PublishRate, ResponseInformation};
 use quartet_replica::Placement;
 use quartet_replica::shared_key::{KeyPlaces, NodeKey};
 use quartet_units::Span;
@@ -117,7 +117,7 @@ impl Config {
                 connect_timeout: limits.connect_timeout.0,
                 write_timeout: limits.write_timeout.0,
                 maximum_packet_size: limits.packet_size(),
-                throttles_bursts: !limits.is_receive_maximum_set,
+                throttles_bursts: limits.receive_excess == ExcessAction::Slow,
                 receive_maximum: NonZeroU16::new(limits.receive_maximum).unwrap_or(NonZeroU16::MIN),
                 topic_alias_maximum: limits.topic_alias_maximum,
                 outbound_alias_maximum: limits.outbound_alias_maximum,
@@ -150,7 +150,6 @@ impl Config {
                 disk_reserve: self.storage.disk_reserve.0,
                 connects: connects::ConnectLimits {
                     of_client: (limits.connects_per_second, limits.connect_burst),
-                    counts_every_connect: limits.is_connects_per_second_set,
                     takeovers: (limits.takeovers_per_second, limits.takeover_burst),
                     of_address: (limits.address_connects_per_second, limits.address_connect_burst),
                     connections_of_address: limits.maximum_connections_per_address,

@@ -13,7 +13,7 @@ use quartet_edge::limits::capacity::WrittenCapacity;
 pub struct Config {
     pub(crate) maximum_packet_size: ByteSize,
     pub(crate) receive_maximum: u16,
-    pub(crate) is_receive_maximum_set: bool,
+    pub(crate) receive_excess: ExcessAction,
     pub(crate) topic_alias_maximum: u16,
     pub(crate) outbound_alias_maximum: u16,
     pub(crate) payload_format_check: bool,
@@ -26,7 +26,6 @@ pub struct Config {
     pub(crate) maximum_half_open: u32,
     pub(crate) memory_mark: Option<ByteSize>,
     pub(crate) connects_per_second: u32,
-    pub(crate) is_connects_per_second_set: bool,
     pub(crate) connect_burst: u32,
     pub(crate) takeovers_per_second: u32,
     pub(crate) takeover_burst: u32,
@@ -86,15 +85,17 @@ impl Config {
                     0..SMALLEST_PACKET => Err(format!("no usual CONNECT fits; write at least \"{SMALLEST_PACKET} B\"")),
                     _ => Err(format!("no MQTT packet is that large; write at most \"{LARGEST_PACKET} B\"")),
                 }),
-            is_receive_maximum_set: section.peek::<u16>("receive_maximum").is_some(),
             receive_maximum: section.key("receive_maximum", NextConnection,
                 "Maximum number of QoS 1 and 2 messages that one client may have in flight to the node. MQTT 5.0 clients learn it from \
-                 CONNACK. If you set this key explicitly, an MQTT 5.0 client that exceeds the limit is disconnected. Otherwise it is only \
-                 throttled, as MQTT 3.x clients are.")
+                 CONNACK.")
                 .or_if(1024, |value| match value {
                     0 => Err("the standard forbids 0; write 1 to 65535".to_owned()),
                     _ => Ok(()),
                 }),
+            receive_excess: section.key("receive_excess", NextConnection,
+                "What happens to an MQTT 5.0 client that exceeds `receive_maximum`: `slow` reads from it more slowly, as from MQTT 3.x \
+                 clients, and `disconnect` closes its connection with 0x93.")
+                .or(ExcessAction::Slow),
             topic_alias_maximum: section.key("topic_alias_maximum", NextConnection,
                 "Maximum number of topic aliases that one client may set. They are offered only to a client with Clean Start and a Session Expiry \
                  Interval of 0. Each keeps a topic name in memory while the connection lasts. 0: none.")
@@ -138,7 +139,7 @@ impl Config {
             maximum_connections: section.key("maximum_connections", Restart,
                 "Maximum number of client connections of this node. By default, as many as the limit of open files allows, but no more \
                  than memory allows: one connection for each 32 KiB of the memory high watermark (`memory_mark`), or 10,000 if that is \
-                 more. If `settings.limits_follow_machine` is off, the default is 10,000.").optional_if(some_client),
+                 more.").optional_if(some_client),
             maximum_half_open: section.key("maximum_half_open", Restart,
                 "Maximum number of sockets whose CONNECT has not come yet, but never more than half of `maximum_connections`. Above this \
                  limit, the node finds the client address with the most such sockets, and closes the oldest of them.")
@@ -152,10 +153,9 @@ impl Config {
                     0 => Err("zero would refuse every client; leave the key out for the usual mark".to_owned()),
                     _ => Ok(()),
                 }),
-            is_connects_per_second_set: section.peek::<u32>("connects_per_second").is_some(),
             connects_per_second: section.key("connects_per_second", Restart,
-                "Maximum CONNECTs per second with one client id, on average. Connections that the client ends with DISCONNECT count only \
-                 if you set this key explicitly. 0: no limit.")
+                "Maximum CONNECTs per second with one client id, on average. Connections that the client ends with DISCONNECT do not \
+                 count. 0: no limit.")
                 .or(10),
             connect_burst: section.key("connect_burst", Restart, "Largest burst of CONNECTs with one client id.").or_if(20, some_client),
             takeovers_per_second: section.key("takeovers_per_second", Restart,
@@ -169,10 +169,10 @@ impl Config {
                 .or_if(100, some_client),
             total_connects_per_second: section.key("total_connects_per_second", Restart,
                 "Maximum number of CONNECTs per second from all clients of this node, on average. 0: no limit. By default, 5,000 for each \
-                 core, or 2,000 if `settings.limits_follow_machine` is off.").optional(),
+                 core.").optional(),
             total_connect_burst: section.key("total_connect_burst", Restart,
                 "Maximum number of CONNECTs from all clients at once, as after the failure of another node. By default, the number of \
-                 connections that memory allows, or 10,000 if `settings.limits_follow_machine` is off.").optional_if(some_client),
+                 connections that memory allows.").optional_if(some_client),
             maximum_connections_per_address: section.key("maximum_connections_per_address", Restart,
                 "Maximum number of connections from one address. A /64 of IPv6 counts as one address. 0 means no limit. That is the \
                  default, because all clients behind a load balancer or a router share one address.").or(0),

@@ -26,28 +26,53 @@ impl fmt::Display for Markdown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{HEAD}")?;
         let mut section = "";
-        for key in self.0 {
+        for key in self.0.iter().filter(|key| !is_for_maintainers(key)) {
             if key.section != section {
                 section = &key.section;
-                writeln!(f, "\n## `{}`\n", key.header())?;
-                writeln!(f, "| Key | Default | Meaning | Allowed values | A change takes effect |")?;
-                writeln!(f, "|---|---|---|---|---|")?;
+                writeln!(f, "\n## `{}`\n\n{COLUMNS}", key.header())?;
             }
-            let default = match (&key.default, key.required) {
-                (_, true) => "required".to_owned(),
-                (Some(toml), false) => format!("`{}`", cell(toml)),
-                (None, false) => "none".to_owned(),
-            };
-            let (name, text, expected) = (key.name, cell(key.text), cell(&key.expected));
-            writeln!(f, "| `{name}` | {default} | {text} | {expected} | {} |", key.applies)?;
+            write_row(f, key.name, key)?;
+        }
+        writeln!(f, "\n{MAINTAINERS_HEAD}\n\n{COLUMNS}")?;
+        for key in self.0.iter().filter(|key| is_for_maintainers(key)) {
+            write_row(f, &key.path(), key)?;
         }
         Ok(())
     }
 }
 
+fn is_for_maintainers(key: &Key) -> bool {
+    FOR_MAINTAINERS.contains(&key.path().as_str())
+}
+
+fn write_row(f: &mut fmt::Formatter<'_>, name: &str, key: &Key) -> fmt::Result {
+    let default = match (&key.default, key.required) {
+        (_, true) => "required".to_owned(),
+        (Some(toml), false) => format!("`{}`", cell(toml)),
+        (None, false) => "none".to_owned(),
+    };
+    writeln!(f, "| `{name}` | {default} | {} | {} | {} |", cell(key.text), cell(&key.expected), key.applies)
+}
+
 fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }
+
+const FOR_MAINTAINERS: [&str; 5] = [
+    "cluster.maximum_batch_size",
+    "cluster.maximum_message_size",
+    "cluster.proposal_window",
+    "settings.work_per_entry",
+    "settings.remembered_ends",
+];
+
+const COLUMNS: &str =
+    "| Key | Default | Meaning | Allowed values | A change takes effect |\n|---|---|---|---|---|";
+
+const MAINTAINERS_HEAD: &str = "\
+## Keys for maintainers
+
+These keys tune the replicated log. They serve those who develop or measure Quartet, and a cluster in use needs none of them.";
 
 const HEAD: &str = "\
 # Configuration

@@ -368,6 +368,12 @@ mod tests {
             ("offer_topic_aliases=true", "Clean Start"),
             ("clean_start_across_users=true", "--client-id"),
             ("confirm_repeated_pubrel=false", "remove it"),
+            ("close_revoked_connections=false", "remove it"),
+            ("limits_follow_machine=false", "limits.maximum_connections"),
+            ("window_follows_reader=false", "remove it"),
+            ("idempotency_keys=false", "$once/"),
+            ("group_commit=false", "cluster.commit_interval"),
+            ("tenant_quotas_are_notices=false", "remove it"),
         ] {
             assert!(change(&new, &[assignment]).is_err_and(|why| why.contains(advice)), "{assignment}");
         }
@@ -376,6 +382,9 @@ mod tests {
             "when_link_queue_full=keep",
             "losses_need_force=true",
             "offer_topic_aliases=false",
+            "idempotency_keys=true",
+            "group_commit=true",
+            "tenant_quotas_are_notices=true",
         ];
         assert_eq!(change(&new, &fixed), Ok(new.clone()));
         assert!(keys(&new).iter().all(|key| retired::advice(key.name, "").is_none()));

@@ -349,9 +349,7 @@ fn printed_configuration_names_origins_and_parses_to_the_same_values() {
     let printed = config.to_string();
     assert!(printed.contains("# --set log.level=debug"), "{printed}");
     assert!(printed.contains("[[listener]]\naddress = \"127.0.0.1:1884\""), "{printed}");
-    let mut again = read(&printed).expect("what is printed is a configuration");
-    assert!(std::mem::take(&mut again.limits.is_connects_per_second_set));
-    assert!(std::mem::take(&mut again.limits.is_receive_maximum_set), "the printed file sets every key");
+    let again = read(&printed).expect("what is printed is a configuration");
     assert_eq!((again.node, again.listeners), (config.node, config.listeners));
     assert_eq!((again.cluster, again.limits, again.log), (config.cluster, config.limits, config.log));
 }

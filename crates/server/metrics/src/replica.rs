@@ -211,23 +211,11 @@ fn state(registry: &mut Registry, status: &Status) {
     let counted = &state.counters;
     let mut one =
         |name, help: &str, value| counter(registry, name, &format!("{help}, in the cluster"), value);
-    one(
-        "messages_overflowed",
-        "Messages not queued for a session because its queue was full",
-        counted.overflowed,
-    );
     let refused = counted.newer.refused_for_full_queue;
     one(
         "messages_refused",
         "Messages refused for lack of room, because they can never fit or their publisher does not wait",
         refused,
-    );
-    one("messages_expired", "Queued messages dropped at their expiry", counted.expired);
-    one("messages_unsent", "QoS 0 messages dropped because their session was offline", counted.unsent);
-    one(
-        "messages_abandoned",
-        "Messages dropped because the last member left their shared subscription",
-        counted.abandoned,
     );
     one("sessions_expired", "Sessions that expired", counted.sessions_expired);
     one(

@@ -40,7 +40,7 @@ use quartet_clients::links::supervisor::Supervisor;
 use quartet_clients::mailboxes::{Mailboxes, OrphanedSession};
 use quartet_clients::qos0::Qos0Router;
 use quartet_clients::replica_sink::ReplicaSink;
-use quartet_clients::{accept, connection_task, places, revoked};
+use quartet_clients::{accept, connection_task, revoked};
 use quartet_configuration::access_file::{self, AccessFile};
 use quartet_configuration::for_node::NodeConfig;
 use quartet_edge::grpc::GrpcPort;
@@ -235,7 +235,6 @@ pub async fn run(
     let access_state = Arc::clone(&handle.alarms.access_file);
     tasks.spawn_on(alarms::watch(handle), operators);
     tasks.spawn(Arc::clone(&memory).watch());
-    tasks.spawn(places::follow(Arc::clone(&context)));
     tasks.spawn(revoked::watch(Arc::clone(&context), Arc::clone(&certificates)));
     tasks.spawn(certificates.follow());
     tasks.spawn(Arc::clone(&authentication).follow_keys());

@@ -69,7 +69,6 @@ fn config(directory: &std::path::Path) -> NodeConfig {
             disk_reserve: 0,
             connects: connects::ConnectLimits {
                 of_client: (100, 100),
-                counts_every_connect: true,
                 takeovers: (100, 100),
                 of_address: (0, 1),
                 connections_of_address: 0,

@@ -111,7 +111,7 @@ pub struct Timing {
     /// Interval between heartbeats.
     pub heartbeat: Duration,
     /// The minimum time between two small log entries. Commands are held back for half of this time before they are sent to the leader.
-    /// `None` leaves it to the setting `group_commit`.
+    /// `None` leaves it to group commit.
     pub commit_interval: Option<Duration>,
     /// Shortest time from the end of the leader's lease until a follower starts an election.
     pub election_min: Duration,

@@ -33,12 +33,10 @@ impl Feature {
     pub fn confirmed_in(self, properties: &UserProperties) -> Result<(), &'static str> {
         match self {
             _ if properties.is_true(self.property()) => Ok(()),
-            Self::IdempotencyKeys => Err(
-                "the broker has no idempotency keys; in Quartet 0.6.0 or later: quartet settings set idempotency_keys=true",
-            ),
-            Self::MessageIds => {
-                Err("the broker gives no message ids; that needs Quartet with behaviour 6 or later")
+            Self::IdempotencyKeys => {
+                Err("the broker has no idempotency keys; Quartet always has them from behaviour 9 on")
             }
+            Self::MessageIds => Err("the broker gives no message ids; Quartet does"),
         }
     }
 }

@@ -124,31 +124,27 @@ settings! {
         Choice(WhenLinkQueueFull::NAMES), since 4;
     /// Maximum users of the cluster (`quartet user`). Every node keeps all of them in memory.
     37 maximum_users: u32 = 2_000_000, Count, since 4;
-    /// Whether a node closes the connections whose certificate is revoked, or whose user is gone from its password file.
+    /// Retired: whether a node closes the connections whose credentials are revoked. Only nodes of 0.8.0 read it.
     38 close_revoked_connections: bool = false => true, Flag, since 4;
-    /// Whether a node derives its limits for connections and CONNECTs from its open-file limit, memory and cores, unless its configuration
-    /// sets them.
+    /// Retired: whether a node derives its limits for connections from its machine. Only nodes of 0.8.0 read it.
     39 limits_follow_machine: bool = false => true, Flag, since 4;
 
     /// Whether the cluster is Sparkplug Aware: it retains each NBIRTH and DBIRTH under `$sparkplug/certificates/`, and nobody else may
     /// publish under `$sparkplug/`.
     40 sparkplug_aware: bool = false, Flag, since 5;
-    /// Whether the number of QoS 2 messages in flight to a client adapts to how many it has recently handled, with a minimum of 20. This
-    /// limits how many messages a program loses from its MQTT library's memory when it restarts. A worker that publishes a result for each
-    /// message also gets no more QoS 1 and 2 messages than it can answer. A change applies to new connections.
+    /// Retired: whether the messages in flight to a client adapt to how many it has recently handled. From cluster version 9 on it is
+    /// always true.
     41 window_follows_reader: bool = false => true, Flag, since 6;
     /// Retired: whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. From cluster version 9 on it is
     /// always true. Otherwise it gets 0x92, as for a refused message.
     42 confirm_repeated_pubrel: bool = false => true, Flag, since 6;
-    /// Whether MQTT clients can use idempotency keys: the user property `idempotency-key`, and `$once/KEY/TOPIC`. Publishing over HTTP
-    /// always supports them.
+    /// Retired: whether MQTT clients can use idempotency keys. From cluster version 9 on it is always true. Otherwise `$once/KEY/TOPIC` is
+    /// an ordinary topic.
     43 idempotency_keys: bool = false => true, Flag, since 6;
     /// The memory for idempotency keys on each node, at 46 bytes per key. 0 means an eighth of the lowest memory high watermark
     /// (`limits.memory_mark`) among the nodes, but at least 100 MB.
     44 idempotency_key_memory: u64 = 0, Bytes, since 6;
-    /// Whether the cluster batches messages into shared log entries while many publishers together send more than 500 messages per second.
-    /// That saves processor time and disk syncs, and delays each acknowledgement by a few milliseconds. `cluster.commit_interval` overrides
-    /// it.
+    /// Retired: whether the cluster gathers the messages of many publishers into shared log entries. Only nodes of 0.8.0 read it.
     45 group_commit: bool = false => true, Flag, since 7;
     /// Retired: whether a change that would delete stored messages needs `--force`. Only nodes of 0.8.0 read it.
     46 losses_need_force: bool = false => true, Flag, since 7;
@@ -157,9 +153,8 @@ settings! {
     /// Whether clients are refused until the first ACL is loaded. The nodes still report that they are ready, so that `quartet apply` can
     /// load the ACL.
     48 wait_for_first_acl: bool = false, Flag, since 7;
-    /// Whether the status shows only a notice when a tenant's own quota drops or refuses messages. Otherwise the status reports the cluster
-    /// as `degraded`.
-    49 tenant_quotas_are_notices: bool = false, Flag, since 7;
+    /// Retired: whether the status shows only a notice when a tenant's own quota drops or refuses messages. Only nodes of 0.8.0 read it.
+    49 tenant_quotas_are_notices: bool = false => true, Flag, since 7;
     /// Retired: whether all MQTT 5.0 clients are offered topic aliases. Only nodes of 0.8.0 read it.
     50 offer_topic_aliases: bool = true => false, Flag, since 8;
     /// Retired: whether the ACL also applies to operators. Only nodes of 0.8.0 read it.

@@ -189,7 +189,7 @@ impl Arguments {
                 Some(real) => {
                     writeln!(
                         anstream::stderr(),
-                        "this judges {:?}, as a cluster with idempotency_keys does",
+                        "this judges {:?}, the topic behind the idempotency key",
                         real.as_str()
                     )?;
                     rights.publish(&real)

@@ -11,7 +11,7 @@ use clap::Args;
 use super::Issuance;
 use crate::certificate::authority::Authority;
 use crate::certificate::description;
-use crate::commands::init::written::{WrittenCluster, update_install};
+use crate::commands::init::written::WrittenCluster;
 
 /// Extend the validity of certificates; holders and keys stay the same
 ///
@@ -62,7 +62,6 @@ fn renew(authority: &Authority, files: &[PathBuf], arguments: &Arguments) -> any
             writeln!(out, "{} is revoked, and gets no certificate of the new CA", file.display())?;
             continue;
         }
-        update_install(&file.with_file_name("install"))?;
         writeln!(out, "{} is valid until {}", file.display(), description::end(file)?)?;
     }
     Ok(())

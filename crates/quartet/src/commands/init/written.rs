@@ -11,12 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use aws_lc_rs::digest::{SHA256, digest};
 use quartet_edge::tls::ends::OPERATOR_FILE;
 use quartet_edge::tls::holder::HolderRole;
 
 use super::directory::{AUTHORITY_DAYS, NODE_DAYS};
-use super::texts::INSTALL_NODE;
 use crate::certificate::authority::{Authority, NEXT, PREVIOUS};
 use crate::certificate::files::{replace, rewrite};
 use crate::commands::shell::quoted;
@@ -26,10 +24,6 @@ const AUTHORITY: &str = "authority.pem";
 const AUTHORITY_KEY: &str = "authority.key";
 const LISTS: &str = "authority.crl";
 const REPLACED: &str = "authority.replaced";
-
-/// The first 8 bytes of the SHA-256 of each outdated `install` script. That of 0.4.0 overwrites an edited ACL, and that of 0.5.0 copies no
-/// revocation list.
-const OLD_INSTALLS: [u64; 2] = [0x92b1_680a_3b74_f24e, 0xbbca_3b25_68cf_7685];
 
 pub(crate) struct WrittenCluster {
     root: PathBuf,
@@ -49,14 +43,6 @@ fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut all = all.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
     all.sort();
     Ok(all)
-}
-
-/// Replaces the `install` script at `path` with the current one, if it is the unedited script of an earlier release.
-pub(crate) fn update_install(path: &Path) -> anyhow::Result<()> {
-    let is_old = fs::read(path).is_ok_and(|script| {
-        OLD_INSTALLS.iter().any(|old| digest(&SHA256, &script).as_ref().starts_with(&old.to_be_bytes()))
-    });
-    if is_old { rewrite(path, INSTALL_NODE) } else { Ok(()) }
 }
 
 impl WrittenCluster {
@@ -110,8 +96,7 @@ impl WrittenCluster {
         Ok(found)
     }
 
-    /// Updates each node's directory with the revocation lists, the current `install` script, and a copy of the operator's certificate,
-    /// whose expiry the node watches.
+    /// Updates each node's directory with the revocation lists, and a copy of the operator's certificate, whose expiry the node watches.
     pub(crate) fn hand_out(&self) -> anyhow::Result<()> {
         let operator = read(&self.certs.join(OPERATOR_FILE)).ok();
         let lists = self.authority()?.carry_lists()?.map(|file| read(&file)).transpose()?;
@@ -121,7 +106,6 @@ impl WrittenCluster {
                 // Give the revocation lists the mode of the CA file whatever the umask is, because a container reads both as another user.
                 fs::set_permissions(node.join(LISTS), fs::metadata(node.join(AUTHORITY))?.permissions())?;
             }
-            update_install(&node.join("install"))?;
             // Do not overwrite the file if it has a key beside it: it is then the certificate of a node with the operator's name.
             let copy = node.join(OPERATOR_FILE);
             operator

@@ -45,6 +45,27 @@ pub fn advice(key: &str, value: &str) -> Option<&'static str> {
             "confirm_repeated_pubrel is gone, since the repeated PUBREL of an accepted message always gets success from behaviour 9 \
              on; remove it",
         ),
+        ("close_revoked_connections", _) => Some(
+            "close_revoked_connections is gone, since a client is always disconnected when its certificate is revoked or its user leaves \
+             the password file; remove it",
+        ),
+        ("limits_follow_machine", _) => Some(
+            "limits_follow_machine is gone, since a node always derives its limits from its machine; remove it, and for fixed limits set \
+             limits.maximum_connections and limits.total_connects_per_second on each node",
+        ),
+        ("window_follows_reader", _) => Some(
+            "window_follows_reader is gone, since the messages in flight always adapt to their client from behaviour 9 on; remove it",
+        ),
+        ("idempotency_keys", _) => Some(
+            "idempotency_keys is gone, since MQTT clients always have keys from behaviour 9 on; remove it, and rename any topic of \
+             yours that begins with $once/",
+        ),
+        ("group_commit", _) => Some(
+            "group_commit is gone, since it is always on; remove it, and set cluster.commit_interval = \"0ms\" on each node to turn it off",
+        ),
+        ("tenant_quotas_are_notices", _) => Some(
+            "tenant_quotas_are_notices is gone, since a tenant at its own quota is always only a notice; remove it",
+        ),
         (RULE, REFUSE) => Some(
             "the rule refuse is gone, and is keep from behaviour 9 on; write keep, or drop-newest or drop-oldest if a full queue \
              should drop messages",

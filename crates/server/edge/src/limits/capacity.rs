@@ -1,5 +1,4 @@
-//! How many clients a node accepts, and how fast. Limits that are not configured are derived from the machine's resources, if the cluster
-//! setting `limits_follow_machine` is on.
+//! How many clients a node accepts, and how fast. Limits that are not configured are derived from the machine's resources.
 
 use super::open_files;
 
@@ -32,7 +31,7 @@ pub struct WrittenCapacity {
 }
 
 impl Capacity {
-    /// The default limits in a cluster formed before 0.4.0. The limits from `of_machine` are never lower.
+    /// What every machine is expected to carry. The limits from `of_machine` are never lower.
     pub const FIXED: Self = Self { connections: 10_000, connects_per_second: 2000, connect_burst: 10_000 };
 
     /// Derives the default limits from the node's memory threshold (`memory_mark`, in bytes) and its number of CPU cores.

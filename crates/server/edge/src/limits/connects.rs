@@ -15,7 +15,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use quartet_connection::ConnectRefusal;
 
@@ -28,8 +27,6 @@ use crate::limits::rate::RateLimit;
 pub struct ConnectLimits {
     /// The CONNECT rate and burst allowed for each client id. CONNECTs are limited because each one is written to the Raft log.
     pub of_client: (u32, u32),
-    /// Whether `of_client` counts every CONNECT. Otherwise it leaves out those whose connection has ended in order.
-    pub counts_every_connect: bool,
     /// How often a client id may lose its session to another connection on this node.
     pub takeovers: (u32, u32),
     /// The CONNECT rate and burst allowed for each IP address.
@@ -42,11 +39,10 @@ pub struct ConnectLimits {
 #[derive(Debug)]
 pub struct ConnectLimiter {
     of_client: RateLimit,
-    counts_every_connect: bool,
     takeovers: RateLimit,
     of_address: RateLimit,
     /// The CONNECT rate limit for all clients together. It admits the clients that reconnect after a failover, but not a flood.
-    in_all: ArcSwap<RateLimit>,
+    in_all: RateLimit,
     connections_of_address: u32,
     /// The number of open connections from each IP address. Filled only if there is a limit per address. Has at most one entry per
     /// connection.
@@ -66,18 +62,12 @@ impl ConnectLimiter {
         let rate = |(per_second, burst)| RateLimit::new(per_second, burst);
         Self {
             of_client: rate(limits.of_client),
-            counts_every_connect: limits.counts_every_connect,
             takeovers: rate(limits.takeovers),
             of_address: rate(limits.of_address),
-            in_all: ArcSwap::from_pointee(rate((capacity.connects_per_second, capacity.connect_burst))),
+            in_all: rate((capacity.connects_per_second, capacity.connect_burst)),
             connections_of_address: limits.connections_of_address,
             addresses: Mutex::default(),
         }
-    }
-
-    /// Replaces the limit for all clients together.
-    pub fn limit_all(&self, capacity: Capacity) {
-        self.in_all.store(Arc::new(RateLimit::new(capacity.connects_per_second, capacity.connect_burst)));
     }
 
     /// Checks a CONNECT against all limits before it is proposed. If connections per address are limited, returns the slot that the
@@ -100,7 +90,7 @@ impl ConnectLimiter {
         if !self.of_address.would_admit(address, now) {
             return Err(ConnectRefusal::AddressRateExceeded);
         }
-        if !self.in_all.load().admit((), now) {
+        if !self.in_all.admit((), now) {
             return Err(ConnectRefusal::NodeRateExceeded);
         }
         let _counted = (self.of_client.admit(client_id, now), self.of_address.admit(address, now));
@@ -123,9 +113,7 @@ impl ConnectLimiter {
     /// Takes back the CONNECT of a client that has done its work and left. The rate of a client id is meant for one that fails in a loop,
     /// not for a program that connects for each message.
     pub fn ended_in_order(&self, client_id: &[u8], now: Instant) {
-        if !self.counts_every_connect {
-            self.of_client.refund(client_id, now);
-        }
+        self.of_client.refund(client_id, now);
     }
 
     /// Counts a connection that lost its session to another one with its client id.
@@ -153,13 +141,8 @@ mod tests {
 
     use super::*;
 
-    const NONE: ConnectLimits = ConnectLimits {
-        of_client: (0, 1),
-        counts_every_connect: false,
-        takeovers: (0, 1),
-        of_address: (0, 1),
-        connections_of_address: 0,
-    };
+    const NONE: ConnectLimits =
+        ConnectLimits { of_client: (0, 1), takeovers: (0, 1), of_address: (0, 1), connections_of_address: 0 };
 
     fn address(text: &str) -> IpAddr {
         text.parse().expect("an address")
@@ -197,14 +180,12 @@ mod tests {
     }
 
     #[test]
-    fn connection_that_ends_in_order_does_not_count_unless_every_connect_does() {
+    fn connection_that_ends_in_order_does_not_count() {
         let (now, from) = (Instant::now(), address("192.0.2.1"));
-        for (counts_every_connect, expected) in [(false, 100), (true, 2)] {
-            let limits = ConnectLimits { of_client: (1, 2), counts_every_connect, ..NONE };
-            let limits = Arc::new(ConnectLimiter::new(limits, Capacity::FIXED));
-            let runs = (0..100).filter(|_| limits.admit(b"a", from, now).is_ok());
-            assert_eq!(runs.inspect(|_| limits.ended_in_order(b"a", now)).count(), expected);
-        }
+        let limits = ConnectLimits { of_client: (1, 2), ..NONE };
+        let limits = Arc::new(ConnectLimiter::new(limits, Capacity::FIXED));
+        let runs = (0..100).filter(|_| limits.admit(b"a", from, now).is_ok());
+        assert_eq!(runs.inspect(|_| limits.ended_in_order(b"a", now)).count(), 100);
     }
 
     #[test]

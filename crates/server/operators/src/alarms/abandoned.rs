@@ -48,10 +48,9 @@ pub(super) fn of(handle: &Handle, queues: &[LongQueue], budget: Option<u64>) -> 
     [alarms, notices]
 }
 
-/// Whether the session fills the quota of its tenant, where that leaves the cluster healthy.
+/// Whether the session fills the quota of its tenant, which leaves the cluster healthy.
 fn is_matter_of_tenant(broker: &Broker, absence: &Absence) -> bool {
-    broker.settings().tenant_quotas_are_notices
-        && absence.shared_percent >= NOTICE_PERCENT
+    absence.shared_percent >= NOTICE_PERCENT
         && broker.registry().tenants().of_client(absence.client_id.as_str()).is_some()
 }
 

@@ -55,12 +55,11 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings
 }
 
-/// What full queues have dropped and refused at their tenant's quota, if that is only a notice.
+/// What full queues have dropped and refused at their tenant's quota, which is only a notice.
 fn at_own_quotas(broker: &Broker) -> Vec<Reading> {
     let &AtQuotas { dropped, refused, .. } = broker.at_quotas();
-    let all = [(MessagesDropped, dropped), (MessagesRefused, refused)];
-    let excused = all.into_iter().filter(|_| broker.settings().tenant_quotas_are_notices);
-    excused
+    [(MessagesDropped, dropped), (MessagesRefused, refused)]
+        .into_iter()
         .map(|(kind, total)| {
             Reading::Excused((kind as i32, None, Undelivered::QueueFull.name().to_owned()), total)
         })

@@ -27,13 +27,12 @@ const NAMED: usize = 5;
 /// Subjects are cut to this many characters.
 const LONGEST_SUBJECT: usize = 100;
 
-/// The subject for publishers that gave up at the quota of their own tenant, where that is only a notice.
+/// The subject for publishers that gave up at the quota of their own tenant, which is only a notice.
 pub(super) const GIVEN_UP_AT_QUOTA: &str = "given-up-at-quota";
 
 /// Returns the alarms and the notices for publishers that wait now.
 pub(super) fn of_lines(handle: &Handle, node: &str) -> [Vec<Alarm>; 2] {
     let now = handle.replica.time();
-    let excuses_quotas = excuses_quotas(handle);
     let mut alarms = Vec::from_iter(of_unrecorded_wait(handle).map(|alarm| alarm.on(node)));
     let mut notices = Vec::new();
     for FollowedLine { line, still_since } in handle.backlog.lines.get() {
@@ -45,7 +44,7 @@ pub(super) fn of_lines(handle: &Handle, node: &str) -> [Vec<Alarm>; 2] {
         let subject = waits_for.queue.as_ref().map_or(&waits_for.kind, |queue| &queue.name);
         let subject = words::shortened(subject, LONGEST_SUBJECT);
         let alarm = Alarm::new(AlarmKind::PublishersWait, &subject, line_in_words(&shown), remedy(waits_for));
-        if excuses_quotas && is_quota(line.first.obstacle.limit()) {
+        if is_quota(line.first.obstacle.limit()) {
             notices.push(alarm);
         } else {
             alarms.push(alarm);
@@ -56,10 +55,6 @@ pub(super) fn of_lines(handle: &Handle, node: &str) -> [Vec<Alarm>; 2] {
 
 fn is_too_slow(still_for: Duration, waited: Duration) -> bool {
     still_for >= STANDS_AFTER || waited >= TOO_LONG
-}
-
-fn excuses_quotas(handle: &Handle) -> bool {
-    handle.replica.read(|broker| broker.settings().tenant_quotas_are_notices)
 }
 
 /// Before cluster version 9 the state has no lines, and only a client's node knows that it waits.
@@ -121,11 +116,7 @@ pub(super) fn readings(handle: &Handle, node: &str) -> Vec<Reading> {
             waits_for.as_ref().map_or("room", |obstacle| &obstacle.text)
         );
         let remedy = waits_for.as_ref().map_or("quartet backlog show has the full queues", remedy);
-        let subject = match is_at_quota {
-            true if excuses_quotas(handle) => GIVEN_UP_AT_QUOTA,
-            true => "given-up-in-tenant",
-            false => "given-up",
-        };
+        let subject = if is_at_quota { GIVEN_UP_AT_QUOTA } else { "given-up" };
         readings.push(Reading::Count(
             Alarm::new(AlarmKind::PublishersWait, subject, cause, remedy).on(node),
             count,

@@ -245,13 +245,11 @@ fn independent_publishers_share_entries() {
 }
 
 #[test]
-fn explicit_commit_interval_or_the_setting_turns_group_commit_off() {
-    for keys in ["cluster.commit_interval = '0ms'", "settings.group_commit = false"] {
-        process::test(1, move || {
-            let entries = entries_of_a_fleet(keys, QoS::AtLeastOnce);
-            assert!(entries > 30, "{entries}");
-        });
-    }
+fn explicit_commit_interval_turns_group_commit_off() {
+    process::test(1, || {
+        let entries = entries_of_a_fleet("cluster.commit_interval = '0ms'", QoS::AtLeastOnce);
+        assert!(entries > 30, "{entries}");
+    });
 }
 
 #[test]

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::SECOND;
 
 const SECRET: &str = "k7Qm2xVd9RbT4wZp8NcH3sLf6YgJ5uEa";
-const KEYS: &str = "limits.memory_mark = '128MiB'\nsettings.backlog_budget = '16MiB'\nsettings.tenant_quotas_are_notices = true";
+const KEYS: &str = "limits.memory_mark = '128MiB'\nsettings.backlog_budget = '16MiB'";
 
 /// A message of the quiet tenant takes some milliseconds. One that waits for the neighbour takes seconds.
 const PROMPT: Duration = Duration::from_millis(300);

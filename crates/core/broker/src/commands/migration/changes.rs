@@ -33,8 +33,10 @@ pub enum MigrationChange {
     StoresWait,
     /// Clients without a tenant, and links, go on reaching the cluster's tenants without that right.
     TenantsStayOpen,
-    /// Nodes begin to close the connections whose credentials are revoked.
-    RevokedAreClosed,
+    /// The messages in flight to a client begin to adapt to its speed.
+    WindowFollowsReader,
+    /// MQTT clients get idempotency keys.
+    KeysAreOn,
     /// A Clean Start no longer ends the session of another user.
     SessionsAreProtected,
     /// A user, session, link or work queue gets a rule of its own.
@@ -86,9 +88,12 @@ impl fmt::Display for MigrationChange {
                 "open_tenants is true, so that clients without a tenant and links go on reaching all tenants; give that right to those \
                  that quartet status names, then run quartet settings set open_tenants=false",
             ),
-            Self::RevokedAreClosed => out.write_str(
-                "close_revoked_connections is true, so a client is disconnected when its certificate is revoked or its user leaves the \
-                 password file",
+            Self::WindowFollowsReader => out.write_str(
+                "from its next connection on, a client gets no more messages at a time than it has recently handled",
+            ),
+            Self::KeysAreOn => out.write_str(
+                "MQTT clients have idempotency keys: a message to $once/KEY/TOPIC is published on TOPIC, and one that repeats that KEY \
+                 or the user property idempotency-key is not published again",
             ),
             Self::SessionsAreProtected => out.write_str(
                 "a client is refused if another user has a session with its client id; to hand an id over, run quartet user change \

@@ -17,14 +17,13 @@ const QUEUE_LIMITS: [(&str, &str); 4] = [
 
 const BUDGET: &str = "backlog_disk_percent";
 const RULE: &str = "when_queue_full";
-const REVOKED: &str = "close_revoked_connections";
 
 /// The other settings whose default 0.4.0 changed.
 const OTHERS_OF_0_4: [&str; 5] = [
     "maximum_user_connections",
     "return_shared_messages_after",
     "when_link_queue_full",
-    REVOKED,
+    "close_revoked_connections",
     "limits_follow_machine",
 ];
 
@@ -63,7 +62,7 @@ impl Settings {
 
 /// The old default of a setting that the migration may change, as the annotations of `quartet apply` spell it.
 pub(super) fn old_value_in_files(setting: &Setting) -> &'static str {
-    let mut all = QUEUE_LIMITS.into_iter().chain([(BUDGET, "0"), (RULE, "drop"), (REVOKED, "false")]);
+    let mut all = QUEUE_LIMITS.into_iter().chain([(BUDGET, "0"), (RULE, "drop")]);
     all.find(|(key, _)| *key == setting.key).map_or("", |(_, value)| value)
 }
 
@@ -105,9 +104,11 @@ pub(super) fn migrate(before: &Settings, is_declared: impl Fn(&Setting) -> bool)
     if !before.wait_for_room {
         changes.push(MigrationChange::StoresWait);
     }
-    if before.inherited().into_iter().any(|setting| setting.key == REVOKED && !is_declared(setting)) {
-        settings.close_revoked_connections = true;
-        changes.push(MigrationChange::RevokedAreClosed);
+    if !before.window_follows_reader {
+        changes.push(MigrationChange::WindowFollowsReader);
+    }
+    if !before.idempotency_keys {
+        changes.push(MigrationChange::KeysAreOn);
     }
     if before.clean_start_across_users {
         changes.push(MigrationChange::SessionsAreProtected);

@@ -8,12 +8,18 @@ use crate::values::settings::table::Setting;
 use crate::values::settings::{SETTINGS, Settings, WhenQueueFull};
 
 /// The fixed value of each is its default in new clusters.
-const RETIRED: [&str; 8] = [
+const RETIRED: [&str; 14] = [
     "clean_start_across_users",
     "when_link_queue_full",
+    "close_revoked_connections",
+    "limits_follow_machine",
+    "window_follows_reader",
     "confirm_repeated_pubrel",
+    "idempotency_keys",
+    "group_commit",
     "losses_need_force",
     "hide_denied_payloads",
+    "tenant_quotas_are_notices",
     "offer_topic_aliases",
     "acl_binds_operators",
     "wait_for_room",
@@ -59,6 +65,7 @@ impl Settings {
             defaults.wait_for_room = false;
             defaults.losses_need_force = false;
             defaults.hide_denied_payloads = false;
+            defaults.tenant_quotas_are_notices = false;
             defaults.offer_topic_aliases = true;
             defaults.acl_binds_operators = false;
         }

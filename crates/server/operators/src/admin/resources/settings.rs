@@ -6,9 +6,7 @@ use futures::future::BoxFuture;
 use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
 use quartet_admin::settings::ChangeSettings;
-use quartet_broker::{
-    AnnotationKey, AnnotationKind, Broker, Page, SETTINGS, Settings, WhenLinkQueueFull, WhenQueueFull,
-};
+use quartet_broker::{AnnotationKey, AnnotationKind, Broker, Page, SETTINGS, Settings, WhenQueueFull};
 use quartet_configuration::settings::{self, retired};
 use quartet_replica::Replica;
 use serde_json::Value;
@@ -111,8 +109,11 @@ fn outdated(in_force: &Settings, resources: &[Resource]) -> BTreeMap<String, Str
             of_file = changed(&of_file, resource).unwrap_or(of_file);
             continue;
         };
-        if *value == "same" {
-            of_file.when_link_queue_full = WhenLinkQueueFull::Same;
+        // Old values of retired settings are also a sign of an old export.
+        if (*value == "same" || *value == false)
+            && let Some(setting) = SETTINGS.iter().find(|setting| setting.key == name)
+        {
+            (setting.set)(&mut of_file, (setting.get)(&Settings::default()));
         }
         // To ignore `refuse` would leave a rule that drops. Then it is a mistake in the file.
         let drops = matches!(in_force.when_queue_full, WhenQueueFull::Drop | WhenQueueFull::DropOldest);
