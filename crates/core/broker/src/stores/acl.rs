@@ -59,7 +59,7 @@ pub(crate) const FILTER_STEPS: usize = 100_000;
 
 /// Returns how `%u` (user name) and `%c` (client id) are substituted in ACL patterns at this cluster version.
 #[must_use]
-pub fn substitution_in(cluster_version: u16) -> Substitution {
+pub(crate) fn substitution_in(cluster_version: u16) -> Substitution {
     if Capability::NamesAsText.is_in(cluster_version) {
         Substitution::Text
     } else {
