@@ -32,7 +32,7 @@ use crate::members::change::MemberAddresses;
 use crate::members::formation::{Formation, Terms};
 use crate::members::{announce, committed, fence, leader_check, leader_gone, others_led};
 use crate::peers::joined_appends::joined;
-use crate::peers::peer_identity::{PeerIdentity, check_callee, original};
+use crate::peers::peer_identity::{PeerIdentity, original};
 use crate::peers::proto::peer_server::{Peer, PeerServer};
 use crate::peers::pulse::{PULSE_KEY, with_pulses};
 use crate::peers::snapshot_sender::snapshot_part;
@@ -67,7 +67,7 @@ impl PeerService {
         self.formation.formed().ok_or_else(|| self.formation.refuse_call())
     }
 
-    /// Checks that the caller is a member of this node's cluster. Returns the running replica and the caller.
+    /// Checks that the caller is a member of this node's cluster, and means this node. Returns the running replica and the caller.
     fn enter<T>(
         &self,
         request: &Request<T>,
@@ -154,8 +154,6 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let (formed, PeerIdentity { node: leader, .. }) = self.enter(&request).await?;
-        // Another follower may have confirmed more, and its heartbeat would make this node take its own disk for stale.
-        check_callee(request.metadata(), formed.peers.peer_check.node())?;
         let heartbeat = vitals::read(request.metadata());
         let wants_pulses = request.metadata().contains_key(PULSE_KEY);
         let mut inflow = None;
@@ -409,6 +407,7 @@ impl Peer for PeerService {
         request: Request<proto::CopyStateRequest>,
     ) -> Result<Response<Self::CopyStateStream>, Status> {
         let (formed, name) = (self.formed()?, &request.get_ref().name);
+        formed.peers.check_callee(request.metadata())?;
         let is_certified =
             request.extensions().get::<CertifiedNodes>().is_none_or(|certified| certified.include(name));
         if !is_certified || formed.view.roster.read().free_id(name).is_none() {
@@ -434,8 +433,6 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::ProposeRequest>>,
     ) -> Result<Response<Self::ProposeStream>, Status> {
         let (formed, PeerIdentity { node, .. }) = self.enter(&request).await?;
-        // To hear only that this node does not lead would keep the caller on a connection to the wrong node for ever.
-        check_callee(request.metadata(), formed.peers.peer_check.node())?;
         let term = formed.leadership.borrow().own_term().ok_or_else(not_leading)?;
         let (answers, told) = mpsc::channel(2);
         let inflow = formed.peers.inflows.begin(node, request.extensions().get());

@@ -223,6 +223,8 @@ capabilities! {
     /// No default destroys a message or opens a topic. What is acknowledged and cannot be delivered becomes a dead letter, no user ends
     /// another's session, and a client without a tenant needs a right to reach the tenants.
     9 SafeDefaults,
+    /// A node refuses a peer's call that does not say which node it is meant for.
+    9 NamedCallees,
 }
 
 impl Capability {

@@ -13,7 +13,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use crate::formed::Formed;
-use crate::peers::peer_identity::name_callee;
 use crate::peers::{proto, wire};
 use crate::tick;
 
@@ -35,8 +34,7 @@ pub(super) async fn propose(
         let record = formed.leadership.borrow().leader.clone().filter(|(node, _)| *node == leader);
         let (_, record) = record.ok_or_else(|| Status::unavailable("there is another leader"))?;
         let mut client = formed.peers.channels(leader, &record)?.proposals.clone();
-        let mut request = formed.peers.request(ReceiverStream::new(requests));
-        name_callee(request.metadata_mut(), leader);
+        let request = formed.peers.request(leader, ReceiverStream::new(requests));
         let mut answers = formed.peers.answer(leader, client.propose(request).await)?;
         let silent = |_| Status::deadline_exceeded("the leader does not answer");
         while timeout(SILENCE, answers.next()).await.map_err(silent)?.transpose()?.is_some() {
@@ -53,7 +51,8 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
     let answer = async {
         let member = peers.member(owner.node).ok_or_else(|| Status::not_found("no member"))?;
         let mut client = peers.channels(owner.node, &member)?.proposals.clone();
-        let request = peers.request(proto::FinishRequest { boot: owner.boot.0, serial: owner.serial });
+        let request =
+            peers.request(owner.node, proto::FinishRequest { boot: owner.boot.0, serial: owner.serial });
         peers.answer(owner.node, client.finish(request).await)
     };
     match timeout(DRAIN_TIMEOUT, answer).await {
@@ -85,5 +84,5 @@ async fn ask_to_stand(formed: &Formed, to: NodeId) -> Option<proto::TransferLead
     let mut client = peers.channels(to, &peers.member(to)?).ok()?.control.clone();
     let request =
         proto::TransferLeaderRequest { vote: wire::put_vote(&vote), to: to.0, last: wire::put_log_id(None) };
-    peers.answer(to, client.transfer_leader(peers.request(request)).await).ok()
+    peers.answer(to, client.transfer_leader(peers.request(to, request)).await).ok()
 }

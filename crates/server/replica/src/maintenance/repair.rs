@@ -95,8 +95,9 @@ async fn fetch(
 ) -> Result<Vec<Arc<MessageFile>>, Status> {
     let silent = |_| Status::deadline_exceeded("it does not answer");
     let mut client = formed.peers.channels(node, member)?.snapshot.clone();
-    let request =
-        formed.peers.request(proto::FetchBacklogRequest { first: *numbers.start(), last: *numbers.end() });
+    let request = formed
+        .peers
+        .request(node, proto::FetchBacklogRequest { first: *numbers.start(), last: *numbers.end() });
     let mut answers =
         formed.peers.answer(node, timeout(SILENCE, client.fetch_backlog(request)).await.map_err(silent)?)?;
     let (blocks, mut received) = mpsc::channel(WAITING);

@@ -159,7 +159,8 @@ async fn tell(
     let mut client = formed.peers.channels(node, member).ok()?.control.clone();
     let MemberAddresses { peer_address, client_address, placement } = own.clone();
     let placement = placement.as_ref().map(wire::put_placement);
-    let request = formed.peers.request(proto::AnnounceRequest { peer_address, client_address, placement });
+    let request =
+        formed.peers.request(node, proto::AnnounceRequest { peer_address, client_address, placement });
     formed.peers.answer(node, timeout(ANSWER, client.announce(request)).await.ok()?).ok()
 }
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use quartet_broker::{ClusterCommand, ForkDecision, Mutants, NoteSite};
+use quartet_broker::{ClusterCommand, ForkDecision, Mutants, NodeId, NoteSite};
 use quartet_host::net::wait_for_any_name;
 use quartet_raft_log::codec::encode_lineage;
 use quartet_replica_core::sites::fence::{ELECTION_WAIT, Greeting, Meeting, Verdict, meet};
@@ -142,7 +142,7 @@ async fn poll_and_resolve_rival_clusters(
             }
             Verdict::Follow => {
                 tell_members_of_replacement(formed, &fence).await;
-                follow::follow(formed, &node, &other, hello.free_id).await;
+                follow::follow(formed, &node, NodeId(hello.node_id), &other, hello.free_id).await;
             }
             Verdict::Stop | Verdict::Fence => {
                 formed.view.set_serving(Serving::Stopping);
@@ -198,7 +198,7 @@ async fn tell_members_of_replacement(formed: &Formed, fence: &Fence) {
             .channels(node, &member)?
             .control
             .clone()
-            .fence(formed.peers.request(request.clone()))
+            .fence(formed.peers.request(node, request.clone()))
             .await
     });
     timeout(TELLING, join_all(calls)).await.ok();

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_broker::Mutants;
+use quartet_broker::{Mutants, NodeId};
 use quartet_raft_log::{Identity, Vote};
 use quartet_replica_core::sites::MemberRecord;
 use quartet_replica_core::sites::fence::Greeting;
@@ -19,14 +19,21 @@ use crate::disk::checkpoint::Checkpoints;
 use crate::disk::{blocking, data_directory, fenced, new_cluster};
 use crate::formed::Formed;
 use crate::peers::connect::bulk_client;
+use crate::peers::peer_identity::request_for;
 use crate::peers::{proto, rebuild};
 
 /// The pause after a failed attempt to copy the other cluster's state. The next attempt starts from scratch.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// Prepares to join the cluster of `source`, then stops the replica with [`Error::Follows`]. `free_id` is this node's Raft id in that
-/// cluster, or 0 if none is available.
-pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greeting, free_id: u64) {
+/// Prepares to join the cluster of `source`, then stops the replica with [`Error::Follows`]. `source_id` is the Raft id of `source` in
+/// that cluster. `free_id` is this node's, or 0 if none is available.
+pub(super) async fn follow(
+    formed: &Formed,
+    source: &MemberRecord,
+    source_id: NodeId,
+    other: &Greeting,
+    free_id: u64,
+) {
     let Some(way) = join_method(other, free_id > 0, Mutants::default()) else { return };
     let steps = async {
         let config = Arc::clone(&formed.config);
@@ -36,6 +43,7 @@ pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greet
             copy(
                 formed,
                 source,
+                source_id,
                 Identity {
                     cluster_id: other.lineage.cluster_id,
                     node_id: free_id,
@@ -63,6 +71,7 @@ pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greet
 async fn copy(
     Formed { config, .. }: &Formed,
     source: &MemberRecord,
+    source_id: NodeId,
     identity: Identity,
 ) -> Result<(), Error> {
     let failed = |status: tonic::Status| Error::Members {
@@ -71,7 +80,7 @@ async fn copy(
     };
     let mut client = bulk_client(config, &source.name, &source.peer_address).map_err(failed)?;
     let parts = client
-        .copy_state(proto::CopyStateRequest { name: config.name.clone() })
+        .copy_state(request_for(source_id, proto::CopyStateRequest { name: config.name.clone() }))
         .await
         .map_err(failed)?
         .into_inner();

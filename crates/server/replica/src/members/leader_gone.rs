@@ -157,9 +157,10 @@ impl SuspectedLeader {
         let member = self.membership.membership().get_node(&voter)?;
         let ask = async {
             let mut client = formed.peers.channels(NodeId(voter), member)?.control.clone();
-            let request = formed
-                .peers
-                .request(proto::LeaderGoneRequest { term: self.vote.leader_id.term, leader: self.leader.0 });
+            let request = formed.peers.request(
+                NodeId(voter),
+                proto::LeaderGoneRequest { term: self.vote.leader_id.term, leader: self.leader.0 },
+            );
             let answer = formed.peers.answer(NodeId(voter), client.leader_gone(request).await)?;
             Ok::<_, Status>((answer.gone, wire::log_id(&answer.last)?))
         };

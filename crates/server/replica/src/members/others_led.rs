@@ -139,6 +139,6 @@ pub(super) async fn request_leader_and_commit_status(
 ) -> Option<proto::IsLedResponse> {
     let channels = formed.peers.channels(node, member).ok()?;
     let mut client = channel(&channels).clone();
-    let answer = timeout(patience, client.is_led(formed.peers.request(request))).await;
+    let answer = timeout(patience, client.is_led(formed.peers.request(node, request))).await;
     formed.peers.answer(node, answer.ok()?).ok()
 }

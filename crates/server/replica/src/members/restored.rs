@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use quartet_broker::NodeId;
 use quartet_replica_core::restores::{Rival, Step, UnusedRestore};
 use quartet_replica_core::sites::MemberRecord;
 
@@ -57,7 +58,7 @@ pub(super) async fn settle(
                     "the restored cluster of {member} waits for this node, which moves its own restored data aside"
                 );
                 // As an empty node, so that the leader notes its site before it can get a vote.
-                follow::follow(formed, member, &greeting, 0).await;
+                follow::follow(formed, member, NodeId(hello.node_id), &greeting, 0).await;
             }
         }
     }

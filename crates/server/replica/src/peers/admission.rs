@@ -20,8 +20,15 @@ use super::proto::HelloResponse;
 /// Ends when a caller is accepted, or refused.
 pub(crate) type Admitting = BoxFuture<'static, Result<PeerIdentity, Status>>;
 
-/// Checks the caller of `request`. An error refuses it at once, because of what it says about itself.
+/// Checks the caller and the callee of `request`. An error refuses it at once, because of what it says about either.
 pub(crate) fn begin_admission<T>(peers: &Arc<Peers>, request: &Request<T>) -> Result<Admitting, Status> {
+    // In this order, so that a call for another node still shows where its caller is. Members that have swapped addresses meet that way.
+    let admitting = begin_check_of_caller(peers, request)?;
+    peers.check_callee(request.metadata())?;
+    Ok(admitting)
+}
+
+fn begin_check_of_caller<T>(peers: &Arc<Peers>, request: &Request<T>) -> Result<Admitting, Status> {
     let (caller, recognition) = peers.identify(request.metadata(), request.extensions().get())?;
     // A node that is missing in the membership here has no address to call. It may be the one that brings the membership.
     let member = if recognition == Recognition::New { peers.member(caller.node) } else { None };

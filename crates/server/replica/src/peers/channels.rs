@@ -166,9 +166,14 @@ impl Peers {
         self.roster.read().name_of(node)
     }
 
-    /// A request that identifies this node.
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        self.peer_check.request(message)
+    /// A request that identifies this node, and that only the node `to` takes.
+    pub(crate) fn request<T>(&self, to: NodeId, message: T) -> Request<T> {
+        self.peer_check.request(to, message)
+    }
+
+    /// Refuses a call that is not meant for this node.
+    pub(crate) fn check_callee(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        peer_identity::check_callee(metadata, self.peer_check.node(), self.roster.read().cluster_version())
     }
 
     /// Checks the identity of a peer, its certificate, its boot, and whether it knows the cluster version in force.

@@ -28,7 +28,6 @@ use quartet_replica_core::Input;
 use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
-use super::peer_identity::name_callee;
 use super::pre_votes::{OpenVotes, others_may_be_syncing};
 use super::pulse::PULSE_KEY;
 use super::snapshot_sender::SnapshotSender;
@@ -150,7 +149,7 @@ impl PeerNetwork {
         let ask = async {
             self.peers.disk_judge.check_election(request.last_log_id).await?;
             let mut client = self.channels()?.control.clone();
-            let request = self.peers.request(wire::put_vote_request(&request, pre_vote));
+            let request = self.peers.request(self.node, wire::put_vote_request(&request, pre_vote));
             let response = self.peers.answer(self.node, client.vote(request).await)?;
             wire::vote_response(&response)
         };
@@ -189,12 +188,12 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                     Purpose::Heartbeat => channels.control.clone(),
                 };
                 if self.may_refuse && self.purpose == Purpose::Replicate {
-                    let probe = self.peers.request(futures::stream::empty());
+                    let probe = self.peers.request(self.node, futures::stream::empty());
                     // Read the response to its end, so that the peer does not get an HTTP/2 stream reset.
                     self.peers.answer(self.node, client.append(probe).await)?.message().await?;
                 }
-                let mut request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
-                name_callee(request.metadata_mut(), self.node);
+                let mut request =
+                    self.peers.request(self.node, without_overtaken_notices(input).map(wire::put_append));
                 if self.purpose == Purpose::Heartbeat {
                     vitals::tell(&self.own, self.node, request.metadata_mut());
                 } else {
@@ -275,11 +274,14 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
         let ask = async {
             let mut client = self.channels()?.control.clone();
-            let request = self.peers.request(proto::TransferLeaderRequest {
-                vote: wire::put_vote(req.from_leader()),
-                to: *req.to_node_id(),
-                last: wire::put_log_id(req.last_log_id()),
-            });
+            let request = self.peers.request(
+                self.node,
+                proto::TransferLeaderRequest {
+                    vote: wire::put_vote(req.from_leader()),
+                    to: *req.to_node_id(),
+                    last: wire::put_log_id(req.last_log_id()),
+                },
+            );
             let response = self.peers.answer(self.node, client.transfer_leader(request).await)?;
             if response.refusal.is_empty() {
                 Ok(())

@@ -10,8 +10,11 @@
 //!   quartet-behaviour    the newest cluster version of the replicated state that it knows; missing in 0.1.0, which knows 1
 //!   quartet-registered   the last boot whose NodeUp the process has applied; missing before 0.8.0
 //!   quartet-address      where it can be called, once no member has objected to it; missing before 0.8.0
-//!   quartet-to           in Append: the Raft id of the node that the leader means; missing before 0.8.0
+//!   quartet-to           in a call: the Raft id of the node that it is meant for; 0.8.0 sets it only in Append and Propose
 //! ```
+//!
+//! After an old answer of DNS, or when machines have swapped their addresses, a call reaches another member than the one that was meant. That
+//! one must not act on it: a heartbeat for a follower that has confirmed more would make it take its own disk for stale.
 //!
 //! `replica-core/processes.rs` decides which process is taken for a member. One on a stale disk must neither vote nor count for a commit,
 //! so its calls and its answers are rejected, with the reason.
@@ -28,7 +31,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use quartet_broker::{Boot, NEWEST_CLUSTER_VERSION, NodeId, release_with};
+use quartet_broker::{Boot, Capability, NEWEST_CLUSTER_VERSION, NodeId, release_with};
 use quartet_replica_core::processes::{KnownProcesses, Process, Recognition, Trust};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap, MetadataValue};
 use tonic::{Code, Request, Response, Status};
@@ -218,17 +221,23 @@ pub(crate) fn named_address(metadata: &MetadataMap) -> Option<&str> {
     metadata.get(ADDRESS_KEY)?.to_str().ok()
 }
 
-/// Names the node that a call is meant for.
-pub(crate) fn name_callee(metadata: &mut MetadataMap, node: NodeId) {
-    metadata.insert(CALLEE_KEY, MetadataValue::from(node.0));
+/// A request that names its callee, but not its caller. A member uses [`PeerCheck::request`].
+pub(crate) fn request_for<T>(callee: NodeId, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert(CALLEE_KEY, MetadataValue::from(callee.0));
+    request
 }
 
-/// Refuses a call that is meant for another node than `own`, as after an old answer of DNS. The caller then looks the name up again.
-pub(crate) fn check_callee(metadata: &MetadataMap, own: NodeId) -> Result<(), Status> {
+/// Refuses a call that is meant for another node than `own`. The caller then looks the name up again.
+pub(super) fn check_callee(metadata: &MetadataMap, own: NodeId, in_force: u16) -> Result<(), Status> {
     match metadata.get(CALLEE_KEY) {
         Some(named) if *named != AsciiMetadataValue::from(own.0) => Err(Status::permission_denied(format!(
             "node {} answers at the address of the called node",
             own.0
+        ))),
+        None if Capability::NamedCallees.is_in(in_force) => Err(Status::permission_denied(format!(
+            "the call does not say which node it is meant for, as behaviour {in_force} requires: install {} on the caller",
+            Release::own()
         ))),
         Some(_) | None => Ok(()),
     }
@@ -367,9 +376,9 @@ impl PeerCheck {
         alone.then_some(Error::OtherCluster { own: self.cluster_id, theirs })
     }
 
-    /// A request with this node's identity.
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
+    /// A request for the node `to`, with this node's identity.
+    pub(crate) fn request<T>(&self, to: NodeId, message: T) -> Request<T> {
+        let mut request = request_for(to, message);
         self.show(request.metadata_mut());
         if let Some(address) = self.address.get() {
             request.metadata_mut().insert(ADDRESS_KEY, address.clone());
@@ -475,7 +484,10 @@ mod tests {
     use super::*;
 
     fn shown(cluster: u128, node: u64, boot: u64, incarnation: u64) -> MetadataMap {
-        PeerCheck::new(cluster, NodeId(node), Boot(boot), incarnation).request(()).metadata().clone()
+        PeerCheck::new(cluster, NodeId(node), Boot(boot), incarnation)
+            .request(NodeId(1), ())
+            .metadata()
+            .clone()
     }
 
     fn itself(_: NodeId) -> Option<String> {
@@ -497,6 +509,20 @@ mod tests {
     }
 
     #[test]
+    fn call_is_taken_only_by_its_callee_and_without_one_only_until_behaviour_9() {
+        let named = shown(7, 2, 1, 5);
+        for in_force in [8, 9] {
+            assert!(check_callee(&named, NodeId(1), in_force).is_ok());
+            let refusal = check_callee(&named, NodeId(3), in_force).unwrap_err();
+            assert_eq!(refusal.code(), Code::PermissionDenied, "which makes the caller connect anew");
+        }
+        let mut unnamed = named;
+        unnamed.remove(CALLEE_KEY);
+        assert!(check_callee(&unnamed, NodeId(1), 8).is_ok());
+        assert!(check_callee(&unnamed, NodeId(1), 9).is_err());
+    }
+
+    #[test]
     fn impostor_with_a_wrong_certificate_is_rejected() {
         let control = PeerCheck::new(7, NodeId(1), Boot(1), 1);
         let refusal = control.identify(&shown(7, 2, 9, 51), |_| Some("node-2".to_owned())).unwrap_err();
@@ -510,7 +536,7 @@ mod tests {
     fn calls_say_that_a_node_is_registered_and_where_it_is_only_once_that_is_set() {
         let peer = PeerCheck::new(7, NodeId(2), Boot(1), 1);
         let said = || {
-            let metadata = peer.request(()).metadata().clone();
+            let metadata = peer.request(NodeId(1), ()).metadata().clone();
             (read(&metadata).unwrap().process.registered, named_address(&metadata).map(str::to_owned))
         };
         assert_eq!(said(), (None, None));

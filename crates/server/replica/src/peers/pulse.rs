@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use quartet_broker::NodeId;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -36,10 +37,11 @@ pub(crate) fn with_pulses<T: Default>(
 /// pulses.
 pub(super) async fn beside<T>(
     peers: &Peers,
+    node: NodeId,
     mut client: PeerClient<Channel>,
     call: impl Future<Output = T>,
 ) -> T {
-    let pulses = client.pulse(peers.request(proto::PulseRequest {})).await;
+    let pulses = client.pulse(peers.request(node, proto::PulseRequest {})).await;
     let listen = async {
         if let Ok(pulses) = pulses {
             pulses.into_inner().take_while(|pulse| std::future::ready(pulse.is_ok())).count().await;

@@ -254,7 +254,7 @@ async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
     };
     let call = async {
         let mut client = channels.proposals.clone();
-        let mut request = peers.request(ReceiverStream::new(outbound));
+        let mut request = peers.request(channels.node, ReceiverStream::new(outbound));
         request.metadata_mut().insert(PULSE_KEY, 1.into());
         let response = client.qo_s0(request).await;
         let mut receipts = peers.answer(channels.node, response)?;

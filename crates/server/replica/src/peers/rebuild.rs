@@ -88,7 +88,7 @@ async fn fetch(
         let mut client = peers.channels(node, member)?.snapshot.clone();
         peers.answer(
             node,
-            client.fetch_state(peers.request(proto::FetchStateRequest { at_least: purged })).await,
+            client.fetch_state(peers.request(node, proto::FetchStateRequest { at_least: purged })).await,
         )
     };
     match call.await {

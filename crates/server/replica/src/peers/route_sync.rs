@@ -138,7 +138,8 @@ async fn run_applied_index_stream(
     let member = peers.member(origin.node).ok_or_else(|| Status::not_found("it is no member"))?;
     let mut client = peers.channels(origin.node, &member)?.control.clone();
     let questions = WatchStream::new(asked).map(|entry| AppliedEntry { index: entry.0 });
-    let mut answers = peers.answer(origin.node, client.applied(peers.request(questions)).await)?;
+    let mut answers =
+        peers.answer(origin.node, client.applied(peers.request(origin.node, questions)).await)?;
     while let Some(AppliedEntry { index }) = answers.message().await? {
         answer.send((origin, Some(LogIndex(index)))).await.ok();
     }

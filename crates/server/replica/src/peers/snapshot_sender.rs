@@ -128,8 +128,9 @@ impl SnapshotSender<'_> {
     /// Offers the snapshot to the follower, and returns how much of it the follower already has.
     async fn offer(&self, offer: proto::OfferSnapshotRequest) -> Result<StreamPosition, Status> {
         let mut client = (self.channels)()?.snapshot.clone();
-        let ask =
-            async { self.peers.answer(self.node, client.offer_snapshot(self.peers.request(offer)).await) };
+        let ask = async {
+            self.peers.answer(self.node, client.offer_snapshot(self.peers.request(self.node, offer)).await)
+        };
         let proto::OfferSnapshotResponse { family, key, backlog_below, at_least } = within(ask).await?;
         if at_least > 0 {
             self.peers.transfers.ask_for_checkpoint();
@@ -151,8 +152,8 @@ impl SnapshotSender<'_> {
         let (parts, requests) = mpsc::channel(WAITING);
         // Sending fails only if the reading thread has ended. The stream is then empty, and `send` reports the thread's error.
         jobs.send(Job { from, transfer, parts }).await.ok();
-        let request = self.peers.request(ReceiverStream::new(requests));
-        let response = pulse::beside(self.peers, client.clone(), client.snapshot(request)).await;
+        let request = self.peers.request(self.node, ReceiverStream::new(requests));
+        let response = pulse::beside(self.peers, self.node, client.clone(), client.snapshot(request)).await;
         let response = self.peers.answer(self.node, response)?;
         self.peers.counters.snapshots_sent.one();
         wire::vote(&response.vote)

@@ -41,7 +41,7 @@ async fn peer_identity_check_does_not_wait_for_the_state_lock() {
     let admitted = {
         let _applying = replica.parts.applier.lock();
         let peers = Arc::clone(&formed.peers);
-        std::thread::spawn(move || told.send(peers.identify(other.request(()).metadata(), None)));
+        std::thread::spawn(move || told.send(peers.identify(other.request(NodeId(1), ()).metadata(), None)));
         admitted.recv_timeout(Duration::from_secs(20))
     };
     assert_eq!(admitted.expect("at once").expect("a peer").0.node, NodeId(2));
