@@ -19,7 +19,7 @@ pub struct HelloResponse {
     /// Its address for MQTT clients; may be empty.
     #[prost(string, tag = "5")]
     pub client_address: ::prost::alloc::string::String,
-    /// Its release, and the newest behaviour of the replicated state that it knows. Release 0.1.0 reports neither.
+    /// Its release, and the newest behaviour of the replicated state that it knows.
     #[prost(string, tag = "6")]
     pub release: ::prost::alloc::string::String,
     #[prost(uint32, tag = "7")]
@@ -27,13 +27,10 @@ pub struct HelloResponse {
     /// Its configuration names an access list.
     #[prost(bool, tag = "8")]
     pub access_list: bool,
-    /// What its configuration says. Missing before 0.5.0.
+    /// What its configuration says.
     #[prost(message, optional, tag = "9")]
     pub placement: ::core::option::Option<Placement>,
-    /// The clusters that its own has replaced, in the encoding of the log.
-    #[prost(bytes = "bytes", repeated, tag = "10")]
-    pub predecessors: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// Missing before 0.6.0, and for an empty disk.
+    /// Missing until it runs in a cluster, if it has started on an empty disk.
     #[prost(message, optional, tag = "11")]
     pub greeting: ::core::option::Option<Greeting>,
     /// The Raft id that its cluster keeps for the caller's name, if no disk has used that; else 0.
@@ -42,16 +39,16 @@ pub struct HelloResponse {
     /// A random number for each process.
     #[prost(uint64, tag = "13")]
     pub incarnation: u64,
-    /// A node of an existing cluster has called it while its disk was empty. Nodes before 0.7.0 never set it.
+    /// A node of an existing cluster has called it while its disk was empty.
     #[prost(bool, tag = "14")]
     pub is_called: bool,
-    /// Set while it runs a restored cluster that has never served. Missing before 0.8.0.
+    /// Set while it runs a restored cluster that has never served.
     #[prost(message, optional, tag = "15")]
     pub unused_restore: ::core::option::Option<UnusedRestore>,
-    /// The address at which its cluster expects the member with free_id. Missing before 0.8.0.
+    /// The address at which its cluster expects the member with free_id.
     #[prost(string, tag = "16")]
     pub free_address: ::prost::alloc::string::String,
-    /// The last boot whose NodeUp this process has applied; 0 if none. Missing before 0.8.0.
+    /// The last boot whose NodeUp this process has applied; 0 if none.
     #[prost(uint64, tag = "17")]
     pub registered_boot: u64,
     /// Set if the caller has proved neither a certificate nor this node's shared key: the file in which this node expects that key. Missing
@@ -154,7 +151,7 @@ pub struct Placement {
 pub struct FenceRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub predecessor: ::prost::bytes::Bytes,
-    /// The lineage of the cluster that has replaced theirs. Missing before 0.6.0.
+    /// The lineage of the cluster that has replaced theirs.
     #[prost(bytes = "bytes", tag = "2")]
     pub successor: ::prost::bytes::Bytes,
 }
@@ -194,7 +191,7 @@ pub struct AnnounceRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AnnounceResponse {
-    /// Where this node calls the other members. The caller may know only their old addresses. Missing before 0.8.0.
+    /// Where this node calls the other members. The caller may know only their old addresses.
     #[prost(message, repeated, tag = "1")]
     pub members: ::prost::alloc::vec::Vec<MemberAddress>,
 }
@@ -325,7 +322,7 @@ pub struct LeaderGoneResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IsLedRequest {
-    /// Of the caller. Missing before 0.7.0.
+    /// Of the caller.
     #[prost(message, optional, tag = "1")]
     pub commits: ::core::option::Option<Commits>,
     /// Ignored. It makes the call need a full packet, or lets the caller measure its connection.
@@ -336,7 +333,7 @@ pub struct IsLedRequest {
 pub struct IsLedResponse {
     #[prost(bool, tag = "1")]
     pub is_led: bool,
-    /// Of this node. Missing before 0.7.0.
+    /// Of this node.
     #[prost(message, optional, tag = "2")]
     pub commits: ::core::option::Option<Commits>,
 }
@@ -407,7 +404,7 @@ pub struct OfferSnapshotRequest {
     /// Whether it has messages of backlogs.
     #[prost(bool, tag = "3")]
     pub has_backlog: bool,
-    /// Ranges of message numbers that it does not need: the first and the last of each. Empty before 0.5.0.
+    /// Ranges of message numbers that it does not need: the first and the last of each.
     #[prost(uint64, repeated, tag = "4")]
     pub dead: ::prost::alloc::vec::Vec<u64>,
 }
@@ -444,7 +441,7 @@ pub struct SnapshotResponse {
     #[prost(bytes = "bytes", tag = "1")]
     pub vote: ::prost::bytes::Bytes,
 }
-/// In the metadata `quartet-vitals-bin` of a heartbeat and of its answer. Missing before 0.5.0. Times are milliseconds.
+/// In the metadata `quartet-vitals-bin` of a heartbeat and of its answer. Times are milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Vitals {
     #[prost(uint32, tag = "1")]
@@ -468,7 +465,7 @@ pub struct Vitals {
     pub lacks_majority: bool,
     #[prost(uint32, optional, tag = "10")]
     pub syncing_for: ::core::option::Option<u32>,
-    /// The bytes of unfinished large messages that have lately come from the recipient. 0 before 0.8.0.
+    /// The bytes of unfinished large messages that have lately come from the recipient.
     #[prost(uint64, tag = "11")]
     pub arriving: u64,
 }
@@ -493,7 +490,7 @@ pub struct Segment {
     /// The work of applying them. Always set.
     #[prost(uint64, optional, tag = "5")]
     pub steps: ::core::option::Option<u64>,
-    /// How long they may wait for other commands; see replica-core/urgency.rs. Nodes before 0.7.0 neither set nor read it.
+    /// How long they may wait for other commands; see replica-core/urgency.rs.
     #[prost(enumeration = "segment::Urgency", tag = "6")]
     pub urgency: i32,
 }
@@ -558,7 +555,7 @@ pub struct FinishResponse {
     /// The entry after which all commands of the connection are applied.
     #[prost(uint64, tag = "1")]
     pub applied: u64,
-    /// Some of them still wait for their turn: ask again. Nodes before 0.6.0 never set it.
+    /// Some of them still wait for their turn: ask again.
     #[prost(bool, tag = "2")]
     pub is_busy: bool,
 }
@@ -566,7 +563,7 @@ pub struct FinishResponse {
 pub struct QoS0Batch {
     #[prost(message, repeated, tag = "1")]
     pub messages: ::prost::alloc::vec::Vec<QoS0Message>,
-    /// The number of the last message so far. A process counts its messages for each peer. 0 before 0.7.0.
+    /// The number of the last message so far. A process counts its messages for each peer.
     #[prost(uint64, tag = "3")]
     pub last: u64,
     #[prost(bool, tag = "4")]
@@ -590,7 +587,7 @@ pub struct QoS0Message {
     /// Whether that connection has a will, which must come after this message.
     #[prost(bool, tag = "5")]
     pub has_will: bool,
-    /// The last entry that the sender had applied. A session that has left another node since may have the message. Missing before 0.7.0.
+    /// The last entry that the sender had applied. A session that has left another node since may have the message. Always set.
     #[prost(uint64, optional, tag = "6")]
     pub routed_at: ::core::option::Option<u64>,
 }
@@ -606,7 +603,7 @@ pub struct ChosenConsumer {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QoS0Receipt {
-    /// The `last` of the batch that has asked for it. A caller that asks for pulses also gets a 0 each second. Unknown before 0.8.0.
+    /// The `last` of the batch that has asked for it. A 0 comes each second, as a pulse.
     #[prost(uint64, tag = "1")]
     pub last: u64,
 }
@@ -765,7 +762,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Announce"));
             self.inner.unary(req, path, codec).await
         }
-        /// A member has met the cluster that has replaced theirs. Unknown before 0.5.0.
+        /// A member has met the cluster that has replaced theirs.
         pub async fn fence(
             &mut self,
             request: impl tonic::IntoRequest<super::FenceRequest>,
@@ -981,7 +978,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "FetchState"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// The same for a member that still runs on the data of a replaced cluster, and so has no identity here. Unknown before 0.6.0.
+        /// The same for a member that still runs on the data of a replaced cluster, and so has no identity here.
         pub async fn copy_state(
             &mut self,
             request: impl tonic::IntoRequest<super::CopyStateRequest>,
@@ -1006,7 +1003,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "CopyState"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// An answer each second, beside a long upload on the same connection. Unknown before 0.6.0.
+        /// An answer each second, beside a long upload on the same connection.
         pub async fn pulse(
             &mut self,
             request: impl tonic::IntoRequest<super::PulseRequest>,
@@ -1103,7 +1100,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Finish"));
             self.inner.unary(req, path, codec).await
         }
-        /// QoS 0 messages for clients of this node. A node before 0.7.0 asks for no receipts, and sends none.
+        /// QoS 0 messages for clients of this node.
         pub async fn qo_s0(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::QoS0Batch>,
@@ -1127,7 +1124,7 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("quartet.peer.v1.Peer", "QoS0"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Each request is answered once this node has applied that entry, and so routes QoS 0 by its subscriptions. Unknown before 0.8.0.
+        /// Each request is answered once this node has applied that entry, and so routes QoS 0 by its subscriptions.
         pub async fn applied(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppliedEntry>,
@@ -1186,7 +1183,7 @@ pub mod peer_server {
             tonic::Response<super::AnnounceResponse>,
             tonic::Status,
         >;
-        /// A member has met the cluster that has replaced theirs. Unknown before 0.5.0.
+        /// A member has met the cluster that has replaced theirs.
         async fn fence(
             &self,
             request: tonic::Request<super::FenceRequest>,
@@ -1262,7 +1259,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// The same for a member that still runs on the data of a replaced cluster, and so has no identity here. Unknown before 0.6.0.
+        /// The same for a member that still runs on the data of a replaced cluster, and so has no identity here.
         async fn copy_state(
             &self,
             request: tonic::Request<super::CopyStateRequest>,
@@ -1273,7 +1270,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// An answer each second, beside a long upload on the same connection. Unknown before 0.6.0.
+        /// An answer each second, beside a long upload on the same connection.
         async fn pulse(
             &self,
             request: tonic::Request<super::PulseRequest>,
@@ -1314,7 +1311,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// QoS 0 messages for clients of this node. A node before 0.7.0 asks for no receipts, and sends none.
+        /// QoS 0 messages for clients of this node.
         async fn qo_s0(
             &self,
             request: tonic::Request<tonic::Streaming<super::QoS0Batch>>,
@@ -1325,7 +1322,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// Each request is answered once this node has applied that entry, and so routes QoS 0 by its subscriptions. Unknown before 0.8.0.
+        /// Each request is answered once this node has applied that entry, and so routes QoS 0 by its subscriptions.
         async fn applied(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppliedEntry>>,

@@ -247,7 +247,7 @@ impl<H: Host> Applying<'_, H> {
     ) {
         if let ConnectionCommand::Publish(publish) = command {
             if publish.packet_id.is_none() && self.local.is_some_and(|local| local.node != origin.node) {
-                self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
+                self.outcome.peers_qos0.push(publish.connection);
             }
             self.outcome.publishers.note_message_from(publish.connection);
             publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));

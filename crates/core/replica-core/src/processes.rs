@@ -27,7 +27,7 @@ pub struct Process {
     pub boot: Boot,
     /// A random number for each process.
     pub incarnation: u64,
-    /// The last boot whose `NodeUp` it has applied. Releases before 0.8.0 do not say so.
+    /// The last boot whose `NodeUp` it has applied.
     pub registered: Option<Boot>,
 }
 
@@ -148,8 +148,6 @@ pub struct CallBack {
     pub at_new_address: Found,
     /// Whether the caller is registered.
     pub is_registered: bool,
-    /// Whether the caller's release can name its address. An older one may have moved without this node knowing.
-    pub can_name_address: bool,
 }
 
 /// What becomes of a new process.
@@ -175,7 +173,7 @@ impl CallBack {
             (Found::Another, _) if self.is_registered => Admission::NotYet,
             (Found::Another, _) => Admission::Copy,
             (Found::Nobody, Found::Caller) => Admission::AcceptMoved,
-            (Found::Nobody, _) if self.is_registered || !self.can_name_address => Admission::Accept,
+            (Found::Nobody, _) if self.is_registered => Admission::Accept,
             // An unchanged clone waits here while its original restarts.
             (Found::Nobody, _) => Admission::NotYet,
         }
@@ -263,8 +261,7 @@ mod tests {
     #[test]
     fn starting_process_is_accepted_only_where_it_answers_and_no_other_does() {
         let admit = |(at_known_address, at_new_address)| {
-            CallBack { at_known_address, at_new_address, is_registered: false, can_name_address: true }
-                .decide_admission()
+            CallBack { at_known_address, at_new_address, is_registered: false }.decide_admission()
         };
         assert_eq!(admit((Found::Caller, Found::Nobody)), Admission::Accept);
         assert_eq!(admit((Found::Nobody, Found::Caller)), Admission::AcceptMoved);
@@ -273,21 +270,13 @@ mod tests {
     }
 
     #[test]
-    fn registered_process_is_never_called_a_copy_and_an_old_release_may_have_moved() {
-        let unfound = CallBack {
-            at_known_address: Found::Nobody,
-            at_new_address: Found::Nobody,
-            is_registered: true,
-            can_name_address: true,
-        };
+    fn registered_process_is_never_called_a_copy() {
+        let unfound =
+            CallBack { at_known_address: Found::Nobody, at_new_address: Found::Nobody, is_registered: true };
         assert_eq!(unfound.decide_admission(), Admission::Accept);
         assert_eq!(
             CallBack { at_known_address: Found::Another, ..unfound }.decide_admission(),
             Admission::NotYet
-        );
-        assert_eq!(
-            CallBack { is_registered: false, can_name_address: false, ..unfound }.decide_admission(),
-            Admission::Accept
         );
     }
 }

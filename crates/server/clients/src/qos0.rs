@@ -165,9 +165,9 @@ impl Qos0Router {
         let Some(own) = *origin.borrow() else { return };
         let mut here = Vec::new();
         let routes = routes.read();
-        let was_elsewhere = routed_at.map(|entry| replica.test_for_departures_after(entry));
+        let was_elsewhere = replica.test_for_departures_after(routed_at);
         routes.route(&message.topic, None, |session, merged, connection| {
-            if connection.origin() == own && !was_elsewhere.as_ref().is_some_and(|was| was(session)) {
+            if connection.origin() == own && !was_elsewhere(session) {
                 here.push((connection.serial, merged.subscription_identifiers));
             }
         });

@@ -21,7 +21,7 @@ pub struct Fence {
 }
 
 impl Fence {
-    /// Builds a `Fence` from the last shared entry alone, which is all that release 0.5.0 stores and sends.
+    /// Builds a `Fence` from the last shared entry alone, which is all that release 0.5.0 has stored.
     pub(crate) fn at(cut: Predecessor) -> Self {
         Self { by: Lineage { predecessors: vec![cut.clone()], ..Lineage::default() }, cut, is_lasting: true }
     }

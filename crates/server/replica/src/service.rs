@@ -141,10 +141,11 @@ impl Peer for PeerService {
     ) -> Result<Response<proto::FenceResponse>, Status> {
         let (formed, _) = self.enter(&request).await?;
         let proto::FenceRequest { predecessor, successor } = request.into_inner();
-        let mut told = Fence::at(decode_predecessor(&predecessor).map_err(wire::malformed)?);
-        if !successor.is_empty() {
-            told.by = decode_lineage(&successor).map_err(wire::malformed)?;
-        }
+        let told = Fence {
+            by: decode_lineage(&successor).map_err(wire::malformed)?,
+            cut: decode_predecessor(&predecessor).map_err(wire::malformed)?,
+            is_lasting: true,
+        };
         fence::handle_fence_notice(&formed, told);
         Ok(formed.peers.peer_check.answer(proto::FenceResponse {}))
     }
@@ -468,14 +469,8 @@ impl Peer for PeerService {
         request: Request<Streaming<proto::QoS0Batch>>,
     ) -> Result<Response<Self::QoS0Stream>, Status> {
         let (formed, from) = self.enter(&request).await?;
-        let wants_pulses = request.metadata().contains_key(PULSE_KEY);
         let receipts = qos0::receive::start(Arc::clone(&formed.qos0_receiver), from, request.into_inner());
-        let receipts = receipts.map(Ok).boxed();
-        Ok(formed.peers.peer_check.answer(if wants_pulses {
-            with_pulses(receipts).boxed()
-        } else {
-            receipts
-        }))
+        Ok(formed.peers.peer_check.answer(with_pulses(receipts.map(Ok).boxed()).boxed()))
     }
 
     async fn applied(

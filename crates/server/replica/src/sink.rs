@@ -16,7 +16,7 @@ pub struct QoS0Message {
     /// would deliver the message to one of its own clients.
     pub chosen: Vec<ChosenConsumer>,
     /// The last entry that the publisher's node had applied, for [`crate::Replica::test_for_departures_after`].
-    pub routed_at: Option<LogIndex>,
+    pub routed_at: LogIndex,
 }
 
 /// The chosen consumer of a shared subscription: a connection of the receiving node.

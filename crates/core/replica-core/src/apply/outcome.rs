@@ -9,7 +9,7 @@ use quartet_broker::{
     ServerPacket, Undelivered,
 };
 use quartet_codec::Malformed;
-use quartet_packet::{Topic, Utf8String};
+use quartet_packet::Utf8String;
 
 use super::ClientWarning;
 use crate::Publishers;
@@ -26,9 +26,8 @@ pub struct EntryOutcome {
     pub has_local_gap: bool,
     /// Whether the entry carried a QoS 0 message from a client of this node. Later QoS 0 messages that bypass the log must not overtake it.
     pub has_local_qos0: bool,
-    /// Publisher and topic of the entry's QoS 0 messages from other nodes. Used to keep them in order with the QoS 0 messages that bypass
-    /// the log.
-    pub peers_qos0: Vec<(ConnectionId, Topic)>,
+    /// The publishers of the entry's QoS 0 messages from other nodes. Used to keep those in order with the ones that bypass the log.
+    pub peers_qos0: Vec<ConnectionId>,
     /// The connections whose DISCONNECT has discarded their will. Their direct QoS 0 messages may still follow.
     pub left_in_order: BTreeSet<ConnectionId>,
     /// The current ACL, if the entry changed either the ACL or the groups of a user who has sessions. Otherwise `None`.

@@ -192,11 +192,9 @@ impl Formation {
         };
         let free_id = self.formed().and_then(|formed| formed.view.roster.read().free_id(caller));
         let free_member = self.formed().and_then(|formed| formed.peers.member(free_id?));
-        let predecessors = greeting.iter().flat_map(|own| &own.lineage.predecessors);
         proto::HelloResponse {
             state: state.into(),
             placement: Some(wire::put_placement(&self.config.placement)),
-            predecessors: predecessors.map(wire::put_predecessor).collect(),
             greeting: greeting.map(wire::put_greeting),
             free_id: free_id.map_or(0, |node| node.0),
             free_address: free_member.map(|member| member.peer_address).unwrap_or_default(),

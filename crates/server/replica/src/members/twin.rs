@@ -1,7 +1,6 @@
 //! The checks with which a starting node finds out by itself that its disk is a copy, or that of another member.
 //!
-//! The peers refuse a copy too (`peers/admission.rs`), also one that cannot reach its original. But a copy of the only voter needs no peer,
-//! and peers of 0.7.0 would accept it.
+//! The peers refuse a copy too (`peers/admission.rs`), also one that cannot reach its original. But a copy of the only voter needs no peer.
 
 use std::time::Duration;
 

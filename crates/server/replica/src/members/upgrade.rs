@@ -133,10 +133,7 @@ mod tests {
     use super::*;
 
     fn member(name: &str, cluster_version: Option<u16>) -> MemberRelease {
-        (
-            name.to_owned(),
-            cluster_version.map(|cluster_version| Release::reported(Some("9.9.9"), Some(cluster_version))),
-        )
+        (name.to_owned(), cluster_version.map(|cluster_version| Release::reported("9.9.9", cluster_version)))
     }
 
     #[test]
@@ -159,7 +156,7 @@ mod tests {
     #[test]
     fn the_members_that_prevent_an_upgrade_are_named_with_their_release() {
         let (old, away) =
-            (("node-3".to_owned(), Some(Release::reported(None, None))), member("node-2", None));
+            (("node-3".to_owned(), Some(Release::reported("0.1.0", 1))), member("node-2", None));
         assert_eq!(
             hindered(2, &[&old, &away]).to_string(),
             "behaviour 2 needs 0.2.0 or newer on every member, but node-3 runs 0.1.0, node-2 does not answer; \

@@ -68,7 +68,6 @@ async fn call_back_and_admit(
         at_known_address: who_answered(&caller, at_known),
         at_new_address: who_answered(&caller, at_new),
         is_registered: caller.process.registered.is_some(),
-        can_name_address: caller.release.can_name_address(),
     };
     let node = caller.node;
     match found.decide_admission() {
@@ -98,8 +97,7 @@ async fn send_hello_to_known_address(peers: &Peers, channels: &PeerChannels) -> 
 fn who_answered(caller: &PeerIdentity, answer: Option<HelloResponse>) -> Found {
     match answer.filter(|answer| answer.is_from(caller.cluster_id, caller.node)) {
         Some(answer) if answer.incarnation == caller.process.incarnation => Found::Caller,
-        // Release 0.5.0 does not say which process answers.
-        Some(answer) if answer.incarnation != 0 => Found::Another,
-        Some(_) | None => Found::Nobody,
+        Some(_) => Found::Another,
+        None => Found::Nobody,
     }
 }

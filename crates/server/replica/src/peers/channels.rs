@@ -50,7 +50,7 @@ pub(crate) struct Peers {
     pub(crate) strangers: Arc<Strangers>,
     roster: Arc<RwLock<Roster>>,
     /// Runs the tasks of all connections, whichever thread opens them.
-    pub(super) runtime: Handle,
+    pub(crate) runtime: Handle,
     on_wrong_disk: OnWrongDisk,
     pub(super) config: Arc<Config>,
     open: Mutex<HashMap<NodeId, Arc<PeerChannels>>>,
@@ -219,10 +219,8 @@ impl Peers {
         if known == Boot::REMOVED {
             return Some(Error::Removed { node: self.peer_check.node().0 });
         }
-        // Releases before 0.8.0 do not say who refuses.
-        if known > self.peer_check.boot()
-            && let Ok(sender) = peer_identity::read(refusal.metadata())
-            && !self.peer_check.believes(&sender, self.logged_boot(sender.node))
+        let sender = peer_identity::read(refusal.metadata()).ok()?;
+        if known > self.peer_check.boot() && !self.peer_check.believes(&sender, self.logged_boot(sender.node))
         {
             self.peer_check.disbelieve(&sender);
             self.refuse(PeerRefusal::OtherHistory { node: sender.node });

@@ -42,7 +42,7 @@ pub(super) async fn ask_on(
 impl HelloResponse {
     /// The release of the node that has answered.
     pub(crate) fn release(&self) -> Release {
-        Release::reported(Some(&self.release), u16::try_from(self.cluster_version).ok())
+        Release::reported(&self.release, u16::try_from(self.cluster_version).unwrap_or_default())
     }
 
     /// Whether the disk of the node that has answered belongs to this cluster.

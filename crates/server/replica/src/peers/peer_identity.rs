@@ -6,10 +6,10 @@
 //!   quartet-node         Raft id
 //!   quartet-boot         the current boot of the node
 //!   quartet-incarnation  a random number for each process: distinguishes two processes with the same boot
-//!   quartet-release      its release; missing in 0.1.0
-//!   quartet-behaviour    the newest cluster version of the replicated state that it knows; missing in 0.1.0, which knows 1
-//!   quartet-registered   the last boot whose NodeUp the process has applied; missing before 0.8.0
-//!   quartet-address      where it can be called, once no member has objected to it; missing before 0.8.0
+//!   quartet-release      its release
+//!   quartet-behaviour    the newest cluster version of the replicated state that it knows
+//!   quartet-registered   the last boot whose NodeUp the process has applied, if any
+//!   quartet-address      where it can be called, once no member has objected to it
 //!   quartet-to           in a call: the Raft id of the node that it is meant for; 0.8.0 sets it only in Append and Propose
 //! ```
 //!
@@ -393,7 +393,7 @@ impl PeerCheck {
         response
     }
 
-    pub(super) fn show(&self, metadata: &mut MetadataMap) {
+    pub(crate) fn show(&self, metadata: &mut MetadataMap) {
         metadata.insert(PROTOCOL_KEY, MetadataValue::from(PROTOCOL));
         if let Ok(cluster) = MetadataValue::try_from(format!("{:032x}", self.cluster_id)) {
             metadata.insert(CLUSTER_KEY, cluster);
@@ -473,8 +473,8 @@ pub(super) fn read(metadata: &MetadataMap) -> Result<PeerIdentity, PeerRefusal> 
             registered: number(REGISTERED_KEY).ok().map(Boot),
         },
         release: Release::reported(
-            text(RELEASE_KEY).ok(),
-            text(CLUSTER_VERSION_KEY).ok().and_then(|cluster_version| cluster_version.parse().ok()),
+            text(RELEASE_KEY)?,
+            text(CLUSTER_VERSION_KEY)?.parse().map_err(|_| PeerRefusal::Unreadable)?,
         ),
     })
 }
@@ -557,15 +557,15 @@ mod tests {
     #[test]
     fn a_node_that_does_not_know_the_cluster_version_in_force_is_told_which_release_to_install() {
         let control = PeerCheck::new(7, NodeId(1), Boot(1), 1);
-        let mut first_release = shown(7, 2, 1, 50);
-        first_release.remove(RELEASE_KEY);
-        first_release.remove(CLUSTER_VERSION_KEY);
-        let old = control.identify(&first_release, itself).expect("a member");
+        let mut last_release = shown(7, 2, 1, 50);
+        last_release.insert(RELEASE_KEY, MetadataValue::from_static("0.8.0"));
+        last_release.insert(CLUSTER_VERSION_KEY, MetadataValue::from(8));
+        let old = control.identify(&last_release, itself).expect("a member");
         control.accept(&old);
-        assert_eq!(control.cluster_version_of(NodeId(2)), Some(1));
+        assert_eq!(control.cluster_version_of(NodeId(2)), Some(8));
         assert_eq!(
-            old.check_cluster_version(2).unwrap_err().to_string(),
-            "this cluster has behaviour 2, node 2 runs 0.1.0 and knows 1: install 0.2.0 or newer on it"
+            old.check_cluster_version(9).unwrap_err().to_string(),
+            "this cluster has behaviour 9, node 2 runs 0.8.0 and knows 8: install 0.9.0 or newer on it"
         );
         let new = control.identify(&shown(7, 3, 1, 50), itself).expect("a member");
         assert!(new.check_cluster_version(NEWEST_CLUSTER_VERSION).is_ok());
@@ -574,7 +574,7 @@ mod tests {
     #[test]
     fn peer_older_than_release_0_5_is_rejected_but_not_told_to_stop() {
         let peer = |version, knows| PeerIdentity {
-            release: Release::reported(Some(version), Some(knows)),
+            release: Release::reported(version, knows),
             ..read(&shown(7, 2, 1, 50)).unwrap()
         };
         for in_force in 1..=4 {

@@ -14,7 +14,8 @@ use super::channels::Peers;
 use super::proto::{self, peer_client::PeerClient};
 use crate::tick::tick;
 
-/// The metadata key with which the caller of Append or QoS0 says that it accepts pulses (empty answers that show liveness).
+/// The metadata key with which the caller of Append or QoS0 asks for pulses (empty answers that show liveness). Only 0.8.0
+/// needs to be asked in QoS0.
 pub(crate) const PULSE_KEY: &str = "quartet-pulse";
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -33,8 +34,7 @@ pub(crate) fn with_pulses<T: Default>(
     })
 }
 
-/// Runs `call`, an RPC with a single answer, while reading pulses (liveness messages) on its connection. A node of release 0.5.0 sends no
-/// pulses.
+/// Runs `call`, an RPC with a single answer, while reading pulses (liveness messages) on its connection.
 pub(super) async fn beside<T>(
     peers: &Peers,
     node: NodeId,

@@ -41,9 +41,6 @@ use peer_queue::PeerQueue;
 /// While messages flow, a receipt is asked for at this interval. If the call breaks, those since the last receipt count as dropped.
 const RECEIPT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A peer sends receipts if it knows this cluster version.
-const RECEIPTS_SINCE: u16 = 7;
-
 /// How often the count of dropped messages is looked at, and the pause after a log line about it.
 const DROPS_LOOK: Duration = Duration::from_secs(3);
 const DROPS_PAUSE: Duration = Duration::from_secs(60);
@@ -233,13 +230,7 @@ async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
                 continue;
             };
             peers.counters.qos0_sent.add(batch.messages.len() as u64);
-            if peers
-                .peer_check
-                .cluster_version_of(channels.node)
-                .is_some_and(|version| version < RECEIPTS_SINCE)
-            {
-                queue.note_receipt(batch.last);
-            } else if !batch.wants_receipt {
+            if !batch.wants_receipt {
                 sent.notify_one();
             }
             permit.send(batch);

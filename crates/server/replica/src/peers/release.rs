@@ -4,15 +4,9 @@ use std::fmt;
 
 use quartet_broker::NEWEST_CLUSTER_VERSION;
 
-/// The release assumed for nodes that do not report one.
-const SILENT: &str = "0.1.0";
-
 /// The minimum cluster version that a peer must support: that of release 0.5.0. Earlier releases lack RPCs and fields that this one relies
 /// on.
 const MIN_PEER_VERSION: u16 = 5;
-
-/// The cluster version of release 0.8.0, from which on a node names its address in each call.
-const NAMES_ADDRESS: u16 = 8;
 
 /// Maximum length of a reported release: it is printed in logs and answers.
 const LONGEST: usize = 32;
@@ -30,23 +24,14 @@ impl Release {
         Self { version: env!("CARGO_PKG_VERSION").to_owned(), cluster_version: NEWEST_CLUSTER_VERSION }
     }
 
-    /// The release that another node reports. Missing values are those of the first release.
-    pub(crate) fn reported(version: Option<&str>, cluster_version: Option<u16>) -> Self {
-        let version = version.filter(|version| !version.is_empty()).unwrap_or(SILENT);
-        Self {
-            version: version.chars().take(LONGEST).collect(),
-            cluster_version: cluster_version.filter(|cluster_version| *cluster_version > 0).unwrap_or(1),
-        }
+    /// The release that another node reports.
+    pub(crate) fn reported(version: &str, cluster_version: u16) -> Self {
+        Self { version: version.chars().take(LONGEST).collect(), cluster_version }
     }
 
     /// Whether this release cannot be in one cluster with this node, at any cluster version.
     pub(crate) fn is_too_old(&self) -> bool {
         self.cluster_version < MIN_PEER_VERSION
-    }
-
-    /// Whether a node of this release names its address in its calls.
-    pub(crate) fn can_name_address(&self) -> bool {
-        self.cluster_version >= NAMES_ADDRESS
     }
 
     /// Formats the error text for a node that runs this release, which is too old.

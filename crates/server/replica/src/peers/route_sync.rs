@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_stream::wrappers::WatchStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::channels::Peers;
 use super::proto::AppliedEntry;
@@ -110,7 +110,7 @@ impl Peer {
     }
 }
 
-/// Makes one call after another, until this run of the peer is over, or proves to be of an older release.
+/// Makes one call after another, until this run of the peer is over.
 async fn keep_applied_index_stream_open(
     sync: Arc<RouteSync>,
     origin: Origin,
@@ -118,10 +118,9 @@ async fn keep_applied_index_stream_open(
     answer: mpsc::Sender<Answer>,
 ) {
     loop {
-        let ended = run_applied_index_stream(&sync, origin, asked.clone(), &answer).await;
+        run_applied_index_stream(&sync, origin, asked.clone(), &answer).await.ok();
         answer.send((origin, None)).await.ok();
-        let is_older = ended.is_err_and(|status| status.code() == Code::Unimplemented);
-        if is_older || sync.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
+        if sync.view.roster.read().highest_boot(origin.node) != Some((origin.boot, true)) {
             return;
         }
         sleep(BACKOFF).await;

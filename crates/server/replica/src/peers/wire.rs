@@ -10,13 +10,12 @@ use openraft::storage::SnapshotMeta;
 use quartet_broker::{Boot, CommandNumber, NodeId, Origin};
 use quartet_codec::batch::NumberedCommands;
 use quartet_raft_log::codec::{
-    decode_lineage, decode_log_id, decode_membership, decode_predecessor, decode_stored_membership,
-    decode_vote, encode_lineage, encode_log_id, encode_membership, encode_predecessor, encode_vote,
+    decode_lineage, decode_log_id, decode_membership, decode_stored_membership, decode_vote, encode_lineage,
+    encode_log_id, encode_membership, encode_predecessor, encode_vote,
 };
 use quartet_raft_log::{
     Batch, CommittedLeaderId, Entry, EntryPayload, LogId, Placement, Predecessor, TypeConfig, Vote,
 };
-use quartet_replica_core::sites::Lineage;
 use quartet_replica_core::sites::fence::Greeting;
 use quartet_replica_core::{EstimatedCommands, Proposals, Urgency};
 use tonic::Status;
@@ -247,24 +246,15 @@ pub(crate) fn put_greeting(
     }
 }
 
-/// Extracts a node's description of its cluster from its Hello answer. A node of release 0.5.0 reports only its cluster's id and
-/// predecessors, and is assumed to have a leader.
+/// Extracts a node's description of its cluster from its Hello answer. `None` if it has no cluster yet.
 pub(crate) fn greeting(hello: &proto::HelloResponse) -> Option<Greeting> {
-    if let Some(proto::Greeting { ref lineage, is_led, leads, is_open, date_at_start }) = hello.greeting {
-        return Some(Greeting {
-            lineage: decode_lineage(lineage).ok()?,
-            has_leader: is_led,
-            leads,
-            is_open,
-            date_at_start: quartet_broker::Timestamp(date_at_start),
-        });
-    }
-    let cluster_id = u128::from_be_bytes(hello.cluster_id[..].try_into().ok()?);
-    let predecessors = hello.predecessors.iter().flat_map(|bytes| decode_predecessor(bytes)).collect();
+    let proto::Greeting { lineage, is_led, leads, is_open, date_at_start } = hello.greeting.clone()?;
     Some(Greeting {
-        lineage: Lineage { cluster_id, predecessors, ..Lineage::default() },
-        has_leader: true,
-        ..Greeting::default()
+        lineage: decode_lineage(&lineage).ok()?,
+        has_leader: is_led,
+        leads,
+        is_open,
+        date_at_start: quartet_broker::Timestamp(date_at_start),
     })
 }
 

@@ -70,9 +70,12 @@ async fn refusal_of_a_late_call_from_the_boot_before_does_not_condemn_the_disk()
     let origin = replica.origin().borrow().expect("a live boot");
     formed.member.tell(Input::Cluster(&ClusterCommand::NodeDown(NodeDown { origin })));
     replica.origin().wait_for(|now| now.is_some_and(|now| now.boot == Boot(2))).await.expect("the next boot");
+    let peer = PeerCheck::new(formed.identity.cluster_id, NodeId(2), Boot(1), 7);
     for (known, is_stale) in [(Boot(2), false), (Boot(3), true)] {
         let refusal = PeerRefusal::StaleBoot { node: origin.node, shown: origin.boot, known };
-        formed.peers.answer::<()>(NodeId(2), Err(refusal.into())).expect_err("a refusal");
+        let mut refusal = tonic::Status::from(refusal);
+        peer.show(refusal.metadata_mut());
+        formed.peers.answer::<()>(NodeId(2), Err(refusal)).expect_err("a refusal");
         assert_eq!(formed.shutdown.has_failed(), is_stale, "{known:?}");
     }
     drop(formed);

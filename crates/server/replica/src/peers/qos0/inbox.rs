@@ -21,19 +21,17 @@ const REMEMBERED_FLOWS: usize = 28_000;
 
 /// Something of one connection that goes through the log.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct Flow<'a> {
+pub(crate) struct Flow {
     pub(crate) node: NodeId,
     pub(crate) serial: u64,
-    pub(crate) what: Logged<'a>,
+    pub(crate) what: Logged,
 }
 
 /// What a direct message must not come after.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) enum Logged<'a> {
-    /// A QoS 0 message.
+pub(crate) enum Logged {
+    /// A QoS 0 message [MQTT-4.6.0-6].
     Message,
-    /// A QoS 0 message with this topic [MQTT-4.6.0-6]. Only this counts for a node before 0.7.0, whose logged messages do not wait.
-    Topic(&'a [u8]),
     /// The end of the connection, without a DISCONNECT that discards its will.
     Death,
 }
@@ -120,7 +118,7 @@ impl<T> Inbox<T> {
     }
 
     /// Records that log entry `entry` contains something of this flow.
-    pub(super) fn note_flow_in_log_entry(&mut self, flow: Flow<'_>, entry: LogIndex) {
+    pub(super) fn note_flow_in_log_entry(&mut self, flow: Flow, entry: LogIndex) {
         if self.logged[0].len() >= REMEMBERED_FLOWS {
             self.logged.swap(0, 1);
             self.logged[0].clear();
@@ -130,7 +128,7 @@ impl<T> Inbox<T> {
 
     /// Whether a direct message is too late, because the log has already delivered a later message of the same flow. All of the flow's
     /// earlier logged messages are in entries up to `after`.
-    pub(super) fn is_overtaken(&self, flow: Flow<'_>, after: LogIndex) -> bool {
+    pub(super) fn is_overtaken(&self, flow: Flow, after: LogIndex) -> bool {
         if self.logged[0].is_empty() {
             return false;
         }
@@ -143,10 +141,10 @@ impl<T> Inbox<T> {
 mod tests {
     use super::*;
 
-    const FLOW: Flow<'_> = Flow { node: NodeId(1), serial: 7, what: Logged::Topic(b"t") };
+    const FLOW: Flow = Flow { node: NodeId(1), serial: 7, what: Logged::Message };
 
     #[test]
-    fn message_is_overtaken_only_by_a_later_one_from_the_same_connection_and_topic() {
+    fn message_is_overtaken_only_by_a_later_one_from_the_same_connection() {
         let mut inbox = Inbox::<()>::default();
         inbox.note_flow_in_log_entry(FLOW, LogIndex(5));
         assert!(inbox.is_overtaken(FLOW, LogIndex(4)));
@@ -154,14 +152,14 @@ mod tests {
         for other in [
             Flow { node: NodeId(2), ..FLOW },
             Flow { serial: 8, ..FLOW },
-            Flow { what: Logged::Topic(b"u"), ..FLOW },
+            Flow { what: Logged::Death, ..FLOW },
         ] {
             assert!(!inbox.is_overtaken(other, LogIndex(4)), "{other:?}");
         }
     }
 
     #[test]
-    fn inbox_forgets_the_oldest_connection_and_topic_pairs_when_full() {
+    fn inbox_forgets_the_oldest_flows_when_full() {
         let mut inbox = Inbox::<()>::default();
         inbox.note_flow_in_log_entry(FLOW, LogIndex(5));
         for (serials, remembered) in

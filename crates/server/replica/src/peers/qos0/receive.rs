@@ -13,7 +13,6 @@ use futures::{Stream, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
 use quartet_broker::{Boot, ConnectionId, LogIndex, NodeId};
 use quartet_codec::message::decode_message;
-use quartet_packet::Topic;
 use quartet_replica_core::processes::Process;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
@@ -102,14 +101,12 @@ async fn receive(
 pub(crate) fn before_entry(
     receiver: &QoS0Receiver,
     entry: LogIndex,
-    logged: &[(ConnectionId, Topic)],
+    logged: &[ConnectionId],
     dead: &[ConnectionId],
 ) {
     let mut inbox = lock(receiver);
     deliver(receiver, inbox.take_ready(receiver.view.performed()));
-    let messages = logged
-        .iter()
-        .flat_map(|(from, topic)| [(from, Logged::Message), (from, Logged::Topic(topic.as_bytes()))]);
+    let messages = logged.iter().map(|from| (from, Logged::Message));
     for (from, what) in messages.chain(dead.iter().map(|from| (from, Logged::Death))) {
         inbox.note_flow_in_log_entry(Flow { node: from.node, serial: from.serial, what }, entry);
     }
@@ -133,12 +130,7 @@ impl IncomingMessages<'_> {
             received += 1;
             let follows =
                 |what| publisher.is_some_and(|serial| inbox.is_overtaken(Flow { node, serial, what }, after));
-            let later = if batch.last > 0 {
-                Logged::Message
-            } else {
-                Logged::Topic(message.message.topic.as_bytes())
-            };
-            if follows(later) || (has_will && follows(Logged::Death)) {
+            if follows(Logged::Message) || (has_will && follows(Logged::Death)) {
                 dropped += 1;
             } else if after <= performed {
                 messages.push(message);
@@ -202,6 +194,6 @@ fn message(sent: proto::QoS0Message) -> Option<QoS0Message> {
     Some(QoS0Message {
         message: decode_message(bytes).ok()?,
         chosen: chosen.collect(),
-        routed_at: sent.routed_at.map(LogIndex),
+        routed_at: LogIndex(sent.routed_at?),
     })
 }
