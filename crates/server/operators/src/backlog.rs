@@ -249,12 +249,10 @@ fn outlook(queue: &Holding, (messages, bytes): (f64, f64), budget: Budget) -> (L
     let next = queue.bytes / queue.messages.max(1) + ITEM_BYTES;
     let for_next = Budget { room: budget.room.map(|room| room.saturating_sub(next)), ..budget };
     let (kind, name) = key(&queue.owner);
-    // A stream need not leave part of the budget free if it has a maximum, or is evicted when others need the space.
-    let is_bounded = queue.limits.bytes < u64::MAX || queue.limits.when_full != WhenQueueFull::Keep;
-    let by_budget = if kind == ReceiverKind::Stream && is_bounded {
-        for_next.lasts(0, 0.0)
-    } else {
+    let by_budget = if queue.leaves_room_for_others {
         for_next.lasts(queue.weight(), bytes + messages * ITEM_BYTES as f64)
+    } else {
+        for_next.lasts(0, 0.0)
     };
     let ends = [
         lasts(queue.limits.messages.saturating_sub(queue.messages), messages),
@@ -346,6 +344,7 @@ mod tests {
             messages: 1000,
             bytes: 92_000,
             on_disk: 0,
+            leaves_room_for_others: true,
             limits: quartet_broker::QueueLimits {
                 messages,
                 bytes,

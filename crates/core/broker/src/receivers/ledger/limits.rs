@@ -87,6 +87,12 @@ pub(crate) struct Excess {
     pub(crate) by: Amount,
 }
 
+/// Whether a receiver has to leave a part of the budget free ([`LEFT_FOR_OTHERS`]). A stream with a maximum need not: it must be able to
+/// reach that, because only there does it delete its oldest messages. Nor does a stream that is evicted when others need the room.
+pub(super) fn leaves_room_for_others(kind: ReceiverKind, limits: QueueLimits) -> bool {
+    kind != ReceiverKind::Stream || (limits.bytes == u64::MAX && limits.when_full == WhenQueueFull::Keep)
+}
+
 impl Ledger<'_> {
     /// The limits in force for a receiver.
     pub(crate) fn limits(&self, name: QueueName) -> QueueLimits {
@@ -247,7 +253,7 @@ impl Ledger<'_> {
         let max = (limits.messages, limits.bytes);
         let own = match self.session(name) {
             Some(session) if self.settings.wait_for_room && session.kind() == ReceiverKind::Stream => {
-                return self.excess_of_stream(name, load, limits.bytes);
+                return self.excess_of_stream(name, load, limits);
             }
             _ if load.skips_queue_limits => None,
             Some(session) => {
@@ -286,14 +292,13 @@ impl Ledger<'_> {
         self.excess(name, QueueLoad::new(1, average), 0).is_some()
     }
 
-    /// Like [`excess`](Self::excess), for a stream that holds its publishers. One with a `maximum` must be able to reach it, because only
-    /// there does it delete its oldest messages. So it leaves no room for others.
-    fn excess_of_stream(&self, name: QueueName, load: QueueLoad, maximum: u64) -> Option<Excess> {
+    /// Like [`excess`](Self::excess), for a stream that holds its publishers.
+    fn excess_of_stream(&self, name: QueueName, load: QueueLoad, limits: QueueLimits) -> Option<Excess> {
         let stored = self.size_charged_to(name).weight();
-        if stored.saturating_add(weight(load.count, load.bytes())) > maximum {
+        if stored.saturating_add(weight(load.count, load.bytes())) > limits.bytes {
             return None;
         }
-        if maximum == u64::MAX {
+        if leaves_room_for_others(ReceiverKind::Stream, limits) {
             return self.over_quota_or_budget(self.tenant_of(name), load, self.headroom_of(name, stored));
         }
         self.over_quota_or_budget_with(self.tenant_of(name), load, 0, KeptFree::default())

@@ -6,6 +6,7 @@ use core::cmp::Reverse;
 
 use crate::receivers::collectors::Collector;
 use crate::receivers::ledger::Ledger;
+use crate::receivers::ledger::limits::leaves_room_for_others;
 use crate::receivers::queue::rules::QueueLimits;
 use crate::values::amount::{Amount, weight};
 use crate::values::receiver::{QueueName, Receiver};
@@ -32,6 +33,8 @@ pub struct Holding {
     pub on_disk: u64,
     /// The owner's limits.
     pub limits: QueueLimits,
+    /// Whether the budget stops the owner early, so that some of it stays free for others.
+    pub leaves_room_for_others: bool,
 }
 
 impl Holding {
@@ -62,6 +65,7 @@ impl Ledger<'_> {
                 bytes,
                 on_disk: messages,
                 limits: self.delayed_limits(user),
+                leaves_room_for_others: true,
             }
         });
         let all = receivers.into_iter().take(max).filter_map(|(_, name)| self.holding(name)).chain(delayed);
@@ -88,12 +92,14 @@ impl Ledger<'_> {
             .plus(collector.map(Collector::size_on_disk).unwrap_or_default())
             .messages
             .min(messages);
+        let limits = self.limits(name);
         Some(Holding {
+            leaves_room_for_others: leaves_room_for_others(receiver.kind, limits),
             owner: Owner::Receiver(receiver),
             messages,
             bytes,
             on_disk,
-            limits: self.limits(name),
+            limits,
         })
     }
 
