@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use quartet_admin::Address;
-use quartet_admin::nodes::{GetMetrics, GetNode};
+use quartet_admin::nodes::GetNode;
 use quartet_admin::settings::GetSettings;
 use quartet_configuration::Config;
 use quartet_operators::admin::address;
@@ -75,12 +75,11 @@ async fn in_force(config: &Config) -> Option<Protections> {
 async fn ask(node: &Address) -> Option<Protections> {
     let status = node.ask(GetNode {}).await.ok().filter(|status| status.serving)?;
     let settings = node.ask(GetSettings {}).await.ok()?.settings;
-    let metrics = node.ask(GetMetrics {}).await.ok()?.text;
-    let backups = metrics.lines().find_map(|line| line.strip_prefix("quartet_backups_made_total "));
     Some(Protections {
         settings: unquoted(settings.into_iter().map(|setting| (setting.key, setting.value))),
         has_acl: status.access_rules.is_some(),
-        has_backup: backups.is_some_and(|count| count != "0"),
+        // A node that does not say may have made one.
+        has_backup: status.backups_made != Some(0),
     })
 }
 

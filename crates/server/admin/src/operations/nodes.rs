@@ -177,6 +177,10 @@ pub struct Node {
     #[prost(message, optional, tag = 48)]
     #[serde(skip)]
     pub drops: Option<Drops>,
+    /// The backups that this process has made, and that were stored. `None`: its release does not say
+    #[prost(uint64, optional, tag = 50)]
+    #[serde(skip)]
+    pub backups_made: Option<u64>,
 }
 
 /// The messages that were not delivered. Reasons without any are left out

@@ -110,6 +110,7 @@ pub(super) fn node(handle: &Handle, cluster_id: String) -> Node {
         queued_messages: status.statistics.queued_messages,
         overflowed_messages: status.statistics.counters.overflowed,
         drops: drops(handle, &status.statistics.counters.accounts.undelivered),
+        backups_made: Some(status.counters.backups_made),
         poisoned_commands: status.statistics.counters.poisoned,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime_milliseconds: milliseconds(handle.started.elapsed()),
