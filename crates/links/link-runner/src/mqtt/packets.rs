@@ -2,13 +2,13 @@
 
 use std::convert::Infallible;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BytesMut};
 use quartet_egress::websocket::WebSocket;
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::Findings;
 use quartet_packet::{
-    DecodeError, Decoder, DecoderRole, MAX_LEVELS, Packet, PacketId, PacketProblem, PacketType, PubAck,
-    PubRec, Publish, QoS, ReasonCode, Topic, Utf8String, Version, encode, read_remaining_length,
+    DecodeError, Decoder, DecoderRole, MAX_LEVELS, Packet, PacketProblem, PacketType, PubAck, PubRec,
+    PublishHead, ReasonCode, Utf8String, Version, encode,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::either::Either;
@@ -116,7 +116,7 @@ impl PacketReader {
         }
     }
 
-    /// Rewrites the topic of the next PUBLISH if it has too many levels, since the decoder would refuse the packet.
+    /// Rewrites the topic of the next PUBLISH if it has too many levels, since the decoder would refuse the packet, and consume it.
     fn shorten_deep_topic(&mut self) -> Result<(), Failure> {
         let Some(head) = PublishHead::of(&self.input).filter(PublishHead::has_too_many_levels) else {
             return Ok(());
@@ -138,47 +138,6 @@ impl PacketReader {
         self.findings.unread_bytes = Some(size);
         self.findings.fault = Some(ForbiddenMessage::TooLarge);
         Ok(Some(Packet::Publish(publish)))
-    }
-}
-
-/// The fields of a PUBLISH before its properties and payload, unchecked.
-struct PublishHead<'a> {
-    flags: u8,
-    /// The place of the topic in the packet.
-    topic_start: usize,
-    topic: &'a [u8],
-    packet_id: Option<PacketId>,
-}
-
-impl<'a> PublishHead<'a> {
-    /// `None` until these fields have arrived, and for other packets.
-    fn of(packet: &'a [u8]) -> Option<Self> {
-        let (flags, rest) = packet.split_first().filter(|(first, _)| **first >> 4 == 3)?;
-        let (_, digits) = read_remaining_length(packet).ok()??;
-        let (length, rest) = rest.get(digits..)?.split_first_chunk()?;
-        let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
-        let is_qos0 = (flags >> 1) & 3 == 0;
-        let packet_id = if is_qos0 { None } else { PacketId::new(u16::from_be_bytes(*rest.first_chunk()?)) };
-        Some(Self { flags: *flags, topic_start: 1 + digits + length.len(), topic, packet_id })
-    }
-
-    fn has_too_many_levels(&self) -> bool {
-        self.topic.len() >= MAX_LEVELS && self.topic.split(|byte| *byte == b'/').count() > MAX_LEVELS
-    }
-
-    /// `None` if the fields are malformed.
-    fn to_publish(&self) -> Option<Publish> {
-        let topic = Topic::try_from(str::from_utf8(self.topic).ok()?).ok()?;
-        let qos = QoS::from_u8((self.flags >> 1) & 3)?;
-        if qos != QoS::AtMostOnce && self.packet_id.is_none() {
-            return None;
-        }
-        Some(Publish {
-            qos,
-            packet_id: self.packet_id,
-            dup: self.flags & 8 != 0,
-            ..Publish::new(topic, Bytes::new())
-        })
     }
 }
 
