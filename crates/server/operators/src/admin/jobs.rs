@@ -54,7 +54,7 @@ impl Perform<ListJobs> for Service {
         };
         let (current, list, place) = match from {
             JobId::Current(first) => {
-                (self.current_jobs(&name, |number| number >= first, most + 1), JobList::Failed, 0)
+                (self.current_jobs(&name, move |number| number >= first, most + 1).await?, JobList::Failed, 0)
             }
             JobId::Listed(list, place) => (Vec::new(), list, place),
         };
@@ -139,9 +139,19 @@ impl Prepare<PurgeJobs> for Service {
 
 impl Service {
     /// Up to `limit` jobs that are each the first of their key, and whose message number `is_wanted`. The oldest come first.
-    fn current_jobs(&self, name: &str, is_wanted: impl Fn(u64) -> bool, limit: usize) -> Vec<JobView> {
-        let mut search = JobSearch::new(is_wanted, limit);
-        self.replica().read_in_steps(|broker| search.step(broker.inspect(), name))
+    async fn current_jobs(
+        &self,
+        name: &str,
+        is_wanted: impl Fn(u64) -> bool + Send + 'static,
+        limit: usize,
+    ) -> Result<Vec<JobView>, Status> {
+        let replica = self.replica().clone();
+        let name = name.to_owned();
+        in_turn(move || {
+            let mut search = JobSearch::new(is_wanted, limit);
+            replica.read_in_steps(|broker| search.step(broker.inspect(), &name))
+        })
+        .await
     }
 
     fn of_queue<R>(&self, name: &str, read: impl FnOnce(&WorkQueue) -> R) -> Result<R, Status> {
@@ -236,7 +246,10 @@ impl Service {
         }
         let ids = ids.iter().map(|id| job_id(id)).collect::<Result<BTreeSet<_>, _>>()?;
         let (seen, mut listed, mut numbers) = (self.see(name)?, BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        let current = self.current_jobs(name, |number| ids.contains(&JobId::Current(number)), MAXIMUM_IDS);
+        let wanted = ids.clone();
+        let current = self
+            .current_jobs(name, move |number| wanted.contains(&JobId::Current(number)), MAXIMUM_IDS)
+            .await?;
         for id in &ids {
             let missing = || {
                 Status::not_found(format!(

@@ -50,7 +50,7 @@ impl Replica {
             && let Some(formed) = self.formation.formed()
             && let Some(arrival) = formed.qos0.arrival(sent, 2 * formed.config.timing.election_max)
         {
-            let _on = self.lifetime.peer_runtime().enter();
+            let _on = formed.peers.runtime.enter();
             self.parts.inlet.pause_during(serial, arrival);
         }
     }
@@ -60,7 +60,7 @@ impl Replica {
         if self.parts.inlet.awaiting_turn(serial) > 0
             && let Some(formed) = self.formation.formed()
         {
-            let _on = self.lifetime.peer_runtime().enter();
+            let _on = formed.peers.runtime.enter();
             self.parts
                 .inlet
                 .resume_after(serial, tokio::time::sleep(LAST_HOLD.saturating_sub(formed.qos0.silence())));
