@@ -23,10 +23,7 @@ ifeq ($(shell uname -s),Linux)
 export MALLOC_CONF ?= thp:always,metadata_thp:always
 endif
 
-TARGETS := help run build-quick build build-pgo release setup setup-tests quick core lint proto fix \
-  test test-all test-long test-kubernetes test-install test-arm64 check-mac \
-  bench bench-backlog bench-users bench-fleet bench-memory bench-streams bench-links bench-bystander bench-tenants bench-bounds \
-  bench-neighbours bench-looks bench-waiting chaos-table habits site screenshots clean
+TARGETS := $(sort $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(lastword $(MAKEFILE_LIST))))
 .PHONY: $(TARGETS)
 .DEFAULT_GOAL := help
 
@@ -146,50 +143,26 @@ site: ## Build the manual as a website with search, in target/site, and check it
 screenshots: setup-tests build-quick ## Take the pictures of README.md and docs/console.md again
 	@NODE_PATH=$$(tests/clients/setup.sh browser) node tests/clients/browser/console/screenshots.cjs $(QUICK) 4883 $(ARGS)
 
-bench-backlog: $(MEASURED) ## Memory and speed with long queues (docs/measurements.md)
-	@benches/backlog.py $(QUARTET) $(ARGS)
+bench-backlog: ## Memory and speed with long queues (docs/measurements.md)
+bench-users: ## A fleet that comes back, and a million users (docs/measurements.md)
+bench-fleet: ## 50,000 connections, and their return after a kill (docs/measurements.md)
+bench-growth: ## The cost of a unit of work at N and at 10 N, from memory and from disk (docs/measurements.md)
+bench-small-nodes: ## Memory, the budget, replay and wear on nodes of 1 GiB (docs/measurements.md)
+bench-waiting: ## 5,000 publishers that wait for one full queue (docs/measurements.md)
+bench-mixed-fleet: ## Twenty minutes of firmware, slow lines, broadcasts and kills (docs/measurements.md)
+bench-memory: ## The memory of a session and of a connection (docs/measurements.md)
+bench-streams: ## Streams, work queues and delayed messages (docs/measurements.md)
+bench-bystander: ## How long a client waits beside heavy ones, and on a sick node (docs/measurements.md)
+bench-tenants: ## 10,000 tenants beside none (docs/measurements.md)
+bench-neighbours: ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
+bench-looks: ## How long a scrape, a status or a list holds up a large cluster (docs/measurements.md)
+bench-links: setup-tests ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
 
-bench-users: $(MEASURED) ## A fleet that comes back, and a million users (docs/measurements.md)
-	@benches/users.py $(QUARTET) $(ARGS)
-
-bench-fleet: $(MEASURED) ## 50,000 connections, and their return after a kill (docs/measurements.md)
-	@benches/fleet.py $(QUARTET) $(ARGS)
-
-bench-growth: $(MEASURED) ## The cost of a unit of work at N and at 10 N, from memory and from disk (docs/measurements.md)
-	@benches/growth.py $(QUARTET) $(ARGS)
-
-bench-small-nodes: $(MEASURED) ## Memory, the budget, replay and wear on nodes of 1 GiB (docs/measurements.md)
-	@benches/small_nodes.py $(QUARTET) $(ARGS)
-
-bench-waiting: $(MEASURED) ## 5,000 publishers that wait for one full queue (docs/measurements.md)
-	@benches/waiting.py $(QUARTET) $(ARGS)
-
-bench-mixed-fleet: $(MEASURED) ## Twenty minutes of firmware, slow lines, broadcasts and kills (docs/measurements.md)
-	@benches/mixed_fleet.py $(QUARTET) $(ARGS)
-
-bench-memory: $(MEASURED) ## The memory of a session and of a connection (docs/measurements.md)
-	@benches/memory.py $(QUARTET) $(ARGS)
-
-bench-streams: $(MEASURED) ## Streams, work queues and delayed messages (docs/measurements.md)
-	@benches/streams.py $(QUARTET) $(ARGS)
-
-bench-bystander: $(MEASURED) ## How long a client waits beside heavy ones, and on a sick node (docs/measurements.md)
-	@benches/bystander.py $(QUARTET) $(ARGS)
-
-bench-tenants: $(MEASURED) ## 10,000 tenants beside none (docs/measurements.md)
-	@benches/tenants.py $(QUARTET) $(ARGS)
-
-bench-neighbours: $(MEASURED) ## A quiet tenant beside one that is at all its quotas (docs/measurements.md)
-	@benches/neighbours.py $(QUARTET) $(ARGS)
-
-bench-looks: $(MEASURED) ## How long a scrape, a status or a list holds up a large cluster (docs/measurements.md)
-	@benches/looks.py $(QUARTET) $(ARGS)
+$(filter-out bench-bounds,$(filter bench-%,$(TARGETS))): bench-%: $(MEASURED)
+	@benches/$(subst -,_,$*).py $(QUARTET) $(ARGS)
 
 bench-bounds: setup-tests $(MEASURED) ## Rates and times under attack, load and faults, each beside its bound (benches/README.md)
 	@QUARTET_BIN=$(abspath $(QUARTET)) benches/bounds.sh $(ARGS)
-
-bench-links: setup-tests $(MEASURED) ## Links to PostgreSQL, Kafka and a second cluster (docs/measurements.md)
-	@benches/links.py $(QUARTET) $(ARGS)
 
 chaos-table: $(MEASURED) ## The same faults against Quartet and others (docs/measurements.md)
 	@benches/chaos.py $(ARGS)

@@ -5,6 +5,7 @@
 #   arm64.sh run PROGRAM [ARGUMENTS]    runs it under qemu, in this process
 #   arm64.sh wrap PROGRAM SCRIPT        writes a script that does so
 #   arm64.sh strip ARGUMENTS            the `strip` that reads it
+#   arm64.sh gcc ARGUMENTS              the cross compiler
 #   arm64.sh target                     prints Rust's name of the target
 set -euo pipefail
 scripts=$(dirname "$0")
@@ -24,6 +25,7 @@ case ${1:-} in
   run) exec qemu-aarch64 -L /usr/$tools "${@:2}" ;;
   wrap) printf '#!/usr/bin/env bash\nexec %q run %q "$@"\n' "$(realpath "$0")" "$(realpath "$2")" >"$3" && chmod +x "$3" ;;
   strip) exec $tools-strip "${@:2}" ;;
+  gcc) exec $tools-gcc "${@:2}" ;;
   target) echo $triple ;;
-  *) sed -n '2,8s/^# \?//p' "$0" >&2; exit 2 ;;
+  *) sed -n '2,9s/^# \?//p' "$0" >&2; exit 2 ;;
 esac

@@ -4,7 +4,7 @@
 set -euo pipefail
 binary=$(realpath "${1:?usage: deploy/debian/build.sh BINARY DIRECTORY}")
 [[ -f $binary && -x $binary ]] || { echo "quartet: $1 is no program: \`make build\` makes it and says where it is" >&2; exit 1; }
-for tool in cargo dpkg-deb python3 strip; do
+for tool in cargo dpkg-deb python3 readelf strip; do
   command -v $tool >/dev/null || { echo "quartet: making a package needs $tool: install it, then run this again" >&2; exit 1; }
 done
 umask 022
@@ -43,6 +43,10 @@ install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions
 "${program[@]}" completions zsh >"$root/usr/share/zsh/vendor-completions/_quartet"
 "${program[@]}" completions fish >"$root/usr/share/fish/vendor_completions.d/quartet.fish"
 
+# The program contains libstdc++, unless its compiler had no archive of it.
+libraries=libgcc-s1
+[[ $(readelf --dynamic "$binary") != *libstdc++.so* ]] || libraries+=", libstdc++6"
+
 install -d "$root/DEBIAN"
 install -m 0755 postinst prerm postrm "$root/DEBIAN"
 cat >"$root/DEBIAN/control" <<CONTROL
@@ -53,7 +57,7 @@ Maintainer: The Quartet authors <quartet@example.invalid>
 Section: net
 Priority: optional
 Installed-Size: $(du -sk --apparent-size --exclude=DEBIAN "$root" | cut -f1)
-Depends: libc6 (>= $(dpkg-query -W -f '${Version}' $libc | cut -d- -f1)), libgcc-s1, libstdc++6, passwd
+Depends: libc6 (>= $(dpkg-query -W -f '${Version}' $libc | cut -d- -f1)), $libraries, passwd
 Recommends: ca-certificates
 Description: clustered MQTT broker that delivers exactly once
  A QoS 2 handshake survives the node it began on: a client finishes it at any

@@ -20,6 +20,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 ROOT = Path(__file__).resolve().parents[2]
+ARM64 = ROOT / "scripts/arm64.sh"
 NOTICE = re.compile(r"(licen[sc]e|unlicense|copying|copyright|notice)(?!.*\.rs$)", re.I)
 
 
@@ -183,7 +184,7 @@ def components(rust_documents, target):
         parts += libraries
     standard = Component("rust-std", rust["release"], "MIT OR Apache-2.0", f"pkg:github/rust-lang/rust@{rust['release']}#library",
                          notices=["The notices of Rust's standard library are in RUST-LIBRARY.html, beside this file."])
-    gcc = output("cc" if target == rust["host"] else "aarch64-linux-gnu-gcc", "-dumpversion")
+    gcc = output("cc", "-dumpversion") if target == rust["host"] else output(ARM64, "gcc", "-dumpversion")
     cxx = Component("libstdc++", gcc, "GPL-3.0-or-later WITH GCC-exception-3.1", f"pkg:github/gcc-mirror/gcc@{gcc}#libstdc%2B%2B-v3",
                     notices=["The GCC Runtime Library Exception allows programs under any licence to contain this library."])
     program.uses |= {standard.reference, cxx.reference}
@@ -229,8 +230,7 @@ def main():
     if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--arm64"]):
         fail("usage: deploy/release/components.py BINARY DIRECTORY [--arm64]")
     binary, directory = (Path(argument).resolve() for argument in sys.argv[1:3])
-    arm64 = ROOT / "scripts/arm64.sh"
-    target, emulator = (output(arm64, "target"), [arm64, "run"]) if sys.argv[3:] else ("", [])
+    target, emulator = (output(ARM64, "target"), [ARM64, "run"]) if sys.argv[3:] else ("", [])
     rust_documents = Path(output("rustc", "--print=sysroot")) / "share/doc/rust"
     rust_notices = rust_documents / "COPYRIGHT-library.html"
     if not rust_notices.exists():
