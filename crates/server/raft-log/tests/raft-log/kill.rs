@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::setup::{append, directory, entries, id, read_all, reopen_with_memtable};
 
 const DIR: &str = "QUARTET_KILL_DIR";
-/// The number of entries that the child process keeps when it purges.
+/// The number of entries that the child process keeps when it purges, beside its last two bursts.
 const KEPT: u64 = 100;
 
 /// How the child writes, and how often it is killed.
@@ -25,6 +25,8 @@ struct Plan {
     /// Syncs that the child reports before it is killed.
     flushes: usize,
     bytes: usize,
+    /// Further entries in one append of each five.
+    burst: u64,
     purge_every: u64,
     /// Bytes of entries before RocksDB starts another write-ahead log.
     memtable: usize,
@@ -37,6 +39,7 @@ async fn what_was_flushed_survives_a_kill() {
         rounds: 6,
         flushes: 300,
         bytes: 500,
+        burst: 0,
         purge_every: u64::MAX,
         memtable: 256 << 20,
     };
@@ -52,6 +55,7 @@ async fn what_was_flushed_to_recycled_files_survives_a_kill() {
         flushes: 1150,
         // From 8 KiB on, a fast writer would put the entries into payload files, and too few bytes would reach the write-ahead log.
         bytes: 8_000,
+        burst: 0,
         purge_every: 50,
         memtable: 4 << 20,
     };
@@ -71,7 +75,25 @@ async fn what_was_flushed_to_files_of_payloads_survives_a_kill() {
         rounds: 3,
         flushes: 50,
         bytes: 256 << 10,
+        burst: 0,
         purge_every: 30,
+        memtable: 4 << 20,
+    };
+    if let Some(dir) = kill_and_read(&plan).await {
+        assert!(!dir.path().join("payloads/1").exists() && dir.path().join("payloads").exists());
+    }
+}
+
+/// Entries of this size go into files only under a heavy load. One write of 4 MiB is such a load, however slow the machine is.
+#[tokio::test]
+async fn what_was_flushed_to_files_of_payloads_under_load_survives_a_kill() {
+    let plan = Plan {
+        test: "kill::what_was_flushed_to_files_of_payloads_under_load_survives_a_kill",
+        rounds: 3,
+        flushes: 30,
+        bytes: 16 << 10,
+        burst: 256,
+        purge_every: 1,
         memtable: 4 << 20,
     };
     if let Some(dir) = kill_and_read(&plan).await {
@@ -156,15 +178,16 @@ async fn write_until_killed(dir: &Path, plan: &Plan) {
             say("flushed", index);
         }
     });
+    let kept = KEPT + 2 * plan.burst;
     loop {
-        for size in 1..=5 {
+        for size in [1 + plan.burst, 2, 3, 4, 5] {
             let flushed = append(&mut log, entries(1, next..next + size, plan.bytes)).await;
             next += size;
             queue.send((next - 1, flushed)).await.unwrap();
             log.save_committed(Some(id(1, next - 1))).await.unwrap();
         }
-        if next % plan.purge_every < 15 && next > KEPT {
-            log.purge(id(1, next - KEPT)).await.unwrap();
+        if next % plan.purge_every < 15 && next > kept {
+            log.purge(id(1, next - kept)).await.unwrap();
         }
         term += 1;
         log.save_vote(&Vote::new(term, 1)).await.unwrap();
