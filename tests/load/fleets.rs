@@ -46,11 +46,10 @@ fn readers_share_a_payload_loaded_from_disk_and_wait_when_payload_memory_is_full
             ));
         }
         cluster.metric_becomes(0, "quartet_payloads_waiting", 4).await?;
-        // For a moment, the metric also counts what readers have reserved to read ahead.
-        until("only eight models are in memory", || async {
-            Ok(cluster.metric(0, "quartet_payload_memory_bytes").await? < f64::from(65 << 20))
-        })
-        .await?;
+        // A reader at QoS 1 that has stalled for a second keeps its own part of the payload, a 32nd, so that the shared copy could go.
+        let most = 8 * FIRMWARE + 10 * FIRMWARE / 32 + (1 << 20);
+        let held = cluster.metric(0, "quartet_payload_memory_bytes").await?;
+        ensure!(held < most as f64, "{held} bytes are in memory");
         // A client that waits for payload memory still gets PINGRESP and can be taken over. A smaller message does not have to wait.
         let (_, mut waiting) = devices.remove(30);
         waiting.ping().await?;
