@@ -13,7 +13,7 @@ export QUARTET_BOUNDS
 trap 'rm -f "$QUARTET_BOUNDS"' EXIT
 
 code=0
-scripts/nextest.sh run --locked --profile bounds --test cluster "$@" || code=1
+scripts/nextest.sh run --locked --profile bounds --test cluster --test protocol "$@" || code=1
 printf '\n%-6s %10s %9s\n' "" measured bound
 cat "$QUARTET_BOUNDS"
 ! grep -q '^MISSED' "$QUARTET_BOUNDS" || code=1

@@ -1,6 +1,7 @@
 //! Lints for the source tree: file headers, dependencies between crates and modules, file names, citations of the MQTT standard, and
 //! markers of unfinished work.
 
+mod bounds;
 mod host;
 mod modules;
 mod questions;
