@@ -72,6 +72,8 @@ pub(crate) struct BalancerCounts {
 pub(crate) struct Balancer {
     backends: Vec<Backend>,
     turn: AtomicUsize,
+    /// [`LINGER`], except in tests.
+    linger: Duration,
     pub(crate) counts: BalancerCounts,
 }
 
@@ -82,6 +84,7 @@ impl Balancer {
         Self {
             backends: addresses.into_iter().map(backend).collect(),
             turn: AtomicUsize::new(0),
+            linger: LINGER,
             counts: BalancerCounts::default(),
         }
     }
@@ -118,7 +121,7 @@ impl Balancer {
 
     async fn serve(&self, client: TcpStream) {
         match self.connect().await {
-            Some(node) => relay(client, node).await,
+            Some(node) => relay(client, node, self.linger).await,
             None => {
                 self.counts.disconnected.fetch_add(1, Ordering::Relaxed);
             }
@@ -159,7 +162,7 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// Copies bytes both ways until the connection ends.
-async fn relay(mut client: TcpStream, mut node: TcpStream) {
+async fn relay(mut client: TcpStream, mut node: TcpStream, linger: Duration) {
     // Disable Nagle's algorithm, so that small packets are sent at once. A failure is ignored, because the socket still works.
     let _delayed = client.set_nodelay(true).and(node.set_nodelay(true));
     quartet_edge::system::limit_unsent(&client, MOST_BUFFERED);
@@ -183,13 +186,13 @@ async fn relay(mut client: TcpStream, mut node: TcpStream) {
             Some(CopyEnd::ReadFailed) => return,
             // The node is gone; its last bytes may still be on their way.
             Some(CopyEnd::WriteFailed) => {
-                if timeout(LINGER, down).await.is_err() {
+                if timeout(linger, down).await.is_err() {
                     return;
                 }
             }
             // The node has closed, and its FIN was forwarded. Give the client a moment to close too.
             None => {
-                if let Ok(CopyEnd::Finished | CopyEnd::ReadFailed) = timeout(LINGER, up).await {
+                if let Ok(CopyEnd::Finished | CopyEnd::ReadFailed) = timeout(linger, up).await {
                     return;
                 }
             }
@@ -198,8 +201,8 @@ async fn relay(mut client: TcpStream, mut node: TcpStream) {
     // Reads until the client ends too: else the kernel would reset the connection and discard what the client has not read yet.
     let mut ignored = [0; 1024];
     let drain = async { while matches!(from_client.read(&mut ignored).await, Ok(1..)) {} };
-    // A client that does not close within `LINGER` is dropped.
-    let _ended = timeout(LINGER, drain).await;
+    // A client that does not close within `linger` is dropped.
+    let _ended = timeout(linger, drain).await;
 }
 
 /// Why copying in one direction of a connection has ended.

@@ -103,9 +103,12 @@ async fn client_that_half_closes_still_gets_the_answer() {
 }
 
 #[tokio::test]
-async fn reset_by_the_node_ends_the_client_connection() {
+async fn reset_by_the_node_ends_the_client_connection_at_once() {
     let (nodes, node) = listener().await;
-    let (balancer, address) = balancer(&[node]).await;
+    // An end that waited for this time-out would miss the deadline on any machine.
+    let balancer = Arc::new(Balancer { linger: 1000 * DEADLINE, ..Balancer::new([node]) });
+    let (clients, address) = listener().await;
+    tokio::spawn(Arc::clone(&balancer).run(clients));
     let mut client = TcpStream::connect(address).await.expect("accepted");
     client.write_all(b"a CONNECT nobody reads").await.expect("written");
     let (mut node, _) = nodes.accept().await.expect("connected");
@@ -115,7 +118,6 @@ async fn reset_by_the_node_ends_the_client_connection() {
     drop(node);
     let mut received = Vec::new();
     let end = timeout(DEADLINE, client.read_to_end(&mut received)).await.expect("in time");
-
     assert!(end.is_err() || received == b"refused" || received.is_empty(), "{received:?}");
     drop(client);
     wait_until_idle(&balancer).await;
