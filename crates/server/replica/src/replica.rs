@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod backup;
+mod barrier;
 mod lifetime;
 mod qos0;
 mod read_messages;

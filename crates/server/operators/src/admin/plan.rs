@@ -147,18 +147,19 @@ async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Resu
 async fn catch_up(replica: &Replica, intent: &Intent) -> Result<(), PlannedLoss> {
     let is_current = |now: &Serving| matches!(now, Serving::Yes | Serving::AccessList | Serving::Standby);
     let mut serving = replica.serving();
-    if is_current(&serving.borrow()) {
-        return Ok(());
-    }
     // A new `deny` does not wait. It cannot undo a newer ACL, since the log refuses to replace one that this node has not seen.
     if let Some(new) = intent.acl.clone() {
         let old = replica.access().borrow().list.clone();
         if spawn_blocking(move || old.only_gains_denials_in(&new)).await.unwrap_or(false) {
-            return Err(summary::outdated_node(false));
+            return if is_current(&serving.borrow()) { Ok(()) } else { Err(summary::outdated_node(false)) };
         }
     }
-    timeout(CATCHING_UP, serving.wait_for(is_current)).await.ok();
-    if is_current(&serving.borrow()) { Ok(()) } else { Err(summary::outdated_node(true)) }
+    let caught_up = async {
+        serving.wait_for(is_current).await.ok();
+        // A node serves for some seconds after it has lost its leader.
+        replica.catch_up().await;
+    };
+    timeout(CATCHING_UP, caught_up).await.map_err(|_| summary::outdated_node(true))
 }
 
 /// Whatever can cost a message needs force, unless the change locks a client out.

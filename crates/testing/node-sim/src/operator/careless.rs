@@ -12,15 +12,10 @@ use super::address;
 use crate::history;
 use crate::process::fail;
 use crate::world::machine::Machine;
-use crate::world::now;
 use crate::world::random::{millis, number, pick};
 
 /// The operator interrupts a command after this time.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
-
-/// The time in which a subscription reaches each node that serves. A real operator's node catches up as it commits the audit record,
-/// but the simulation's requests have no login name, and so get none.
-const SPREADING: Duration = Duration::from_secs(5);
 
 /// Each leaves out topics of the subscribers: all of them, or all but the retained ones.
 const MISTYPED: [&str; 2] = [
@@ -37,9 +32,8 @@ pub(crate) async fn run(nodes: Vec<Machine>) {
 }
 
 async fn any(node: Address) -> Result<(), Error> {
-    let is_known = |subscribed: Duration| subscribed + SPREADING < now();
     let has_subscriber =
-        history::with(|history| history.clients.iter().any(|client| client.subscribed.is_some_and(is_known)));
+        history::with(|history| history.clients.iter().any(|client| client.subscribed.is_some()));
     match number(1..=4) {
         1 if has_subscriber => {
             let body = NewAccessList { text: pick(&MISTYPED).to_owned(), replaces: None };
