@@ -16,7 +16,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::{self, Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use crate::grpc::{DRY_RUN, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged, with_header};
+use crate::grpc::{CALLEE, DRY_RUN, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged, with_header};
 use crate::row::{Parts, Row};
 use crate::table::Operation;
 
@@ -105,6 +105,7 @@ pub struct Address {
     dial: Option<Arc<dyn Dial>>,
     cluster_id: String,
     is_for_node: bool,
+    callee: Option<String>,
     least_timeout: Duration,
 }
 
@@ -116,6 +117,7 @@ impl Address {
             dial: None,
             cluster_id: String::new(),
             is_for_node: false,
+            callee: None,
             least_timeout: Duration::ZERO,
         }
     }
@@ -139,7 +141,12 @@ impl Address {
 
     /// Returns the address of another node of the same cluster, at `at`, reusing this certificate or key.
     pub fn beside(&self, at: String) -> Self {
-        Self { at, ..self.clone() }
+        Self { at, callee: None, ..self.clone() }
+    }
+
+    /// Like [`beside`](Self::beside), for requests that only the member `name` may answer.
+    pub fn of_member(&self, name: &str, at: &str) -> Self {
+        Self { at: at.to_owned(), callee: Some(name.to_owned()), ..self.clone() }
     }
 
     /// Returns this address with a cluster id. The node must refuse requests unless it belongs to that cluster.
@@ -224,6 +231,9 @@ impl Address {
 
     fn request(&self, message: Bytes) -> Request<Bytes> {
         let mut request = Request::new(message);
+        if let Some(name) = &self.callee {
+            request.metadata_mut().insert_bin(CALLEE, MetadataValue::from_bytes(name.as_bytes()));
+        }
         if self.is_for_node {
             request.metadata_mut().insert(FROM_NODE, MetadataValue::from_static("1"));
         } else if let Some(name) = &*OWN_LOGIN {

@@ -31,6 +31,10 @@ pub const SERVICE: &str = "quartet.admin.v1.Admin";
 /// The gRPC metadata key that marks a call as made by a node, not by the command-line tool.
 pub const FROM_NODE: &str = "quartet-from-node";
 
+/// The gRPC metadata key for the name of the member that a node means to call. Any other refuses the call. An operator may know only an
+/// address, and the survey of all members reads from each status who has answered, so those calls have none.
+pub const CALLEE: &str = "quartet-to-name-bin";
+
 /// The gRPC metadata key for the login name of the user who runs a command. The name is not authenticated.
 pub const LOGIN_NAME: &str = "quartet-login-name-bin";
 

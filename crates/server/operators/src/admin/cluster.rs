@@ -11,7 +11,8 @@ impl Forward for Service {
         let status = self.replica().status();
         let leader = status.members.into_iter().find(|member| Some(member.node) == status.leader);
         let leader = leader.ok_or_else(|| refused("no node is the leader; try again in a moment"))?;
-        let address = self.address()?.beside(leader.peer_address).in_cluster(&self.cluster_id());
+        let address =
+            self.address()?.of_member(&leader.name, &leader.peer_address).in_cluster(&self.cluster_id());
         address.ask(request).await.map_err(|error| failed(&leader.name, error))
     }
 }
@@ -20,7 +21,10 @@ impl Service {
     /// The names and addresses of all members.
     pub(super) fn nodes(&self) -> Result<Vec<(String, Address)>, Status> {
         let (own, members) = (self.address()?, self.replica().status().members);
-        Ok(members.into_iter().map(|member| (member.name, own.beside(member.peer_address))).collect())
+        Ok(members
+            .iter()
+            .map(|member| (member.name.clone(), own.of_member(&member.name, &member.peer_address)))
+            .collect())
     }
 
     /// Asks all members at once. Returns the name of each, with its answer if it gave one.

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quartet_admin::grpc::{self, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged};
+use quartet_admin::grpc::{self, CALLEE, FROM_NODE, LOGIN_NAME, SERVICE, Unchanged};
 use quartet_admin::{Entry, Parts, Work};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::body::Body;
@@ -78,6 +78,7 @@ impl ServerStreamingService<Bytes> for Call {
             };
             let (metadata, extensions, message) = request.into_parts();
             grpc::check_header(message.clone(), &service.cluster_id())?;
+            check_callee(&metadata, &service)?;
             let actor = actor(extensions.get(), &metadata);
             let logged = (about.logged && !is_dry_run).then(|| {
                 let what = call_in_words(&about.name, grpc::parameters(message.clone()).as_ref());
@@ -93,6 +94,18 @@ impl ServerStreamingService<Bytes> for Call {
             answer.map(Response::new)
         })
     }
+}
+
+/// Refuses a call that is meant for another member, as after an old answer of DNS.
+fn check_callee(metadata: &MetadataMap, service: &Service) -> Result<(), Status> {
+    let Some(named) = metadata.get_bin(CALLEE) else { return Ok(()) };
+    let own = service.replica().status().name;
+    if named.to_bytes().is_ok_and(|named| named == own) {
+        return Ok(());
+    }
+    Err(Status::failed_precondition(format!(
+        "{own} answers at the address of the called node; check DNS, and try again"
+    )))
 }
 
 /// Identifies the operator who made a call. `None` if another node forwarded the call.

@@ -202,8 +202,12 @@ impl Service {
             .iter()
             .filter(|member| member.name != status.name && !member.stands_by())
             .map(|member| {
-                let confirmed =
-                    self.confirm_at(member.node, own.beside(member.peer_address.clone()), &wait, reach);
+                let confirmed = self.confirm_at(
+                    member.node,
+                    own.of_member(&member.name, &member.peer_address),
+                    &wait,
+                    reach,
+                );
                 async move { timeout_at(deadline, confirmed).await.is_err().then_some(member.name.as_str()) }
             });
         let silent: Vec<&str> = join_all(others.collect::<Vec<_>>()).await.into_iter().flatten().collect();

@@ -234,7 +234,7 @@ impl Service {
     pub(super) async fn report_of(&self, connection: Option<ConnectionId>) -> Option<ConnectionReport> {
         let ConnectionId { node, boot, serial } = connection?;
         let member = self.replica().status().members.into_iter().find(|member| member.node == node)?;
-        let address = self.address().ok()?.beside(member.peer_address);
+        let address = self.address().ok()?.of_member(&member.name, &member.peer_address);
         address.ask(ConnectionReportHere { boot: boot.0, serial }).await.ok()
     }
 }

@@ -28,7 +28,8 @@ impl Perform<PromoteWithout> for Service {
             if member.placement.site == request.name
                 && member.stands_by()
                 && !request.without.contains(&member.name)
-                && let Ok(node) = self.address()?.beside(member.peer_address).ask(GetNode {}).await
+                && let Ok(node) =
+                    self.address()?.of_member(&member.name, &member.peer_address).ask(GetNode {}).await
             {
                 let sickness = (!node.standing_by && !node.serving).then_some(node.not_serving_reason);
                 let secret = node.alarms.iter().find(|alarm| alarm.kind() == AlarmKind::SecretMissing);

@@ -64,9 +64,13 @@ pub async fn tell(service: Arc<Service>) {
             let service = &service;
             async move {
                 if news.is_none_or(|news| !news.is_empty()) {
-                    send(&service.address().ok()?.beside(member.peer_address.clone()), verified, news)
-                        .await
-                        .ok()?;
+                    send(
+                        &service.address().ok()?.of_member(&member.name, &member.peer_address),
+                        verified,
+                        news,
+                    )
+                    .await
+                    .ok()?;
                 }
                 Some((member.node, member.boot))
             }
