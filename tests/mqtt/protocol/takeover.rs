@@ -172,7 +172,7 @@ async fn a_will_does_not_outlive_its_session(stage: Stage) -> Result<()> {
 /// Returns the client if it is accepted. One that loses the race before CONNACK is closed, and too many at once are slowed down.
 ///
 /// The CONNECTs of one client id take turns, so the last may wait long. A client that gave up could leave its CONNECT in the log, which
-/// would still take the session from the survivor.
+/// would still take the session from the survivor (docs/conformance.md, and `abandoned_connects.rs` on whole nodes).
 async fn connect_until_answered(address: SocketAddr, connect: Connect) -> Option<Client> {
     let mut client = Client::open(address, connect.version, &connect.client_id).await.ok()?;
     client.send(&connect.bytes()).await.ok()?;

@@ -30,13 +30,16 @@ pub fn on_stage<E: Debug>(
     keys: &'static str,
     script: impl AsyncFnOnce(&Stage) -> Result<(), E> + Send + 'static,
 ) {
-    process::test(seeds, move || {
-        let stage = Stage(RefCell::new(Cluster::start(3, keys)));
-        if let Err(error) = stage.block_on(script(&stage)) {
-            fail("the script succeeds", format!("{error:?}"));
-        }
-        stage.cluster().judge();
-    });
+    process::test(seeds, move || play(keys, script));
+}
+
+/// One run of [`on_stage`], for a test that prepares the world first.
+pub fn play<E: Debug>(keys: &str, script: impl AsyncFnOnce(&Stage) -> Result<(), E>) {
+    let stage = Stage(RefCell::new(Cluster::start(3, keys)));
+    if let Err(error) = stage.block_on(script(&stage)) {
+        fail("the script succeeds", format!("{error:?}"));
+    }
+    stage.cluster().judge();
 }
 
 /// The machine of a node.

@@ -81,7 +81,7 @@ impl Scenario {
             self.cluster.run_for(millis(pick(&[0..=20, 0..=4000])));
         }
         if members.iter().any(|node| self.cluster.nodes[node].configuration.seeds.is_empty()) {
-            // Only one node knows the new addresses. If a fault took it now, nobody could find them.
+            // Only one node knows the new addresses. If a fault took it now, nobody could find them (docs/members-reference.md).
             self.cluster.until_all_serve();
         }
         if chance(50) {

@@ -1,6 +1,7 @@
 //! Tests on whole nodes in the simulation. Besides its own assertions, each passes the checks that every seed passes.
 #![cfg(target_os = "linux")]
 
+mod abandoned_connects;
 mod backlogs;
 mod batches;
 mod broadcasts;
@@ -26,6 +27,7 @@ mod slowness;
 mod status;
 mod stops;
 mod subscribing;
+mod swapped_names;
 mod waiting;
 mod wills;
 
