@@ -66,8 +66,8 @@ pub(crate) async fn play(guide: &Guide) -> Result<()> {
     }
     let mut longest = LONGEST;
     if guide.calls("two_years.py") {
-        // After each of its ten steps it starts 21 clients in turn, with TLS and passwords, beside steady traffic. That needs the processor,
-        // where other guides mostly wait. On a busy machine it takes more of the time than all restarts.
+        // After each of its ten steps it starts 21 clients in turn, with TLS and passwords, beside steady traffic. That needs the
+        // processor, where other guides mostly wait. On a busy machine it takes more of the time than all restarts.
         longest *= 2;
         machine.env("LAST_RELEASE", installed(&root, "upgrade/setup.sh", &[]).await?);
     }

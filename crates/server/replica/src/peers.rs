@@ -9,9 +9,9 @@
 //! ```
 //!
 //! Each line above is a separate TCP connection. In every call both sides identify themselves, and the caller names its callee
-//! ([`peer_identity`]). A node of another cluster, or with a disk that was restored from an old copy, is rejected before any Raft message is
-//! read. So is a copy of a running node, and a call that is meant for another member ([`admission`]).
-//! Only [`wire`] and the modules for calls use the generated types ([`proto`]).
+//! ([`peer_identity`]). A node of another cluster, or with a disk that was restored from an old copy, is rejected before any Raft message
+//! is read. So is a copy of a running node, and a call that is meant for another member ([`admission`]). Only [`wire`] and the modules for
+//! calls use the generated types ([`proto`]).
 
 pub(crate) mod admission;
 pub(crate) mod channels;

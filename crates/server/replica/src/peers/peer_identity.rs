@@ -13,8 +13,8 @@
 //!   quartet-to           in a call: the Raft id of the node that it is meant for; 0.8.0 sets it only in Append and Propose
 //! ```
 //!
-//! After an old answer of DNS, or when machines have swapped their addresses, a call reaches another member than the one that was meant. That
-//! one must not act on it: a heartbeat for a follower that has confirmed more would make it take its own disk for stale.
+//! After an old answer of DNS, or when machines have swapped their addresses, a call reaches another member than the one that was meant.
+//! That one must not act on it: a heartbeat for a follower that has confirmed more would make it take its own disk for stale.
 //!
 //! `replica-core/processes.rs` decides which process is taken for a member. One on a stale disk must neither vote nor count for a commit,
 //! so its calls and its answers are rejected, with the reason.
