@@ -77,8 +77,8 @@ fn data_before_a_disconnect_arrives_however_late() {
 #[test]
 fn data_that_is_too_late_for_its_will_is_dropped_and_counted() {
     process::test(1, || {
-        // It leaves after the line has become slow, and long before it is mended.
-        let hopping = Some(Hopping { stays: SECOND * 13 / 2, away: SECOND * 60, farewell: Farewell::Close });
+        // Whatever stay the seed draws, it leaves after the line has become slow, and its will is due before that is mended.
+        let hopping = Some(Hopping { stays: SECOND * 5, away: SECOND * 60, farewell: Farewell::Close });
         let once = Plan {
             hopping,
             publishing: Some(Publishing {
