@@ -4,13 +4,13 @@ use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, LIMIT, story};
 use serde_json::json;
 
-use super::replace_all;
 use super::stored::FIFTH;
+use super::{replace_all, upgrade};
 use crate::restarts::keys::{POSTED, POSTED_BEFORE, post};
 use crate::restarts::{NEW, REPEATED, asking, publish_with, values};
 
 #[test]
-fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_need_their_setting() -> Result<()> {
+fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_come_with_it() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = FIFTH.run_in_last_release().await?;
         let login =
@@ -40,7 +40,7 @@ fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_need_their_setting() 
                 publish_with(&mut shop, "$once/a/orders/1", "new", &[("idempotency-key", "a")]).await? == NEW
             );
         }
-        cluster.run(0, &["settings", "set", "idempotency_keys=true"]).await?.expect_code(0)?;
+        upgrade(&cluster).await?;
         for answer in [NEW, REPEATED] {
             ensure!(publish_with(&mut shop, "$once/a/orders/1", "new", &[]).await? == answer);
         }

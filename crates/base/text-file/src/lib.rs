@@ -216,7 +216,7 @@ const HAS_NUL: &str = "there is a NUL byte, as in a spreadsheet's own format, UT
     cut off; save it as plain text in UTF-8";
 
 /// Converts these line ends to `\n`: `\r\n` (Windows), `\r` (old Macs) and `\r\r\n` (Windows, converted twice).
-pub fn plain_line_ends(text: &str) -> String {
+fn plain_line_ends(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         match line.strip_suffix('\n') {

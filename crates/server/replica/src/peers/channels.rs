@@ -50,7 +50,7 @@ pub(crate) struct Peers {
     pub(crate) strangers: Arc<Strangers>,
     roster: Arc<RwLock<Roster>>,
     /// Runs the tasks of all connections, whichever thread opens them.
-    pub(super) runtime: Handle,
+    pub(crate) runtime: Handle,
     on_wrong_disk: OnWrongDisk,
     pub(super) config: Arc<Config>,
     open: Mutex<HashMap<NodeId, Arc<PeerChannels>>>,
@@ -166,9 +166,14 @@ impl Peers {
         self.roster.read().name_of(node)
     }
 
-    /// A request that identifies this node.
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        self.peer_check.request(message)
+    /// A request that identifies this node, and that only the node `to` takes.
+    pub(crate) fn request<T>(&self, to: NodeId, message: T) -> Request<T> {
+        self.peer_check.request(to, message)
+    }
+
+    /// Refuses a call that is not meant for this node.
+    pub(crate) fn check_callee(&self, metadata: &MetadataMap) -> Result<(), Status> {
+        peer_identity::check_callee(metadata, self.peer_check.node(), self.roster.read().cluster_version())
     }
 
     /// Checks the identity of a peer, its certificate, its boot, and whether it knows the cluster version in force.
@@ -214,10 +219,8 @@ impl Peers {
         if known == Boot::REMOVED {
             return Some(Error::Removed { node: self.peer_check.node().0 });
         }
-        // Releases before 0.8.0 do not say who refuses.
-        if known > self.peer_check.boot()
-            && let Ok(sender) = peer_identity::read(refusal.metadata())
-            && !self.peer_check.believes(&sender, self.logged_boot(sender.node))
+        let sender = peer_identity::read(refusal.metadata()).ok()?;
+        if known > self.peer_check.boot() && !self.peer_check.believes(&sender, self.logged_boot(sender.node))
         {
             self.peer_check.disbelieve(&sender);
             self.refuse(PeerRefusal::OtherHistory { node: sender.node });

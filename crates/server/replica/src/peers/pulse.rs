@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use quartet_broker::NodeId;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -13,7 +14,8 @@ use super::channels::Peers;
 use super::proto::{self, peer_client::PeerClient};
 use crate::tick::tick;
 
-/// The metadata key with which the caller of Append or QoS0 says that it accepts pulses (empty answers that show liveness).
+/// The metadata key with which the caller of Append or QoS0 asks for pulses (empty answers that show liveness). Only 0.8.0
+/// needs to be asked in QoS0.
 pub(crate) const PULSE_KEY: &str = "quartet-pulse";
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -32,14 +34,14 @@ pub(crate) fn with_pulses<T: Default>(
     })
 }
 
-/// Runs `call`, an RPC with a single answer, while reading pulses (liveness messages) on its connection. A node of release 0.5.0 sends no
-/// pulses.
+/// Runs `call`, an RPC with a single answer, while reading pulses (liveness messages) on its connection.
 pub(super) async fn beside<T>(
     peers: &Peers,
+    node: NodeId,
     mut client: PeerClient<Channel>,
     call: impl Future<Output = T>,
 ) -> T {
-    let pulses = client.pulse(peers.request(proto::PulseRequest {})).await;
+    let pulses = client.pulse(peers.request(node, proto::PulseRequest {})).await;
     let listen = async {
         if let Ok(pulses) = pulses {
             pulses.into_inner().take_while(|pulse| std::future::ready(pulse.is_ok())).count().await;
