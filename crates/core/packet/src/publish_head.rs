@@ -61,9 +61,9 @@ mod tests {
         for end in 0..packet.len() {
             assert!(PublishHead::of(&packet[..end]).is_none(), "{end}");
         }
-        let head = PublishHead::of(packet).unwrap();
+        let head = PublishHead::of(packet).expect("a head");
         assert_eq!((head.topic_start, head.topic), (4, &b"a/b"[..]));
-        let publish = head.to_publish().unwrap();
+        let publish = head.to_publish().expect("a PUBLISH");
         assert_eq!((publish.qos, publish.packet_id, publish.dup), (QoS::ExactlyOnce, PacketId::new(7), true));
     }
 }

@@ -22,7 +22,8 @@
 //! A node that does not know the cluster version in force would apply the same log differently. It is refused too, whether it calls or answers,
 //! with the release to install.
 //!
-//! A release before 0.5.0 is refused at every cluster version. That refusal stops neither node: the side with a majority goes on serving.
+//! A release before the last one is refused at every cluster version. That refusal stops neither node, so the side with a majority goes on
+//! serving. But a node that finds such a member at its start stops (`members/old_peers.rs`).
 
 use std::collections::HashMap;
 use std::fmt;
@@ -572,15 +573,15 @@ mod tests {
     }
 
     #[test]
-    fn peer_older_than_release_0_5_is_rejected_but_not_told_to_stop() {
+    fn peer_older_than_the_last_release_is_rejected_but_not_told_to_stop() {
         let peer = |version, knows| PeerIdentity {
             release: Release::reported(version, knows),
             ..read(&shown(7, 2, 1, 50)).unwrap()
         };
-        for in_force in 1..=4 {
-            assert!(peer("0.5.0", 5).check_cluster_version(in_force).is_ok(), "nothing new is in force");
-            let status = Status::from(peer("0.4.0", 4).check_cluster_version(in_force).unwrap_err());
-            assert!(status.message().starts_with("node 2 runs 0.4.0, which cannot run beside"), "{status}");
+        for in_force in 1..=7 {
+            assert!(peer("0.8.0", 8).check_cluster_version(in_force).is_ok(), "nothing new is in force");
+            let status = Status::from(peer("0.7.0", 7).check_cluster_version(in_force).unwrap_err());
+            assert!(status.message().starts_with("node 2 runs 0.7.0, which cannot run beside"), "{status}");
             assert!(!status.metadata().contains_key(NEEDED_CLUSTER_VERSION_KEY));
         }
     }

@@ -64,14 +64,7 @@ impl World {
             .any(|(node, member)| member.placement.site == site && self.is_ready(leader, cluster, *node))
         {
             self.add_to_trace(leader, format!("switches over to {site}"));
-            self.commit(leader, |state| {
-                layout::promote(
-                    &mut state.members,
-                    site,
-                    state.broker.cluster_version(),
-                    state.broker.mutants(),
-                )
-            });
+            self.commit(leader, |state| layout::promote(&mut state.members, site, state.broker.mutants()));
         }
     }
 

@@ -608,7 +608,7 @@ mod tests {
             ("persistence true\npersistence_location /srv/", "mosquitto.db"),
             ("listener 1\ncertfile /srv/pem\nkeyfile pem", "pem"),
         ] {
-            let said = read_with(conf, &files).err().expect(conf);
+            let said = read_with(conf, &files).expect_err(conf);
             assert!(said.contains(&format!("/srv/{name} of this machine, or /etc/m/{name} ")), "{said}");
         }
         for (named, read) in [
