@@ -11,8 +11,8 @@ const ORDERS: &[(&str, &str)] = &[
     (BROKER, "values stores receivers broker inspect gate commands forecast stored invariants"),
     (
         "crates/core/broker/src/values/",
-        "timestamp collections digest habits faults mutants connection_id cluster_version capability limit settings calendar \
-         undelivered message json receiver amount subscription stream_request topic_signature delay mark delivery \
+        "timestamp collections digest habits faults mutants connection_id cluster_version capability old_rule limit settings \
+         calendar undelivered message json receiver amount subscription stream_request topic_signature delay mark delivery \
          backlog tenant principal ack waiting publish effect",
     ),
     (

@@ -450,6 +450,8 @@ fn leader_begins_each_entry_with_an_upgrade_until_the_floor_is_reached() {
     let upgrade = ClusterCommand::Upgrade(Upgrade { cluster_version: FLOOR_CLUSTER_VERSION });
     let down = ClusterCommand::NodeDown(NodeDown { origin: OTHER });
     let next_entry = |fixture: &mut Fixture| {
+        fixture.handle(Input::EntryDone { term: 1, is_refused: false });
+        fixture.advance_millis(100);
         fixture.handle(Input::Cluster(&down));
         let mut commands = Vec::new();
         for output in fixture.turn() {
