@@ -13,7 +13,7 @@ async fn told(socket: &UnixDatagram, awaited: &str) -> Result<()> {
         let mut bytes = [0; 4096];
         loop {
             let length = socket.recv(&mut bytes).await?;
-            if bytes[..length].trim_ascii_end() == awaited.as_bytes() {
+            if &bytes[..length] == awaited.as_bytes() {
                 return anyhow::Ok(());
             }
         }

@@ -9,7 +9,6 @@ import struct
 import subprocess
 import sys
 import termios
-import time
 
 columns, keys, *command = sys.argv[1:]
 ours, theirs = os.openpty()
@@ -24,9 +23,6 @@ try:
     while part := os.read(ours, 4096):
         shown += part
         if keys and shown.endswith(b": "):
-            # The question appears just before the input is hidden.
-            while termios.tcgetattr(ours)[3] & termios.ECHO:
-                time.sleep(0.01)
             os.write(ours, keys.encode())
             keys = ""
 except OSError:  # The command has closed the terminal.

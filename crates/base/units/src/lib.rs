@@ -1,14 +1,12 @@
 //! Parses and formats sizes, durations and counts, such as `256 KiB`, `10s` and `153,688`, for the configuration and all commands.
 //!
 //! A size without a unit is in bytes. A span of time needs its unit, since a bare `10` means seconds in one program and milliseconds in
-//! another.
+//! another. Only whole numbers are read: `1.5 MiB` is `1536 KiB`.
 
 pub mod words;
 
 use std::fmt;
 use std::time::Duration;
-
-use humantime::DurationError;
 
 /// A number of bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,44 +40,60 @@ impl Span {
     }
 }
 
-/// The units in which sizes are printed, with their bytes.
-const SIZES: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+const SIZES: [(&str, u64); 9] = [
+    ("TiB", 1 << 40),
+    ("GiB", 1 << 30),
+    ("MiB", 1 << 20),
+    ("KiB", 1 << 10),
+    ("TB", 1_000_000_000_000),
+    ("GB", 1_000_000_000),
+    ("MB", 1_000_000),
+    ("KB", 1_000),
+    ("B", 1),
+];
 
-/// The units in which spans are printed, with their milliseconds.
-const SPANS: [(&str, u64); 5] =
-    [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000), ("ms", 1)];
+/// The units of time: the accepted names of each, and its length in milliseconds. Formatting uses the first name.
+const SPANS: [(&[&str], u64); 5] = [
+    (&["d", "day", "days"], 86_400_000),
+    (&["h", "hour", "hours"], 3_600_000),
+    (&["min", "m", "minute", "minutes"], 60_000),
+    (&["s", "sec", "second", "seconds"], 1_000),
+    (&["ms", "millisecond", "milliseconds"], 1),
+];
+
+/// Units that are only read, since a span in days is clearer. A year is 365 days.
+const LONG_SPANS: [(&[&str], u64); 2] =
+    [(&["w", "week", "weeks"], 7 * 86_400_000), (&["y", "year", "years"], 365 * 86_400_000)];
 
 /// Reads a size. The error says what is wrong.
 pub fn parse_size(text: &str) -> Result<ByteSize, String> {
-    // `1M` is a million bytes in one program and a MiB in another.
-    match bytesize::ParseOptions::default().reject_short_units().parse(text) {
-        // The library gives this for any size that is too large.
-        Ok(bytesize::ByteSize(u64::MAX)) if text.trim_end_matches([' ', 'B']) != u64::MAX.to_string() => {
-            Err("the size does not fit 64 bits".to_owned())
-        }
-        Ok(size) => Ok(ByteSize(size.0)),
-        // Callers quote the text themselves.
-        Err(why) => Err(why.rsplit("\": ").next().unwrap_or_default().to_owned()),
-    }
+    let (count, unit) = split(text)?;
+    let factor = match unit {
+        "" => 1,
+        unit => SIZES
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(unit))
+            .map(|(_, factor)| *factor)
+            .ok_or_else(|| format!("unknown unit {unit:?}"))?,
+    };
+    count.checked_mul(factor).map(ByteSize).ok_or_else(|| "the size does not fit 64 bits".to_owned())
 }
 
 /// Reads a span of time. The error says what is wrong.
 pub fn parse_span(text: &str) -> Result<Span, String> {
-    // The library reads months, where the writer may mean minutes.
-    if text.contains('M') {
-        return Err("ambiguous unit \"M\"".to_owned());
+    let (count, unit) = split(text)?;
+    if unit.is_empty() {
+        return Err("the unit is missing".to_owned());
     }
-    let span = humantime::parse_duration(text).map_err(|error| match error {
-        // The library's own text recommends nanoseconds.
-        DurationError::UnknownUnit { unit, .. } if unit.is_empty() => "the unit is missing".to_owned(),
-        DurationError::UnknownUnit { unit, .. } => format!("unknown unit {unit:?}"),
-        error => error.to_string(),
-    })?;
-    match u64::try_from(span.as_millis()) {
-        Ok(milliseconds) if Duration::from_millis(milliseconds) == span => Ok(Span(span)),
-        Ok(_) => Err("only whole milliseconds are possible".to_owned()),
-        Err(_) => Err("the span does not fit 64 bits of milliseconds".to_owned()),
-    }
+    let (_, factor) = SPANS
+        .iter()
+        .chain(&LONG_SPANS)
+        .find(|(names, _)| names.contains(&unit))
+        .ok_or_else(|| format!("unknown unit {unit:?}"))?;
+    count
+        .checked_mul(*factor)
+        .map(|milliseconds| Span(Duration::from_millis(milliseconds)))
+        .ok_or_else(|| "the span does not fit 64 bits of milliseconds".to_owned())
 }
 
 /// Parses the duration in a command-line flag. The error message says what is wrong and shows the expected syntax.
@@ -105,11 +119,28 @@ pub fn grouped(number: u64) -> String {
     }
 }
 
+/// Splits a text such as `256 KiB` into its number and its unit. `_` may group digits, as in TOML.
+fn split(text: &str) -> Result<(u64, &str), String> {
+    let text = text.trim();
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '_').unwrap_or(text.len());
+    let digits: String = text[..end].chars().filter(char::is_ascii_digit).collect();
+    if digits.is_empty() {
+        return Err("it does not begin with a whole number".to_owned());
+    }
+    let unit = text[end..].trim_start();
+    if unit.starts_with(['.', ',']) {
+        return Err("only whole numbers are read: write it in a smaller unit".to_owned());
+    }
+    let count = digits.parse().map_err(|_| "the number does not fit 64 bits".to_owned())?;
+    Ok((count, unit))
+}
+
 impl fmt::Display for ByteSize {
     /// Formats the size in the largest binary unit that divides it exactly, so that it parses back unchanged: `256 KiB`, `1000 B`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, factor) = SIZES
             .iter()
+            .filter(|(name, _)| name.ends_with("iB"))
             .find(|(_, factor)| self.0 != 0 && self.0.is_multiple_of(*factor))
             .unwrap_or(&("B", 1));
         write!(f, "{} {name}", self.0 / factor)
@@ -120,11 +151,11 @@ impl fmt::Display for Span {
     /// Formats the span in the largest unit that divides it exactly, so that it parses back unchanged: `10 s`, `250 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let milliseconds = u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX);
-        let (name, factor) = SPANS
+        let (names, factor) = SPANS
             .iter()
             .find(|(_, factor)| milliseconds != 0 && milliseconds.is_multiple_of(*factor))
-            .unwrap_or(&("s", 1_000));
-        write!(f, "{} {name}", milliseconds / factor)
+            .unwrap_or(&(&["s"], 1_000));
+        write!(f, "{} {}", milliseconds / factor, names[0])
     }
 }
 
@@ -137,8 +168,7 @@ mod tests {
         for (text, bytes) in [
             ("0", 0),
             ("1024", 1024),
-            ("1000 B", 1000),
-            ("1.5 MiB", 1536 << 10),
+            ("1_000 B", 1000),
             ("256 KiB", 256 << 10),
             ("256kib", 256 << 10),
             ("  4MiB ", 4 << 20),
@@ -152,12 +182,12 @@ mod tests {
     #[test]
     fn invalid_size_is_rejected_with_the_reason() {
         for (text, wrong) in [
-            ("", "expected a number"),
-            ("many", "expected a number"),
-            ("-1", "expected a number"),
-            ("1M", "ambiguous unit \"M\""),
+            ("", "it does not begin with a whole number"),
+            ("many", "it does not begin with a whole number"),
+            ("-1", "it does not begin with a whole number"),
+            ("1.5 MiB", "only whole numbers are read: write it in a smaller unit"),
             ("3 KX", "unknown unit \"KX\""),
-            ("99999999999999999999", "the size does not fit 64 bits"),
+            ("99999999999999999999", "the number does not fit 64 bits"),
             ("18446744073709551615 KiB", "the size does not fit 64 bits"),
         ] {
             assert_eq!(parse_size(text), Err(wrong.to_owned()), "{text}");
@@ -174,8 +204,7 @@ mod tests {
             ("1h", 3_600_000),
             ("0s", 0),
             ("2w", 14 * 86_400_000),
-            ("1h 30m", 5_400_000),
-            ("0.5s", 500),
+            ("1y", 365 * 86_400_000),
         ] {
             assert_eq!(parse_span(text), Ok(Span::milliseconds(milliseconds)), "{text}");
         }
@@ -186,20 +215,19 @@ mod tests {
         for (text, wrong) in [
             ("10", "the unit is missing"),
             ("10 parsecs", "unknown unit \"parsecs\""),
-            ("10M", "ambiguous unit \"M\""),
-            ("1500us", "only whole milliseconds are possible"),
-            ("400000000000 d", "the span does not fit 64 bits of milliseconds"),
+            ("0.5s", "only whole numbers are read: write it in a smaller unit"),
+            ("400000000000000 d", "the span does not fit 64 bits of milliseconds"),
         ] {
             assert_eq!(parse_span(text), Err(wrong.to_owned()), "{text}");
         }
     }
 
     #[test]
-    fn duration_needs_a_number_and_a_unit() {
+    fn duration_needs_a_whole_number_and_a_unit() {
         assert_eq!(parse_duration("10m"), Ok(Duration::from_secs(600)));
         assert_eq!(parse_duration("1500ms"), Ok(Duration::from_millis(1500)));
         assert_eq!(parse_duration("2h"), Ok(Duration::from_secs(7200)));
-        for wrong in ["", "60", "s", "-1s", "99999999999999999999h", "9999999999999999h"] {
+        for wrong in ["", "60", "s", "1.5s", "-1s", "99999999999999999999h", "9999999999999999h"] {
             assert!(parse_duration(wrong).is_err_and(|why| why.ends_with("as in 10s")), "{wrong}");
         }
     }

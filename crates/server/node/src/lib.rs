@@ -30,7 +30,7 @@ use std::time::Instant;
 use futures::future::OptionFuture;
 use quartet_broker::ConnectionId;
 use quartet_replica::{Replica, Serving};
-use sd_notify::NotifyState;
+use systemd::Notification;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -333,15 +333,14 @@ async fn report_no_users(context: Arc<ClientContext>) {
 
 /// Tells systemd that the start is complete, and then each time this node begins or stops serving clients.
 async fn report_serving(replica: Replica) {
-    // This does not wait for other nodes, since they may be waiting for this one.
-    systemd::notify(NotifyState::Ready);
+    systemd::notify(Notification::Ready);
     let mut serving = replica.serving();
     let mut last = Serving::Forming;
     loop {
         let now = *serving.borrow_and_update();
         if now != last {
             let word = if now.is_yes() { "serving clients" } else { now.reason() };
-            systemd::notify(NotifyState::Status(word));
+            systemd::notify(Notification::Status(word));
             last = now;
         }
         if serving.changed().await.is_err() {

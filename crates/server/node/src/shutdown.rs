@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quartet_connection::StopReason;
 
-use crate::systemd;
+use crate::systemd::{self, Notification};
 use quartet_clients::context::ClientContext;
 use quartet_edge::grpc;
 use quartet_operators::life::{Life, Phase};
@@ -35,7 +35,7 @@ const HAND_OVER_SHARE: u32 = 5;
 /// Reports the node as not ready, and serves clients as before until balancers have noticed.
 pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
     life.enter(Phase::Draining);
-    systemd::notify(sd_notify::NotifyState::Stopping);
+    systemd::notify(Notification::Stopping);
     let wait = context.reloadable().drain_wait;
     if !wait.is_zero() {
         tracing::info!(
