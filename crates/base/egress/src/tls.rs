@@ -45,6 +45,11 @@ pub enum CertificateFileError {
         "it has {0}, and TLS needs parts that begin with -----BEGIN CERTIFICATE-----; `openssl {1}` converts it"
     )]
     OtherForm(&'static str, &'static str),
+    /// The file has more than PEM.
+    #[error(
+        "it has a part in DER or UTF-16 beside its PEM; convert each file to PEM in UTF-8, and join them again"
+    )]
+    Mixed,
     /// The file holds something else.
     #[error("there is no certificate in it; it needs a part that begins with -----BEGIN CERTIFICATE-----")]
     Empty,
@@ -57,7 +62,14 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Certific
         return Err(CertificateFileError::OtherForm(form, remedy));
     }
     let found: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>()?;
-    if found.is_empty() { Err(CertificateFileError::Empty) } else { Ok(found) }
+    if found.is_empty() {
+        return Err(CertificateFileError::Empty);
+    }
+    // Every certificate in DER or UTF-16 has NUL bytes. Those at the end may be left from a string of C.
+    if pem.iter().rev().skip_while(|byte| matches!(byte, 0 | b'\n')).any(|byte| *byte == 0) {
+        return Err(CertificateFileError::Mixed);
+    }
+    Ok(found)
 }
 
 fn other_form(file: &[u8]) -> Option<(&'static str, &'static str)> {
@@ -73,6 +85,8 @@ fn other_form(file: &[u8]) -> Option<(&'static str, &'static str)> {
     };
     if has_line(b"-----BEGIN TRUSTED CERTIFICATE-") {
         Some(("a TRUSTED CERTIFICATE", "storeutl -certs FILE"))
+    } else if has_line(b"-----BEGIN X509 CERTIFICATE-") {
+        Some(("an X509 CERTIFICATE", "storeutl -certs FILE"))
     } else if has_line(b"-----BEGIN PKCS7-") {
         Some(("PKCS #7", "pkcs7 -print_certs -in FILE"))
     } else if begins(PKCS_7) {

@@ -117,7 +117,10 @@ pub fn read_pem(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
 /// Gives PEM the one form that all its parsers read. The text around its parts may have any encoding, lines may be indented, and files
 /// may be joined without a line end. What is not PEM is treated as a [`secret`].
 pub fn pem(bytes: Vec<u8>) -> Vec<u8> {
-    let bytes = secret(bytes);
+    let bytes = match text(bytes.clone()) {
+        Ok(text) if text.contains(BEGIN) => text.into_bytes(),
+        _ => secret(bytes),
+    };
     let text = String::from_utf8_lossy(&bytes);
     if !text.contains(BEGIN) {
         return bytes;

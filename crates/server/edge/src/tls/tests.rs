@@ -60,6 +60,12 @@ fn pem_files_that_are_joined_without_a_line_end_lose_nothing() {
     let config = authority.config();
     assert_eq!(pem::certificates(&config.certificate).expect("read").len(), 2);
     assert!(TlsConfigs::read(&config).is_ok());
+    fs::write(&config.certificate.path, [utf_16(&own), utf_16(&second)].concat()).expect("written");
+    assert_eq!(pem::certificates(&config.certificate).expect("read").len(), 2);
+}
+
+fn utf_16(text: &str) -> Vec<u8> {
+    format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
 #[test]
@@ -71,12 +77,15 @@ fn certificate_in_another_form_or_place_is_refused_for_that_cause() {
     let config = authority.config();
     let der = pem::certificates(&config.certificate).expect("read")[0].to_vec();
     let trusted = own.replace("CERTIFICATE", "TRUSTED CERTIFICATE");
-    let cases: [(Vec<u8>, &str); 7] = [
+    let cases: [(Vec<u8>, &str); 10] = [
         (trusted.clone().into(), "a TRUSTED CERTIFICATE"),
         ((trusted + &other).into(), "a TRUSTED CERTIFICATE"),
         (own.replace("CERTIFICATE", "PKCS7").into(), "openssl pkcs7 -print_certs"),
         (b"\x30\x82\x01\x90\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02\xa0".into(), "PKCS #7 in DER"),
         (b"\x30\x82\x04\x10\x02\x01\x03\x30\x82".into(), "PKCS #12"),
+        ([own.as_bytes(), &der].concat(), "a part in DER or UTF-16 beside"),
+        ([own.as_bytes(), &utf_16(&other)].concat(), "a part in DER or UTF-16 beside"),
+        ((own.clone() + &other.replace("CERTIFICATE", "X509 CERTIFICATE")).into(), "an X509 CERTIFICATE"),
         (der, "openssl x509 -inform DER"),
         ((other + &own).into(), "certificate number 2; put that one first"),
     ];
