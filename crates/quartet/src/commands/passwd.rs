@@ -176,5 +176,9 @@ fn first_line(mut input: impl BufRead) -> anyhow::Result<Vec<u8>> {
         input.take(LARGEST).read_to_end(&mut line).context("standard input")?;
     }
     let line = text_file::secret(line);
+    ensure!(
+        !line.contains(&0),
+        "the password has a NUL byte, as in UTF-16 without a byte order mark; give it as UTF-8"
+    );
     Ok(line.split(|byte| *byte == b'\n').next().unwrap_or_default().to_vec())
 }

@@ -74,6 +74,10 @@ impl PasswordFlags {
         let password = text.trim_end_matches(['\r', '\n']);
         ensure!(!password.is_empty(), "the password is empty; nothing is changed");
         ensure!(
+            !password.contains('\0'),
+            "the password has a NUL byte, as in UTF-16 without a byte order mark; give it as UTF-8"
+        );
+        ensure!(
             !password.contains('\n'),
             "standard input has several lines; give one password, or use quartet user import"
         );

@@ -152,6 +152,10 @@ impl<'a> UserTable<'a> {
             }
             columns.push(known);
         }
+        if let Some(other) = passed_over.iter().find(|heading| !has_names && is_other_heading(heading)) {
+            let remedy = "rename the column of names to `name`";
+            return Err((line, format!("the names may be under user_id or under {other:?}; {remedy}")));
+        }
         let before: usize = text.split_inclusive('\n').take(line).map(str::len).sum();
         let (rows, mut dates) = (Records::new(&text[before..], line + 1, separator), DateOrder::default());
         if let Some(place) = columns.iter().position(|column| *column == Some("until")) {
@@ -191,7 +195,8 @@ impl<'a> UserTable<'a> {
         let name = name.map_or("", |(_, cell)| cell.trim());
         let is_heading = |cell: &str| cell.split([',', ';', '\t']).any(|part| column(part).is_some());
         // An empty row may just set two blocks of users apart.
-        let is_doubtful = follows_gap && (!is_whole || name.is_empty() || is_heading(name));
+        let is_doubtful =
+            follows_gap && (!is_whole || name.is_empty() || is_heading(name) || is_other_heading(name));
         let has_heading = || cells.iter().any(|cell| is_heading(cell));
         if headings(cells) > 1
             || cells.iter().any(|cell| cell.eq_ignore_ascii_case("name"))
@@ -215,14 +220,24 @@ impl<'a> UserTable<'a> {
                 cells and remove the empty line before it"
                 .to_owned());
         }
+        let has_secrets =
+            self.columns.iter().flatten().any(|column| ["password", "secret", "hash"].contains(column));
         let mut user = UserFields::default();
         let mut known = self.columns.iter().zip(cells).filter_map(|(column, cell)| Some(((*column)?, cell)));
-        known.try_for_each(|(column, cell)| set(&mut user, column, cell, self.dates)).map(|()| Some(user))
+        known
+            .try_for_each(|(column, cell)| set(&mut user, column, cell, self.dates, has_secrets))
+            .map(|()| Some(user))
     }
 }
 
 /// Sets the user field `column` from a cell. An empty cell clears the field, except that secrets, flags and the tenant stay unchanged.
-fn set(user: &mut UserFields, column: &str, raw: &str, dates: DateOrder) -> Result<(), String> {
+fn set(
+    user: &mut UserFields,
+    column: &str,
+    raw: &str,
+    dates: DateOrder,
+    has_secrets: bool,
+) -> Result<(), String> {
     let cell = unguarded(raw);
     let (trimmed, filled) = (cell.trim(), |text: &str| (!text.is_empty()).then(|| text.to_owned()));
     let list = || Some(cell.split([',', ';']).map(str::trim).filter_map(filled).collect());
@@ -230,8 +245,8 @@ fn set(user: &mut UserFields, column: &str, raw: &str, dates: DateOrder) -> Resu
         "" => Ok(None),
         "true" | "yes" | "1" | "y" | "wahr" | "vrai" => Ok(Some(true)),
         "false" | "no" | "0" | "n" | "falsch" | "faux" => Ok(Some(false)),
-        // Any other cell may be a secret that has slipped into this column.
-        _ if trimmed.len() > LONGEST_FLAG || !trimmed.chars().all(char::is_alphabetic) => {
+        // It may be a secret that has slipped into this column.
+        _ if has_secrets || trimmed.len() > LONGEST_FLAG || !trimmed.chars().all(char::is_alphabetic) => {
             Err(format!("{column} is true or false"))
         }
         _ => Err(format!("{column} is true or false, not {trimmed:?}")),
