@@ -184,6 +184,14 @@ fn log_commands_work_during_purging_and_dump_skips_only_damaged_entries() -> Res
         let refused = refused.expect_code(1)?.stderr;
         ensure!(refused.contains("the state after entry 2 cannot be made from this disk"), "{refused}");
 
+        // That load may have put all remaining payloads into files of their own. These go into the database.
+        cluster.kill(0)?;
+        cluster.restart(0)?;
+        cluster.serves().await?;
+        let mut client = Client::connect(cluster.address(0), &Connect::kept(Version::V5, &name)).await?;
+        for id in 1..=4 {
+            client.publish("much", &payload, 1, id).await?;
+        }
         // Restart the node, which makes RocksDB write the log entries into table files.
         cluster.kill(0)?;
         cluster.restart(0)?;

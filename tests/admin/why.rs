@@ -121,9 +121,13 @@ fn why_command_explains_each_common_cause_of_a_missing_message() -> Result<()> {
         .await?;
 
         cluster.kill(1)?;
-        says(&cluster, &["away"], &["Its queue keeps 1 message", "No node remembers", "node-2 is down"])
-            .await
-            .map(drop)
+        says(
+            &cluster,
+            &["away"],
+            &["Its queue keeps 1 message", "No node remembers", "node-2 does not answer"],
+        )
+        .await
+        .map(drop)
     })
 }
 

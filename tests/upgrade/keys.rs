@@ -40,6 +40,8 @@ fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_come_with_it() -> Res
                 publish_with(&mut shop, "$once/a/orders/1", "new", &[("idempotency-key", "a")]).await? == NEW
             );
         }
+        let set = cluster.run(0, &["settings", "set", "idempotency_keys=true", "--dry-run"]).await?;
+        set.says(&["idempotency_keys: false -> true"])?;
         upgrade(&cluster).await?;
         for answer in [NEW, REPEATED] {
             ensure!(publish_with(&mut shop, "$once/a/orders/1", "new", &[]).await? == answer);

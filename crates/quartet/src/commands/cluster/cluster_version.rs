@@ -61,9 +61,10 @@ impl ClusterVersion {
                 format!("behaviour: {in_force}; {newest} waits: {}", hindering())
             }
             Some(left) => format!(
-                "behaviour: {in_force}; {newest} follows in {}, until then any node can go back to the release before (at \
+                "behaviour: {in_force}; {newest} follows in {}, until then any node can go back to {} (at \
                  once: quartet cluster upgrade)",
-                words::span(*left)
+                words::span(*left),
+                release.unwrap_or("the release before")
             ),
             None => match held {
                 Some(why) => format!("behaviour: {in_force}; {newest} waits: {why}"),
@@ -114,7 +115,7 @@ mod tests {
         }
         assert_eq!(
             sentence(&[leader, knowing(2, Role::Follower, 9)]),
-            "behaviour: 8; 9 follows in 9 min 40 s, until then any node can go back to the release before (at once: quartet \
+            "behaviour: 8; 9 follows in 9 min 40 s, until then any node can go back to 0.8.0 (at once: quartet \
              cluster upgrade)"
         );
     }

@@ -9,7 +9,7 @@ use quartet_admin::Perform;
 use quartet_admin::plan::{Draft, Prepare};
 use quartet_admin::settings::{self as answers, ChangeSettings, GetSettings, Setting};
 use quartet_broker::Intent;
-use quartet_broker::{Broker, ClusterCommand, Configure, Settings};
+use quartet_broker::{Broker, ClusterCommand, Configure, SETTINGS, SettingKind, Settings};
 use quartet_replica::{Replica, Role};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -65,6 +65,7 @@ impl Prepare<ChangeSettings> for Service {
 
 /// Lists each setting with its value in `now` and its default, and with its value in `before` if that differs.
 fn listed(now: &Settings, before: &Settings) -> Vec<Setting> {
+    let retired = retired_changes(now, before);
     // The current, previous and default settings have the same keys in the same order, so they can be zipped.
     let (before, default) = (settings::keys(before), settings::keys(&Settings::of_new_clusters()));
     let toml = |value: Option<(String, _)>| value.map(|(toml, _)| toml);
@@ -81,7 +82,22 @@ fn listed(now: &Settings, before: &Settings) -> Vec<Setting> {
                 changed,
             }
         });
-    settings.collect()
+    settings.chain(retired).collect()
+}
+
+/// The retired switches that a change gives their fixed value. Before cluster version 9, that changes what clients see.
+fn retired_changes(now: &Settings, before: &Settings) -> Vec<Setting> {
+    let mut listed = Vec::new();
+    for setting in SETTINGS.iter().filter(|setting| setting.is_retired() && setting.kind == SettingKind::Flag)
+    {
+        let [value, before] = [now, before].map(|settings| Some(((setting.get)(settings) != 0).to_string()));
+        if value != before {
+            let key = setting.key.to_owned();
+            let text = "This setting is retired.".to_owned();
+            listed.push(Setting { key, text, default: value.clone(), before, value, changed: true });
+        }
+    }
+    listed
 }
 
 /// The settings in force.
