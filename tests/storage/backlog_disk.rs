@@ -356,8 +356,14 @@ fn cluster_recover_loses_only_the_messages_in_a_damaged_block() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(options(1)).await?;
         let mut waiting = Waiting::begin(&cluster).await?;
-        waiting.add(4).await?;
-        until_on_disk(&cluster, 0, 3.0).await?;
+        waiting.add(1).await?;
+        let first = cluster.metric(0, "quartet_raft_commit_index").await?;
+        waiting.add(3).await?;
+        // Files come before their checkpoint. Until that is durable, the log has their messages, and damage to them loses nothing.
+        until("a checkpoint has the first messages", || async {
+            Ok(cluster.metric(0, "quartet_checkpoint_index").await? >= first)
+        })
+        .await?;
         cluster.kill(0)?;
         let damaged = message_files(&cluster, 0).into_iter().min().context("no file")?;
         let mut bytes = fs::read(&damaged)?;
