@@ -63,9 +63,7 @@ impl Connection {
 
     pub(crate) fn flush_acknowledgements(&mut self, session: SessionSlot, outputs: &mut Vec<Output>) {
         let reader_window = self.reader_window.as_mut().and_then(|window| window.take_new_limit());
-        if let Some(batch) =
-            self.habits.and(self.reader_window.as_mut()).and_then(|window| window.take_new_ack_batch_size())
-        {
+        if let Some(batch) = self.reader_window.as_mut().and_then(|window| window.take_new_ack_batch_size()) {
             self.acknowledgements.push_report(AckKind::Batch, batch);
         }
         if let Some(limit) = self.answer_window.as_mut().and_then(|window| window.take_new_limit()) {

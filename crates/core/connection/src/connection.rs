@@ -95,8 +95,8 @@ pub struct Connection {
     pub(crate) reader_window: Option<Box<ReaderWindow>>,
     /// Holds the deliveries to the pace of the client's own messages. Created when it publishes while it owes an acknowledgement.
     pub(crate) answer_window: Option<Box<AnswerWindow>>,
-    /// What the session knew about its client at CONNACK. `None` if the cluster version keeps no habits.
-    pub(crate) habits: Option<Habits>,
+    /// What the session knew about its client at CONNACK.
+    pub(crate) habits: Habits,
     pub(crate) freed_ids: FreedIds,
     pub(crate) pause: ReadPause,
     pub(crate) backed_up: BackedUp,
@@ -159,7 +159,7 @@ impl Connection {
             follows_reader: false,
             reader_window: None,
             answer_window: None,
-            habits: None,
+            habits: Habits::default(),
             freed_ids: FreedIds::default(),
             pause: ReadPause::default(),
             backed_up: BackedUp::default(),

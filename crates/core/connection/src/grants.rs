@@ -10,7 +10,7 @@ use quartet_broker::{AckKind, ConnectionCommand, ServerPacket, SetGrants};
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::phase::Phase;
-use crate::{ClientIdentity, Connection, MonotonicTime, Output};
+use crate::{ClientIdentity, Connection, DropReason, MonotonicTime, Output};
 
 /// The expiry time and the topic permissions that come with a client's credentials.
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ impl Connection {
     /// Drops a message that failed the permission check just before delivery. A message of a shared subscription goes back to the other
     /// members.
     pub(crate) fn withhold_denied(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
-        self.drop_denied_publish(packet, AckKind::Withheld, outputs);
+        self.drop_publish_maybe_sent_before(packet, DropReason::NotAuthorized, AckKind::Withheld, outputs);
     }
 
     fn propose_grants(&mut self, outputs: &mut Vec<Output>) {

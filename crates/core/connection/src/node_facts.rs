@@ -10,7 +10,7 @@ use crate::Connection;
 pub struct NodeFacts {
     /// The cluster version in force. It decides which features exist, and which commands may be proposed.
     pub cluster_version: u16,
-    /// Whether the setting `idempotency_keys` is on.
+    /// Whether messages can have idempotency keys. Always true from cluster version 9 on.
     pub uses_keys: bool,
     /// Whether the cluster is short of disk space. Messages that would be stored then wait, or are refused, before they are written.
     pub is_short_of_disk: bool,

@@ -157,9 +157,7 @@ impl Connection {
         let packet::Publish {
             topic, topic_alias, qos, retain, message_expiry, properties, payload, dup, ..
         } = publish;
-        // The broker reports habits from cluster version 7 on, which also knows the marks.
-        let has_marks = self.habits.is_some();
-        let is_resend = dup && qos > QoS::AtMostOnce && has_marks;
+        let is_resend = dup && qos > QoS::AtMostOnce;
         let mut topic = match topic_alias {
             // Paho for Java resends a packet as it was, with the alias of the old connection. If that closed the connection, it would
             // never publish again. The same number may name another topic by now, so it is not resolved.
@@ -173,7 +171,7 @@ impl Connection {
         };
         let may_have_key_in_topic = topic.is_dollar();
         let key = self.take_key(&mut topic, &properties);
-        let has_key_in_properties = has_marks && !may_have_key_in_topic && matches!(key, Ok(Some(_)));
+        let has_key_in_properties = !may_have_key_in_topic && matches!(key, Ok(Some(_)));
         let max_properties = usize::try_from(self.config.maximum_properties_size).unwrap_or(usize::MAX);
         let has_large_properties = properties.as_bytes().len() > max_properties;
         if has_large_properties {

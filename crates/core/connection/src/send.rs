@@ -259,22 +259,12 @@ impl Connection {
         }
     }
 
-    /// Drops a message that the client may no longer receive.
-    pub(crate) fn drop_denied_publish(
-        &mut self,
-        packet: &ServerPacket,
-        complete: AckKind,
-        outputs: &mut Vec<Output>,
-    ) {
-        self.drop_publish_maybe_sent_before(packet, DropReason::NotAuthorized, complete, outputs);
-    }
-
     /// Drops a message that was not sent on this connection, but perhaps on an earlier one.
     ///
     /// If a QoS 2 message may have been sent before, the client may hold its packet identifier until PUBREL, and would mistake the next
     /// message with that identifier for a duplicate. So the handshake continues as if the client had sent PUBREC: a PUBREL follows through
     /// the log, which the client answers in any case. All other messages are finished at once with the acknowledgement kind `complete`.
-    fn drop_publish_maybe_sent_before(
+    pub(crate) fn drop_publish_maybe_sent_before(
         &mut self,
         packet: &ServerPacket,
         why: DropReason,

@@ -202,7 +202,7 @@ impl Leader {
             (self.queues.bytes() + SEGMENT_HEAD * self.queues.segments()).min(config.batch_bytes) + 128;
         let mut batch = BatchWriter::new(self.clock.as_mut()?.stamp(now), capacity);
         let mut entry = EntryBudget::new(config.batch_commands, config.batch_bytes, facts.reach);
-        // So nothing that this leader proposes is applied by the rules that only old logs need. Every member knows that version.
+        // So nothing that this leader proposes is applied by the rules that only old logs need.
         if facts.is_below_floor() {
             batch.add_cluster_command(&ClusterCommand::Upgrade(Upgrade {
                 cluster_version: FLOOR_CLUSTER_VERSION,

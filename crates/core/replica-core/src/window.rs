@@ -21,7 +21,7 @@ use quartet_codec::batch::NumberedCommands;
 use crate::{EstimatedCommands, Moment, Notice, Output, Parcel, Urgency, WindowCost};
 
 /// The transfer time allowed per byte before a command counts as stalled, equal to 4 Mbit/s. A large command needs this time to travel to
-/// the leader, and back in its log entry. On a thinner line it needs the reports of `slow_lines.rs`, which 0.7.0 does not send.
+/// the leader, and back in its log entry. On a thinner line it needs the reports of `slow_lines.rs`.
 const BYTE_TIME: Duration = Duration::from_micros(2);
 
 /// Numbers this node's commands, and keeps them for resending until they are applied.

@@ -13,7 +13,7 @@ use crate::{LinkLost, LinkSession, Runner};
 /// The key of the note that records under which client id, and at which broker, the link has subscribed.
 const SUBSCRIBER_NOTE: &str = "subscriber";
 
-/// Commits a loss and these changes in one entry. Before cluster version 5 notes are left out.
+/// Commits a loss and these changes in one entry.
 pub(crate) async fn commit(
     runner: &Runner,
     session: &mut dyn LinkSession,

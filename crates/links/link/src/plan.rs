@@ -233,7 +233,7 @@ impl LinkPlan {
         }
     }
 
-    /// Whether a field or an expression depends on a message's tenant. A node of 0.5.0 cannot run such a link.
+    /// Whether a field or an expression depends on a message's tenant.
     #[must_use]
     pub fn reads_tenant(&self) -> bool {
         let in_target = match &self.target {
@@ -369,19 +369,24 @@ fn derive(definition: &LinkDefinition, target: &TargetPlan) -> Result<Derive, De
     })
 }
 
+fn parse_span(text: &str) -> Option<Duration> {
+    // humantime panics if the sum is exactly 2^64 seconds.
+    std::panic::catch_unwind(|| humantime::parse_duration(text)).ok()?.ok()
+}
+
 fn linger(definition: &LinkDefinition, target: &TargetPlan) -> Result<Duration, DefinitionError> {
-    match (definition.linger.as_deref().map(humantime::parse_duration), target) {
+    match (definition.linger.as_deref().map(parse_span), target) {
         (None, _) => Ok(Duration::ZERO),
         (_, TargetPlan::Http(http)) if http.format == Format::Single => {
             Err(DefinitionError::LingerWithoutBatches)
         }
-        (Some(Ok(linger)), _) if linger <= LONGEST_LINGER => Ok(linger),
+        (Some(Some(linger)), _) if linger <= LONGEST_LINGER => Ok(linger),
         _ => Err(DefinitionError::InvalidLinger { max_seconds: LONGEST_LINGER.as_secs() }),
     }
 }
 
 fn patience(text: &str) -> Result<Duration, DefinitionError> {
-    let time = humantime::parse_duration(text).ok().filter(|time| *time <= LONGEST_PATIENCE);
+    let time = parse_span(text).filter(|time| *time <= LONGEST_PATIENCE);
     time.ok_or(DefinitionError::InvalidPatience)
 }
 

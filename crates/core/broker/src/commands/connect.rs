@@ -347,7 +347,6 @@ impl Connect {
         let grants =
             if broker.cluster.replays(OldRule::BeforeGrants) { None } else { Grants::new(self.grants) };
 
-        let keeps_habits = !broker.cluster.replays(OldRule::BeforeHabits);
         let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
         broker.catch_up(slot, effects);
@@ -388,7 +387,7 @@ impl Connect {
                 unreleased,
                 releases,
                 follows_reader: terms.follows_reader,
-                habits: if keeps_habits { Some(session.habits) } else { None },
+                habits: session.habits,
                 era,
             };
             effects.push(send(connection, packet));

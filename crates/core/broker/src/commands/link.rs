@@ -37,6 +37,7 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
 use crate::values::faults::FaultKind;
+use crate::values::habits::Habits;
 use crate::values::old_rule::OldRule;
 use crate::values::principal::Principal;
 use crate::values::receiver::{
@@ -406,7 +407,7 @@ impl TakeLink {
                 unreleased: session.inbound.held_packet_ids().collect(),
                 releases: session.outbound.pending_pubrel_count(),
                 follows_reader: false,
-                habits: None,
+                habits: Habits::default(),
                 era: None,
             };
             effects.push(send(connection, packet));

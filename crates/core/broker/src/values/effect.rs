@@ -124,12 +124,12 @@ pub enum ServerPacket {
         unreleased: Vec<PacketId>,
         /// How many PUBRELs are resent right after this CONNACK, for QoS 2 messages that the client received on earlier connections.
         releases: u32,
-        /// Whether the number of QoS 2 messages in flight adapts to the client's speed (the setting `window_follows_reader`). The
-        /// connection must then measure and report how many the client can handle.
+        /// Whether the number of QoS 2 messages in flight adapts to the client's speed, as it always does from cluster version 9 on.
+        /// The connection must then measure and report how many the client can handle.
         follows_reader: bool,
-        /// What the session has learnt about its client. `None` if the cluster version keeps no habits.
-        habits: Option<Habits>,
-        /// The cluster's current prefix for message ids, which changes with each restore. `None` if the cluster version has no message ids.
+        /// What the session has learnt about its client.
+        habits: Habits,
+        /// The cluster's current prefix for message ids, which changes with each restore. `None` if messages get no ids.
         era: Option<Era>,
     },
     /// A PUBLISH. The node reads the topic, properties and payload from its message store.

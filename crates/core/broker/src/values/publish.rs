@@ -46,7 +46,8 @@ pub struct Publish {
     pub verdict: PublishVerdict,
     /// The DUP flag. It is recorded in the log since cluster version 4.
     pub dup: bool,
-    /// The message's idempotency key. It is set only at QoS 1 or 2, and only if the setting `idempotency_keys` is on.
+    /// The message's idempotency key. It is set only at QoS 1 or 2, and only if the cluster has keys, as each has from
+    /// cluster version 9 on.
     pub key: Option<Box<Utf8String>>,
     /// How the client has sent the topic and the key.
     pub marks: PublishMarks,

@@ -100,10 +100,9 @@ impl Connection {
                 .after
                 .is_some_and(|after| matches!(after.step, Step::AwaitsPubRec | Step::AwaitsPubComp))
         {
-            // A slow opening makes a batch reader wait. That is wrong if no later connection gains by it, or no session could remember the
-            // batch.
-            let opens_slowly = self.habits.is_some() && !self.messages_end_with_it();
-            let batch = self.habits.unwrap_or_default().batch;
+            // A slow opening makes a batch reader wait. That is wrong if no later connection gains by it.
+            let opens_slowly = !self.messages_end_with_it();
+            let batch = self.habits.batch;
             let window = self.reader_window.get_or_insert_with(|| Box::new(ReaderWindow::new(now, batch)));
             window.opens_slowly = opens_slowly;
         }

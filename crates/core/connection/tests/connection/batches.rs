@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use quartet_broker::{ConnectionCommand, Habits, ServerPacket};
+use quartet_broker::{ConnectionCommand, ServerPacket};
 use quartet_connection::Config;
 use quartet_packet::{Connect, Packet, Version};
 
 use crate::pair::{Pair, connack, delivery, message, subscribe, text};
 
 /// The window of a subscriber that has answered nothing for half a second.
-fn window_in_silence(session_expiry: u32, filter: &str, remembered: Option<Habits>) -> u16 {
+fn window_in_silence(session_expiry: u32, filter: &str) -> u16 {
     let (mut pair, mut answer) = (Pair::new(Version::V5, Config::default()), connack(session_expiry));
-    if let ServerPacket::ConnAck { follows_reader, habits, .. } = &mut answer {
-        (*follows_reader, *habits) = (true, remembered);
+    if let ServerPacket::ConnAck { follows_reader, .. } = &mut answer {
+        *follows_reader = true;
     }
     pair.send(Packet::Connect(
         Connect { session_expiry: Some(session_expiry), ..Connect::new(Version::V5, text("c")) }.into(),
@@ -35,9 +35,7 @@ fn window_in_silence(session_expiry: u32, filter: &str, remembered: Option<Habit
 
 #[test]
 fn window_opens_slowly_only_where_that_saves_messages() {
-    let habits = Some(Habits::default());
-    assert_eq!(window_in_silence(300, "t", habits), 40);
-    assert_eq!(window_in_silence(0, "$share/g/t", habits), 40, "other members can take them");
-    assert_eq!(window_in_silence(0, "t", habits), 640, "they end with the connection anyway");
-    assert_eq!(window_in_silence(300, "t", None), 640, "the session could not remember a batch");
+    assert_eq!(window_in_silence(300, "t"), 40);
+    assert_eq!(window_in_silence(0, "$share/g/t"), 40, "other members can take them");
+    assert_eq!(window_in_silence(0, "t"), 640, "they end with the connection anyway");
 }

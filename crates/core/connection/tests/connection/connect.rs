@@ -70,7 +70,7 @@ fn connack_announces_the_servers_limits() {
         unreleased: Vec::new(),
         releases: 0,
         follows_reader: false,
-        habits: Some(Default::default()),
+        habits: Default::default(),
         era: None,
     });
     let Some(Packet::ConnAck(connack)) = pair.received.last() else { panic!("{:?}", pair.received) };

@@ -342,7 +342,7 @@ pub(crate) fn connack(session_expiry: u32) -> ServerPacket {
         unreleased: Vec::new(),
         releases: 0,
         follows_reader: false,
-        habits: Some(Default::default()),
+        habits: Default::default(),
         era: None,
     }
 }

@@ -324,7 +324,7 @@ fn resumed(held: u16) -> Pair {
         unreleased: (1..=held).map(id).collect(),
         releases: 0,
         follows_reader: false,
-        habits: Some(Default::default()),
+        habits: Default::default(),
         era: None,
     });
     pair.forget();
@@ -509,7 +509,7 @@ fn resent_pubrels_do_not_reduce_the_count_of_pending_responses() {
         unreleased: Vec::new(),
         releases: 2000,
         follows_reader: false,
-        habits: Some(Default::default()),
+        habits: Default::default(),
         era: None,
     });
     // The number of pending responses at which reading pauses.

@@ -81,6 +81,14 @@ fn definition_stores_only_the_options_that_are_given() {
 }
 
 #[test]
+fn span_beyond_all_limits_is_refused() {
+    for option in ["linger", "patience"] {
+        let given = json!({ "filters": ["a/#"], option: "18446744073709551615s 1000000000ns" });
+        assert!(plan("http://a/in", given).is_err_and(|error| error.to_string().contains(option)));
+    }
+}
+
+#[test]
 fn message_round_trips_through_json() {
     let properties = json!({
         "content_type": "a", "payload_is_utf8": false, "message_expiry": 5, "response_topic": "r",

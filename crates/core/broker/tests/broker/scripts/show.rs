@@ -67,7 +67,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
                 u32::MAX => output.push_str(" expiry=never"),
                 seconds => write!(output, " expiry={seconds}").expect("a string"),
             }
-            if let Some(habits) = habits.filter(|habits| *habits != Default::default()) {
+            if *habits != Default::default() {
                 write!(output, " {habits:?}").expect("a string");
             }
             if !unreleased.is_empty() {
