@@ -14,7 +14,7 @@ mapfile -t ours < <(awk -F'"' 'FNR == 1 { is_named = 0 } /^name = / && !is_named
 set_for incremental=true "${ours[@]}"
 set_for codegen-units=256 "${ours[@]}"
 set_for debug-assertions=true "${ours[@]}" openraft quorum-set validit clap_builder
-set_for opt-level=0 quartet-{clients,edge,replica}
+set_for opt-level=0 quartet-{clients,cluster-port,edge,replica}
 
 # The program of `make run` stays in its place.
 built=${CARGO_TARGET_DIR:-target}

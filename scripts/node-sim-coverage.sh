@@ -5,7 +5,7 @@
 #
 # It needs llvm-profdata and llvm-cov of rustc's LLVM: from `rustup component add llvm-tools`, or on the PATH.
 set -euo pipefail
-crates=(replica clients raft-log edge)
+crates=(replica clients raft-log edge cluster-port)
 
 # Cargo calls this script as its compiler. RUSTFLAGS would compile all dependencies again.
 if [[ ${RUSTC_WRAPPER:-} == *node-sim-coverage.sh ]]; then

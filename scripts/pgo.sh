@@ -10,8 +10,8 @@ cd "$(dirname "$0")/.."
 
 # The crates that a message passes in a node. The others are optimised as usual, since PGO would take all their code for cold.
 export QUARTET_PGO_CRATES="quartet_packet quartet_acl quartet_broker quartet_codec quartet_connection quartet_replica_core quartet_host quartet_raft_log
-  quartet_replica quartet_metrics quartet_edge quartet_clients bytes futures_channel futures_util h2 http hyper mio openraft
-  openraft_rt_tokio prost rocksdb rustls tokio tokio_util tonic"
+  quartet_replica quartet_metrics quartet_edge quartet_cluster_port quartet_clients bytes futures_channel futures_util h2 http hyper mio
+  openraft openraft_rt_tokio prost rocksdb rustls tokio tokio_util tonic"
 
 host=$(rustc --print host-tuple)
 built=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/$host/pgo")

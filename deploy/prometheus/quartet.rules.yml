@@ -102,7 +102,7 @@ groups:
           description: Make room. Below `storage.disk_reserve` a node leaves service; if a majority needs it, messages are refused.
 
       - alert: QuartetCertificateEnds
-        # A short-lived certificate is renewed with a third of its life left, so a quarter is late. Nodes of 0.5.0 do not tell its start.
+        # A short-lived certificate is renewed with a third of its life left, so a quarter is late.
         expr: >-
           quartet_certificate_not_after_seconds - time() < 7 * 86400
           unless quartet_certificate_not_after_seconds - time()

@@ -110,7 +110,7 @@ fn only_the_replay_of_stored_data_names_old_rules() -> Result<()> {
 /// Each crate may depend only on the workspace crates that are listed for it here.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 35] = [
+    let allowed: [(&str, &[&str]); 36] = [
         ("host", &[]),
         (
             "node-sim",
@@ -144,7 +144,8 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress", "text-file"]),
         ("replica", &["host", "acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
         ("text-file", &["acl"]),
-        ("metrics", &["host", "admin", "broker", "connection", "link", "link-runner", "packet", "replica"]),
+        ("metrics", &["host", "broker", "connection", "packet"]),
+        ("cluster-port", &["host", "admin", "edge", "egress", "metrics", "replica"]),
         (
             "edge",
             &[
@@ -155,7 +156,6 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "egress",
                 "metrics",
                 "packet",
-                "replica",
                 "text-file",
                 "websocket",
             ],
@@ -184,6 +184,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "acl",
                 "authentication",
                 "broker",
+                "cluster-port",
                 "connection",
                 "edge",
                 "egress",
@@ -225,6 +226,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "clients",
                 "codec",
                 "configuration",
+                "cluster-port",
                 "connection",
                 "edge",
                 "link",
@@ -245,6 +247,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "broker",
                 "clients",
                 "configuration",
+                "cluster-port",
                 "connection",
                 "edge",
                 "metrics",
@@ -265,6 +268,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "broker",
                 "chaos",
                 "client",
+                "cluster-port",
                 "connection",
                 "import",
                 "link",

@@ -6,6 +6,8 @@
 //! The crates of a node must not go around this one, which `tests/tidy/host.rs` checks. They may use any clock and any source of
 //! randomness, because the simulator replaces those in the C library, for our dependencies too.
 
+pub mod clock;
+pub mod durations;
 pub mod grpc;
 pub mod machine;
 pub mod net;

@@ -106,6 +106,19 @@ pub fn secret(bytes: Vec<u8>) -> Vec<u8> {
     }
 }
 
+/// Normalizes a password as a [`secret`].
+///
+/// # Errors
+/// Fails if it has a NUL byte.
+pub fn password(bytes: Vec<u8>) -> Result<Vec<u8>, TextFileError> {
+    let password = secret(bytes);
+    if password.contains(&0) {
+        let wrong = "the password has a NUL byte, as in UTF-16 without a byte order mark; give it as UTF-8";
+        return Err(TextFileError::whole(wrong));
+    }
+    Ok(password)
+}
+
 /// Reads a file for [`pem`].
 ///
 /// # Errors
@@ -117,13 +130,9 @@ pub fn read_pem(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
 /// Gives PEM the one form that all its parsers read. The text around its parts may have any encoding, lines may be indented, and files
 /// may be joined without a line end. What is not PEM is treated as a [`secret`].
 pub fn pem(bytes: Vec<u8>) -> Vec<u8> {
-    let bytes = match text(bytes.clone()) {
-        Ok(text) if text.contains(BEGIN) => text.into_bytes(),
-        _ => secret(bytes),
-    };
-    let text = String::from_utf8_lossy(&bytes);
+    let text = decode(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     if !text.contains(BEGIN) {
-        return bytes;
+        return secret(bytes);
     }
     let text = text.replace('\u{feff}', "");
     let lines = text.split(['\n', '\r']).map(str::trim_ascii).flat_map(|line| {

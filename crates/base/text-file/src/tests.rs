@@ -94,6 +94,12 @@ fn secrets_may_be_binary_and_pem_may_be_inside_text() {
 }
 
 #[test]
+fn password_in_utf_16_needs_its_byte_order_mark() {
+    assert_eq!(password(b"\xff\xfep\0w\0".to_vec()).expect("UTF-16"), b"pw");
+    assert!(password(b"p\0w\0".to_vec()).expect_err("no mark").wrong().contains("NUL byte"));
+}
+
+#[test]
 fn joined_pem_files_get_a_line_end_between_them() {
     let part = "-----BEGIN A-----\nAAAA\n-----END A-----";
     for between in ["", " ", "\u{feff}", "Bag Attributes\n"] {

@@ -15,7 +15,7 @@ use quartet_admin::work_queues::{AddWorkQueue, WorkValues};
 use quartet_chaos::{
     Arguments, COLLECTED, COLLECTOR, Passage, QuartetBinary, SessionInspector, SessionRemains,
 };
-use quartet_edge::grpc::key_connector::{file_of_account, make_key_of_account};
+use quartet_cluster_port::key_connector::{file_of_account, make_key_of_account};
 use quartet_edge::limits::open_files;
 use quartet_operators::admin::address::with_shared_key;
 

@@ -175,10 +175,6 @@ fn first_line(mut input: impl BufRead) -> anyhow::Result<Vec<u8>> {
         // A NUL byte means UTF-16. Read the rest too, because the second byte of the newline is still unread.
         input.take(LARGEST).read_to_end(&mut line).context("standard input")?;
     }
-    let line = text_file::secret(line);
-    ensure!(
-        !line.contains(&0),
-        "the password has a NUL byte, as in UTF-16 without a byte order mark; give it as UTF-8"
-    );
+    let line = text_file::password(line)?;
     Ok(line.split(|byte| *byte == b'\n').next().unwrap_or_default().to_vec())
 }

@@ -14,7 +14,7 @@ use clap::Args;
 use quartet_configuration::{Config, Overrides};
 use quartet_edge::limits::capacity::Capacity;
 use quartet_edge::limits::open_files;
-use quartet_edge::listener::tcp::ListenError;
+use quartet_edge::listener::ListenError;
 use quartet_node as server;
 use quartet_operators::reload::Reload;
 use quartet_operators::{admin, logging};

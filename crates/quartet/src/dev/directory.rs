@@ -12,8 +12,8 @@
 
 use clap::ValueEnum;
 use quartet_chaos::cluster::SiteLayout;
+use quartet_cluster_port::key_connector::make_key_of_account;
 use quartet_configuration::settings::STRICT_SECTION;
-use quartet_edge::grpc::key_connector::make_key_of_account;
 use quartet_replica::shared_key::{BESIDE_CONFIGURATION, SharedKey};
 
 use std::fmt::Write as _;

@@ -3,16 +3,19 @@
 //! At the connection limit, the listener stops accepting until a connection ends, and new clients wait in the kernel's listen backlog. It
 //! also pauses when file descriptors or memory run out.
 
+mod keepalive;
+pub mod tcp;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::connection_task;
 use crate::context::ClientContext;
-use quartet_edge::listener::tcp::TcpAcceptor;
 use quartet_edge::listener::{Network, OpenListener};
 use quartet_edge::transport::ClientSocket;
 use quartet_metrics::ProxyRefused;
+use tcp::TcpAcceptor;
 
 /// Pause after a failed accept: long enough for resources to be freed, short enough for waiting clients.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -20,6 +20,7 @@ pub mod connection_task;
 pub mod context;
 pub mod denied_clients;
 pub mod disconnects;
+pub mod disk_reserve;
 mod finish;
 pub mod http_publishers;
 pub mod internal_connection;

@@ -7,6 +7,7 @@
 
 mod left_out;
 mod placement;
+mod report;
 mod secrets;
 pub mod session;
 pub mod sparkplug;
@@ -23,7 +24,7 @@ use quartet_link_runner::{LinkProgress, Proxies, Runner, Secrets as _};
 use quartet_replica::Replica;
 
 use quartet_configuration::for_node::NodeConfig;
-use quartet_metrics::links::LinkReport;
+pub use report::LinkReport;
 use secrets::NodeSecrets;
 
 /// The progress of the links that run on this node, and the settings needed to start more.

@@ -124,8 +124,8 @@ impl Config {
             maximum_batch_size: section.key("maximum_batch_size", Restart,
                 "Maximum bytes of commands in one entry of the log. A larger command has an entry of its own.").or(ByteSize::mib(2)),
             maximum_message_size: section.key("maximum_message_size", Restart,
-                "Maximum bytes in one message between nodes. A single MQTT packet that is larger than this can still be \
-                 sent.").or(ByteSize::mib(16)),
+                "A second cap on `maximum_batch_size`, which counts the entry's headers too. A single MQTT packet that is larger than \
+                 this can still be sent.").or(ByteSize::mib(16)),
             proposal_window: section.key("proposal_window", Restart,
                 "Maximum bytes that this node has submitted to the replicated log and has not yet applied. Above this limit, the node \
                  stops reading from its clients. The limit is capped at an eighth of the memory high watermark (`limits.memory_mark`).")

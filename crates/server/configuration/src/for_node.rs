@@ -15,7 +15,7 @@ use super::Config;
 use super::node::NodeRole;
 use crate::node::usual_peer_threads;
 use quartet_authentication as authentication;
-use quartet_edge::grpc::key_connector::{KeyConnector, own_home};
+use quartet_cluster_port::key_connector::{KeyConnector, own_home};
 use quartet_edge::limits::{Limits, connects, memory};
 use quartet_edge::listener::Listener;
 use quartet_edge::system::usable_cores;

@@ -1,12 +1,10 @@
-//! Where connections arrive: listeners, PROXY headers, TLS, WebSockets, the cluster port, and the limits that apply before CONNECT.
+//! Where connections arrive: listeners, PROXY headers, TLS, WebSockets, and the limits that apply before CONNECT.
 //!
 //! ```text
-//!   clients   listener ─► transport (TCP or TLS; plain or WebSocket) ─► the connection task in `clients`
-//!   cluster   grpc ─► the peer service of the replica, the admin service
+//!   listener ─► transport (TCP or TLS; plain or WebSocket) ─► the connection task in `clients`
 //! ```
 
 pub mod file_watch;
-pub mod grpc;
 pub mod limits;
 pub mod listener;
 pub mod system;

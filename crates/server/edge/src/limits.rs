@@ -1,17 +1,14 @@
-//! Limits of one node: connections, CONNECTs, memory, file descriptors, disk space.
+//! Limits of one node: connections, CONNECTs, memory, file descriptors.
 
-mod budget_rise;
 pub mod capacity;
-mod check_interval;
+pub mod check_interval;
 pub mod connects;
-pub mod disk;
 pub mod half_open;
 pub mod keyed_table;
 pub mod memory;
 pub mod open_files;
 pub mod payloads;
 pub(crate) mod rate;
-mod room;
 pub mod unsent;
 pub mod uploads;
 

@@ -1,9 +1,8 @@
 //! Listeners for clients, and the protocols that they speak.
 
-mod keepalive;
 pub mod proxy_header;
-pub mod tcp;
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -13,6 +12,18 @@ use quartet_websocket::Origins;
 use crate::tls::{self, TlsIdentity};
 pub use quartet_broker::Network;
 use quartet_metrics::ProtocolLabel;
+
+/// An address cannot be bound.
+#[derive(Debug, thiserror::Error)]
+#[error("{what} {address}: {source}; end the process that uses it, or choose another address")]
+pub struct ListenError {
+    /// What the port is for, such as "MQTT listener".
+    pub what: &'static str,
+    /// The address that could not be bound.
+    pub address: SocketAddr,
+    /// The error from the operating system.
+    pub source: io::Error,
+}
 
 /// A configured listener.
 #[derive(Clone, Debug)]

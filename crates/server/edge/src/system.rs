@@ -18,7 +18,7 @@ const IS_LINUX: bool = cfg!(target_os = "linux");
 
 /// Whether accepted sockets get the options of TCP keepalive from their listener. macOS would probe the listener itself, and close it
 /// when nobody answers.
-pub(crate) const INHERITS_KEEPALIVE: bool = IS_LINUX;
+pub const INHERITS_KEEPALIVE: bool = IS_LINUX;
 
 /// The bytes of memory for each core that is used. The password hashes of half the cores then take less than a tenth of it.
 const MEMORY_OF_A_CORE: u64 = 128 << 20;

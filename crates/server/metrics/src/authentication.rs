@@ -8,8 +8,8 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use quartet_connection::ClientIdentity;
+use quartet_host::durations::DurationHistogram;
 use quartet_packet::ReasonCode;
-use quartet_replica::DurationHistogram;
 
 use crate::label::{self, Always};
 use crate::{CountGauge, Histogram};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
-use quartet_replica::DurationHistogram;
+use quartet_host::durations::DurationHistogram;
 
 use super::times::encode;
 

@@ -18,7 +18,7 @@ pub(crate) fn word(value: &impl fmt::Debug, encoder: &mut impl Write) -> fmt::Re
 
 /// Wraps a metric family so that it is listed even while it has no series, and operators can find it.
 #[derive(Debug)]
-pub(crate) struct Always<M>(pub(crate) M);
+pub struct Always<M>(pub M);
 
 impl<M: EncodeMetric> EncodeMetric for Always<M> {
     fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {

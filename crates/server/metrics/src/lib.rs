@@ -1,42 +1,32 @@
-//! The counters of this node, and all its metrics as text.
+//! The counters of this node. `operators/scrape.rs` joins them with the figures of the replicated state.
 //!
 //! Every limit has a counter of how often it was reached. The counters never affect the broker's behaviour. Names begin with `quartet_` and
 //! end in their base unit, or in `_total` for counters. docs/metrics.md lists all metrics, and a test checks that list.
 
 pub mod authentication;
-pub mod backlog;
 pub mod cluster_port;
-pub mod collectors;
 mod edge;
 pub mod handshakes;
 pub mod http;
-pub(crate) mod label;
+pub mod label;
 pub mod limits_reached;
-pub mod links;
 pub mod process_memory;
-mod replica;
-mod series;
-pub mod tenants;
 mod times;
 mod traffic;
-pub mod waiting;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder, text};
+use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue, LabelValueEncoder};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
-use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use quartet_broker::CloseReason;
 use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
 use quartet_packet::ReasonCode;
-use quartet_replica::Status;
 
 use crate::limits_reached::limit;
 use crate::traffic::TrafficShards;
@@ -44,7 +34,7 @@ pub(crate) use cluster_port::ClusterPortMetrics;
 pub use edge::{EdgeMetrics, ProxyRefused, TlsHandshakeFailure, TlsHandshakeKind};
 use handshakes::HandshakeTimes;
 use label::Always;
-pub(crate) use times::Histogram;
+pub use times::Histogram;
 
 /// A gauge for counts.
 pub type CountGauge = Gauge<u64, AtomicU64>;
@@ -327,23 +317,6 @@ impl From<DisconnectReason> for EndReason {
     }
 }
 
-/// The figures that are read anew for each scrape.
-#[derive(Clone, Copy)]
-pub struct Reports<'a> {
-    /// One report for each link (a bridge to another system).
-    pub links: &'a [links::LinkReport],
-    /// Streams, work queues and delayed messages.
-    pub collectors: &'a collectors::CollectorReport,
-    /// What each tenant uses.
-    pub tenants: &'a tenants::TenantReport,
-    /// The queued messages, and the disk budget that limits them.
-    pub backlog: &'a quartet_admin::backlog::Backlog,
-    /// Statistics of the files that hold the on-disk parts of queues on this node.
-    pub files: &'a quartet_replica::BacklogFiles,
-    /// The clients of this node that wait for room.
-    pub waits: waiting::WaitReport<'a>,
-}
-
 impl Metrics {
     /// Counts a new socket.
     pub fn opened(&self, protocol: ProtocolLabel) {
@@ -431,31 +404,8 @@ impl Metrics {
             .map_or(0, |dropped| dropped.get())
     }
 
-    /// All metrics of this node in the Prometheus text format (OpenMetrics). `uptime` is the time since the start.
-    pub fn text(&self, status: &Status, reports: Reports<'_>, uptime: Duration) -> String {
-        let Reports { links, collectors, tenants, backlog, files, waits } = reports;
-        let mut registry = Registry::with_prefix("quartet");
-        let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
-        registry.register("build", "The release of this node", build);
-        let help = "Time since this process began to serve";
-        registry.register("uptime_seconds", help, ConstGauge::new(uptime.as_secs_f64()));
-        self.register(&mut registry);
-        replica::register(&mut registry, status);
-        backlog::register(&mut registry, backlog, files);
-        waiting::register(&mut registry, backlog, waits);
-        links::register(&mut registry, links);
-        collectors.register(&mut registry);
-        tenants.register(&mut registry);
-        let mut out = String::new();
-        if text::encode(&mut out, &registry).is_err() {
-            // Writing to a string does not fail. An empty answer is still valid.
-            out.clear();
-            out.write_str("# EOF\n").ok();
-        }
-        out
-    }
-
-    fn register(&self, registry: &mut Registry) {
+    /// Adds the counters to the registry of one scrape.
+    pub fn register(&self, registry: &mut Registry) {
         // This call creates the series of both protocols, so that they are shown even before the first client connects.
         self.connections();
         registry.register("connections", "Client sockets open now, by protocol", self.connections.clone());

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-use quartet_replica::{DURATION_BOUNDS, DurationCounts};
+use quartet_host::durations::{DURATION_BOUNDS, DurationCounts};
 
 /// A snapshot of a histogram.
 #[derive(Debug)]
-pub(crate) struct Histogram(pub(crate) DurationCounts);
+pub struct Histogram(pub DurationCounts);
 
 impl EncodeMetric for Histogram {
     fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {

@@ -13,7 +13,7 @@ use quartet_connection::StopReason;
 
 use crate::systemd::{self, Notification};
 use quartet_clients::context::ClientContext;
-use quartet_edge::grpc;
+use quartet_cluster_port::GrpcServer;
 use quartet_operators::life::{Life, Phase};
 
 /// How long clients have to receive their last bytes. A client that does not read must not delay the stop.
@@ -47,7 +47,7 @@ pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
 }
 
 /// Shuts a node down gracefully. Its listeners must already be closed.
-pub(crate) async fn in_order(context: &ClientContext, grpc: grpc::GrpcServer) {
+pub(crate) async fn in_order(context: &ClientContext, grpc: GrpcServer) {
     tracing::info!(
         connections = context.metrics.connections(),
         "handing over leadership and closing client connections"

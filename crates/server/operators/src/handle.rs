@@ -4,21 +4,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quartet_metrics::tenants::TenantReport;
-use quartet_replica::{Replica, Status};
+use quartet_replica::Replica;
 
-use crate::alarms::{self, Alarms};
+use crate::alarms::Alarms;
 use crate::backlog::BacklogHistory;
 use crate::life::Life;
 use crate::probes::Probes;
 use crate::rates::RateHistory;
-use crate::waiting;
 use quartet_clients::context::ClientContext;
 use quartet_clients::links::RunningLinks;
 use quartet_edge::tls::Certificates;
 use quartet_metrics::Metrics;
-use quartet_metrics::backlog::RANKED;
-use quartet_metrics::collectors::CollectorReport;
 
 /// The parts of the running node that operators can read or change.
 #[derive(Clone)]
@@ -55,29 +51,4 @@ pub struct Handle {
     pub overlooking_tenants: Option<SocketAddr>,
     /// Where the node answers HTTP.
     pub http: Option<SocketAddr>,
-}
-
-impl Handle {
-    /// All metrics of this node; see [`Metrics::text`].
-    pub fn metrics_text(&self, status: &Status) -> String {
-        let (backlog, files) =
-            (self.backlog.report(&self.replica, &status.members, RANKED), self.replica.backlog_files());
-        let now = self.replica.time();
-        self.metrics
-            .edge
-            .files_refused
-            .set(alarms::files::refused(self).len().try_into().unwrap_or(i64::MAX));
-        self.metrics.text(
-            status,
-            quartet_metrics::Reports {
-                links: &self.links.reports(&self.replica),
-                collectors: &CollectorReport::of(&self.replica, now),
-                tenants: &TenantReport::of(&self.replica, |tenant| self.context.tenant_rates.counts(tenant)),
-                backlog: &backlog,
-                files: &files,
-                waits: waiting::report(&self.context),
-            },
-            self.started.elapsed(),
-        )
-    }
 }

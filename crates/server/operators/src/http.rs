@@ -35,7 +35,7 @@ use crate::admin::Service;
 use crate::handle::Handle;
 use crate::probes::Probes;
 use quartet_configuration::for_node::{ApiConfig, HttpConfig};
-use quartet_edge::listener::tcp::ListenError;
+use quartet_edge::listener::ListenError;
 use quartet_edge::tls::TlsIdentity;
 
 use api::Api;

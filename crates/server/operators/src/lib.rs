@@ -10,6 +10,7 @@ pub mod logging;
 pub mod probes;
 pub(crate) mod rates;
 pub mod reload;
+mod scrape;
 mod stalls;
 pub mod sys_report;
 pub mod waiting;

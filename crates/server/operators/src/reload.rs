@@ -21,12 +21,12 @@ use crate::admin::address;
 use crate::handle::Handle;
 use crate::logging::SetLevel;
 use quartet_authentication::{self as authentication, AuthenticationRules};
+use quartet_cluster_port::connector::{ClientTls, Connector};
+use quartet_cluster_port::key_connector::KeyConnector;
 use quartet_configuration::changes::{Change, changes};
 use quartet_configuration::next_start::NextStart;
 use quartet_configuration::reference::Applies;
 use quartet_configuration::{Config, Error, Overrides};
-use quartet_edge::grpc::connector::{ClientTls, Connector};
-use quartet_edge::grpc::key_connector::KeyConnector;
 use quartet_edge::tls::{self, Renewal};
 
 /// The interval at which the configuration files are checked for changes. It equals the interval for certificates, so that an idle node

@@ -4,6 +4,7 @@ mod log_lines;
 
 use std::time::Duration;
 
+use crate::scrape::waiting::WaitReport;
 use parking_lot::Mutex;
 use quartet_admin::waiting::{self, QueueOwner};
 use quartet_broker::{
@@ -11,7 +12,6 @@ use quartet_broker::{
 };
 use quartet_clients::context::ClientContext;
 use quartet_clients::waits::WaitingClient;
-use quartet_metrics::waiting::WaitReport;
 use quartet_replica::{Replica, tick};
 use quartet_units::words;
 use tokio::time::Instant;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::durations::{DurationCounts, DurationHistogram};
+use quartet_host::durations::{DurationCounts, DurationHistogram};
 
 /// A snapshot of the counters. They are read one by one, so sums may be off by operations in progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ mod found_faults;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quartet_raft_log::DurationHistogram;
+use quartet_host::durations::DurationHistogram;
 
 use found_faults::FoundFaults;
 

@@ -66,10 +66,7 @@ pub use peers::connect::{CONNECTION_WINDOW, STREAM_WINDOW};
 pub use peers::qos0::{QoS0Publisher, SentQoS0};
 pub use proposing::gates::Shortage;
 pub use proposing::permit::ProposalPermit;
-pub use quartet_raft_log::{
-    DURATION_BOUNDS, DurationCounts, DurationHistogram, Identity, Placement, Predecessor, TestSwitch,
-    test_switches,
-};
+pub use quartet_raft_log::{Identity, Placement, Predecessor, TestSwitch, test_switches};
 pub use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent};
 pub use quartet_replica_core::seeds::MAXIMUM_SEEDS;
 pub use quartet_replica_core::sites;

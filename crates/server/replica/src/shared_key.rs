@@ -1,5 +1,5 @@
 //! The key that the nodes and operators of a cluster without TLS share. Whoever calls the cluster port proves that it has the key
-//! (`edge/grpc/proof.rs`).
+//! (`cluster-port/proof.rs`).
 //!
 //! ```text
 //!   cluster.shared_key, if it is set; otherwise the first file that exists:

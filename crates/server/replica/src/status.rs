@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use quartet_broker::{BacklogMeasure, DigestVerdict, Faults, LogIndex, NodeId, Origin, Statistics};
+use quartet_host::durations::DurationCounts;
 use quartet_replica_core::sites::{Lineage, Placement};
 
-use crate::{CounterValues, DurationCounts, Serving};
+use crate::{CounterValues, Serving};
 
 /// Statistics about one node's message files for backlogs (the on-disk parts of queues).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,29 +1,20 @@
-//! The process's monotonic clock and wall clock. Periodic checks are aligned on the monotonic clock, so that those due together wake their
-//! thread only once.
-//!
-//! An idle node spends most of its processor time on waking up, not on the checks.
+//! The process's monotonic clock and wall clock, in the types of the core.
 
-use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quartet_broker::Timestamp;
+use quartet_host::clock::start;
+pub use quartet_host::clock::tick;
 use quartet_raft_log::TestSwitch;
 use quartet_replica_core::Moment;
-use tokio::time::{Instant, Sleep, sleep_until};
-
-static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-
-/// Waits for the next multiple of `interval` on this clock: for `interval` at most.
-pub fn tick(interval: Duration) -> Sleep {
-    sleep_until(instant(now().next_tick(interval)))
-}
+use tokio::time::Instant;
 
 pub(crate) fn now() -> Moment {
-    Moment(START.elapsed())
+    Moment(start().elapsed())
 }
 
 pub(crate) fn instant(moment: Moment) -> Instant {
-    *START + moment.0
+    start() + moment.0
 }
 
 /// The wall clock; 0 if it is set before 1970.

@@ -47,7 +47,7 @@ impl Preparation {
             }
             Error::TakesOver(site) => Some(Self::TakeOver(site.clone())),
             Error::Follows => Some(Self::Rejoin),
-            // Release 0.5.0 signals the promotion of this node's own site by fencing the node.
+            // A disk of 0.5.0 has a fence if this node's own site was promoted.
             Error::Fenced(fence) if fence.by.promoted_site() == Some(site) => Some(Self::Rejoin),
             _ => None,
         }

@@ -258,6 +258,7 @@ mod tests {
             ("user_id,login,password\n1,ann,x\n", 1, "under user_id or under \"login\""),
             ("name,note\na,b\n,\nUser,Site\n", 4, "second table"),
             ("name,note\na,b\n,\nExported on Monday,\n", 4, "a remark"),
+            ("name,note\na,b\n,\nExported by,Bob\n", 4, "a remark"),
             ("name,note\na,b\n,\nTotal,1\n", 4, "a remark"),
             ("name,password,note\na,x,\"Hall 2\nb,hunter2,Hall 3\n", 2, "quotation mark"),
             ("name,password,note\na,x,\"Hall 2\nb,hunter2,12\"\n", 2, "looks like a row"),

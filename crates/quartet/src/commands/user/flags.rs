@@ -70,13 +70,10 @@ impl PasswordFlags {
             (_, true) => prompt::new_password(user)?,
             _ => return Ok(None),
         };
-        let text = String::from_utf8(text_file::secret(bytes)).ok().context("the password is not UTF-8")?;
+        let text =
+            String::from_utf8(text_file::password(bytes)?).ok().context("the password is not UTF-8")?;
         let password = text.trim_end_matches(['\r', '\n']);
         ensure!(!password.is_empty(), "the password is empty; nothing is changed");
-        ensure!(
-            !password.contains('\0'),
-            "the password has a NUL byte, as in UTF-16 without a byte order mark; give it as UTF-8"
-        );
         ensure!(
             !password.contains('\n'),
             "standard input has several lines; give one password, or use quartet user import"

@@ -214,7 +214,7 @@ impl<'a> UserTable<'a> {
         let is_sum = ["total", "sum"].contains(&plain(first).as_str());
         let is_prose = is_sum || first.contains(' ') || plain(first).is_empty();
         // A spreadsheet fills the row of a remark with empty cells, and that of a sum with a number.
-        let is_apart = is_doubtful || follows_gap && (is_sum || filled(cells) == 1);
+        let is_apart = is_doubtful || follows_gap && (is_sum || filled(cells) == 1 || name.contains(' '));
         if is_prose && self.columns.len() > 1 && (cells.len() == 1 || is_apart) {
             return Err("it may be a user or a remark below the table; remove it, or give it all its \
                 cells and remove the empty line before it"

@@ -27,7 +27,9 @@ fn general(members: &[Member], health: &Health) -> Option<String> {
         _ if super::is_replaced(members) => {
             "this cluster has given way to another; if that one is lost: quartet site promote --help"
         }
-        Health::Healthy { .. } | Health::Degraded { .. } | Health::Unreachable => return None,
+        Health::Healthy { .. } | Health::Degraded { .. } | Health::Unreachable | Health::TooOld => {
+            return None;
+        }
         Health::NoQuorum { .. } if super::roster(members).iter().any(|member| member.standby) => {
             "if the main site is lost: quartet site promote --help"
         }

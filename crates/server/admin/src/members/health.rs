@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use super::alarms::{alarms, summaries};
 use super::{Member, Tally};
+use crate::Error;
 use crate::nodes::Role;
 
 /// The health of a cluster.
@@ -37,13 +38,16 @@ pub enum Health {
     Forming,
     /// No node answers.
     Unreachable,
+    /// Only nodes of a release answer whose status this program cannot read.
+    TooOld,
 }
 
 impl Health {
     /// Computes the cluster's health from the status of its members.
     pub fn of(members: &[Member]) -> Self {
         if members.iter().all(|member| member.status.is_err()) {
-            return Self::Unreachable;
+            let is_old = members.iter().any(|member| matches!(member.status, Err(Error::TooOld(_))));
+            return if is_old { Self::TooOld } else { Self::Unreachable };
         }
         if members.iter().all(|member| member.role().is_none_or(|role| role == Role::Forming)) {
             return Self::Forming;
@@ -74,7 +78,8 @@ impl Health {
             | Self::Stalled { .. }
             | Self::NoLeader
             | Self::Forming
-            | Self::Unreachable => 2,
+            | Self::Unreachable
+            | Self::TooOld => 2,
         }
     }
 
@@ -91,7 +96,7 @@ impl Health {
             Self::NoQuorum { .. } | Self::Stalled { .. } => "no-quorum",
             Self::NoLeader => "no-leader",
             Self::Forming => "forming",
-            Self::Unreachable => "unreachable",
+            Self::Unreachable | Self::TooOld => "unreachable",
         }
     }
 
@@ -118,6 +123,9 @@ impl Health {
                     .to_owned()
             }
             Self::Unreachable => "unreachable: no node answers".to_owned(),
+            Self::TooOld => {
+                "unreachable: the nodes are too old for this program; ask them with their own".to_owned()
+            }
         }
     }
 }
@@ -223,6 +231,8 @@ mod tests {
         );
         assert_eq!(Health::of(&three(|node| node.set_role(Role::Candidate))), Health::NoLeader);
         assert_eq!(Health::of(&[member(1, Role::Forming), down(2), down(3)]), Health::Forming);
+        let old = Member { status: Err(Error::TooOld("0.7.0".into())), ..down(2) };
+        assert!(said(&[down(1), old]).1.contains("too old"));
         assert_eq!(said(&[down(1), down(2)]), (2, "unreachable: no node answers".into()));
     }
 }

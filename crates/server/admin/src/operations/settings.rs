@@ -29,7 +29,7 @@ pub struct ChangeSettings {
     #[prost(string, repeated, tag = 3)]
     #[serde(rename = "body", deserialize_with = "assignments")]
     pub assignments: Vec<String>,
-    /// Lower the budget although that deletes stored messages
+    /// Make the change although it deletes stored messages
     #[prost(bool, tag = 4)]
     #[serde(default)]
     pub force: bool,

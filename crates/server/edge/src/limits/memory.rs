@@ -95,7 +95,7 @@ pub struct MemoryMark {
 
 impl MemoryMark {
     /// The memory threshold in bytes. `None` if it is unlimited.
-    pub(crate) fn mark(&self) -> Option<u64> {
+    pub fn mark(&self) -> Option<u64> {
         (self.mark != u64::MAX).then_some(self.mark)
     }
 
@@ -198,7 +198,8 @@ impl MemoryMark {
         self.is_far_above() || self.cluster_short.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_cluster_short(&self, short: bool) {
+    /// Records whether the replicated state says that the cluster is short of memory.
+    pub fn set_cluster_short(&self, short: bool) {
         if self.cluster_short.swap(short, Ordering::Relaxed) != short {
             match short {
                 true => tracing::warn!(

@@ -6,7 +6,7 @@
 
 /// The unsent bytes that the kernel may hold for one socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct UnsentLimit(pub(crate) u32);
+pub struct UnsentLimit(pub u32);
 
 impl UnsentLimit {
     /// Without a limit the kernel would buffer megabytes towards a load balancer, and a PINGRESP would have to wait for all of them.

@@ -117,7 +117,7 @@ impl Certificates {
     /// Periodically reloads changed certificate files, until the future is dropped.
     pub async fn follow(self: Arc<Self>) {
         loop {
-            quartet_replica::tick(LOOK).await;
+            quartet_host::clock::tick(LOOK).await;
             if self.all.lock().is_empty() {
                 continue;
             }

@@ -90,7 +90,7 @@ impl TlsIdentity {
     }
 
     /// The configuration for a handshake with a server.
-    pub(crate) fn client(&self) -> Arc<ClientConfig> {
+    pub fn client(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.in_force.load().client)
     }
 

@@ -4,13 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, SanType,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, date_time_ymd,
 };
 
-use super::holder::HolderRole;
 use super::{ClientCertificate, Config, PemFile};
-use crate::tls::ClusterFiles;
 
 /// The CA; its certificate is `ca.pem` in its directory.
 pub(crate) struct Authority {
@@ -49,19 +46,6 @@ impl Authority {
         params.extended_key_usages = usage.into_iter().collect();
         let key = KeyPair::generate().expect("a key");
         (params.signed_by(&key, &self.issuer).expect("signed").pem(), key.serialize_pem())
-    }
-
-    /// Issues a cluster port certificate for `name` in this role, writes it to files, and returns their paths.
-    pub(crate) fn issue_to(&self, role: HolderRole, name: &str) -> ClusterFiles {
-        let mut params = CertificateParams::default();
-        let uri = role.uri(name).map(|uri| SanType::URI(uri.try_into().expect("ASCII")));
-        params.subject_alt_names = uri.into_iter().collect();
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("signed").pem();
-        let file = |extension| self.path().join(format!("{name}.{extension}"));
-        fs::write(file("crt"), certificate).expect("written");
-        fs::write(file("key"), key.serialize_pem()).expect("written");
-        ClusterFiles { certificate: file("crt"), key: file("key"), authority: self.path().join("ca.pem") }
     }
 
     /// Writes the certificate and the key to the files that [`config`](Self::config) names.

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use quartet_admin::Address;
 
+use quartet_cluster_port::connector::{ClientTls, Connector};
+use quartet_cluster_port::key_connector::{KeyConnector, file_of_owner};
 use quartet_configuration::Config;
-use quartet_edge::grpc::connector::{ClientTls, Connector};
-use quartet_edge::grpc::key_connector::{KeyConnector, file_of_owner};
 use quartet_edge::tls::{self, TlsConfigs, TlsFileError};
 
 /// The address of the node at `at`, to be reached over TLS with the client certificate in `files`.

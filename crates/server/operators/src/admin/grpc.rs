@@ -1,4 +1,4 @@
-//! Serves the admin operations over gRPC on the cluster port. `edge/grpc/caller.rs` has already rejected all callers but operators and
+//! Serves the admin operations over gRPC on the cluster port. `cluster-port/caller.rs` has already rejected all callers but operators and
 //! nodes.
 
 use std::convert::Infallible;
@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 use super::actor::Actor;
 use super::{Service, TABLE};
 use crate::logging::requests::{LoggedRequest, call_in_words};
-use quartet_edge::grpc::caller::{Caller, Connection};
+use quartet_cluster_port::caller::{Caller, Connection};
 
 /// The base size limit of a request in bytes, which is gRPC's default. Space for one MQTT message in JSON is added to it.
 const LARGEST_REQUEST: usize = 4 << 20;

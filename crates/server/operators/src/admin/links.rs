@@ -32,8 +32,8 @@ use super::viewer::Viewer;
 use crate::backlog;
 use crate::handle::Handle;
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
+use quartet_clients::links::LinkReport;
 use quartet_clients::links::{side_queues, stream_name};
-use quartet_metrics::links::LinkReport;
 
 impl Perform<LinksHere> for Service {
     async fn perform(&self, _: LinksHere) -> Result<Links, Status> {

@@ -17,7 +17,7 @@ use super::publish::rounds::PublishWindow;
 use super::users::secrets::LastComparison;
 use crate::handle::Handle;
 use crate::reload::Reload;
-use quartet_edge::grpc::caller::operators;
+use quartet_cluster_port::caller::operators;
 
 /// All operations, with their handlers.
 pub(crate) static TABLE: LazyLock<Table<Service>> = LazyLock::new(Table::default);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_admin::backlog::{Backlog, ReceiverKind};
 use quartet_broker::{Direction, SETTINGS, Settings};
-use quartet_metrics::links::LinkReport;
+use quartet_clients::links::LinkReport;
 use quartet_replica::{ENTRIES_MISSING, MAX_CLOCK_SKEW, Status};
 
 use crate::backlog::receiver;

@@ -15,8 +15,8 @@ use super::recent::{Reading, STUCK_AFTER};
 use crate::admin::why::restarts::REMEDY_WHEN_STUCK;
 use crate::handle::Handle;
 use crate::stalls;
+use quartet_clients::links::LinkReport;
 use quartet_clients::rejections::Obstacle;
-use quartet_metrics::links::LinkReport;
 use quartet_packet::Utf8String;
 
 /// The parts of an alarm: its kind, its subject, a description of what is counted, and the remedy.

@@ -39,7 +39,7 @@ pub(super) fn paused_links(
 /// Reports the links whose secrets this standby node lacks. On a serving node such a link fails, which raises a different alarm. Blocks on
 /// file I/O.
 pub(super) fn missing_secrets(handle: &Handle) -> Vec<Alarm> {
-    let lacks = |link: quartet_metrics::links::LinkReport| {
+    let lacks = |link: quartet_clients::links::LinkReport| {
         let (name, remedy) = (link.view.name.as_str(), handle.links.lacks_secret(&link.view)?);
         Some(Alarm::new(
             AlarmKind::SecretMissing,

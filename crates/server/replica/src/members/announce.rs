@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quartet_broker::NodeId;
-use quartet_raft_log::{MemberRecord, Placement};
+use quartet_raft_log::MemberRecord;
 use tokio::time::timeout;
 
 use super::others_led;
@@ -55,10 +55,7 @@ async fn announce(formed: &Formed, named: &mut NamedAddresses) {
         let record = others.extract_if(.., |(node, _)| *node == formed.node()).next();
         let is_written = record.as_ref().is_some_and(|(_, member)| own.is_where(member));
         if is_written && (is_heard || others.is_empty()) {
-            // The site can be announced only once the cluster version has sites.
-            if own.placement.is_some() || formed.config.placement == Placement::default() {
-                return;
-            }
+            return;
         } else if record.is_some() && !is_written && formed.leadership.borrow().own {
             if let Err(error) = change::update_addresses(formed, formed.node(), &own).await {
                 tracing::debug!("this node's new address is not written yet: {error}");

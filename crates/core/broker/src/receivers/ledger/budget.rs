@@ -55,13 +55,6 @@ impl Ledger<'_> {
         self.store.budget.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
     }
 
-    /// The disk capacity that a node with `disk` available bytes should report to the cluster. Before cluster version 5, a low report at
-    /// once shrinks the storage budget and could drop messages, so the value is raised to prevent that.
-    #[must_use]
-    pub fn disk_to_report(&self, disk: u64) -> u64 {
-        if self.cluster.replays(OldRule::BeforeBudgetBasis) { disk.max(self.min_basis()) } else { disk }
-    }
-
     /// Whether computing the storage budget from a disk of `disk` bytes would raise it. A full disk (0 bytes) never qualifies, because a
     /// budget of 0 would drop every message.
     pub(crate) fn is_raised_by(&self, disk: u64) -> bool {

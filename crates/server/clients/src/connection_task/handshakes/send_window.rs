@@ -28,7 +28,7 @@ pub(super) struct SendWindow {
 #[derive(Debug, Default)]
 struct Limits {
     size: u32,
-    /// The adaptive limit on in-flight QoS 2 messages, if `window_follows_reader` is on. It applies once the client has been sent a QoS 2
+    /// The adaptive limit on in-flight QoS 2 messages, if the window follows the reader. It applies once the client has been sent a QoS 2
     /// message.
     at_qos2: Option<u32>,
     has_qos2: bool,

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::scrape::tenants::TenantReport;
 use quartet_admin::Perform;
 use quartet_admin::sessions::page_size;
 use quartet_admin::tenants::{
     GetTenant, ListTenants, QuotaUse, Tenant, TenantTraffic, TenantTrafficHere, Tenants,
 };
 use quartet_broker::{self as state, Broker, Page, Quota};
-use quartet_metrics::tenants::TenantReport;
 use tonic::Status;
 
 use super::named;

@@ -1,4 +1,4 @@
-//! What a restore notes beside the log of its node. Each note begins with a version byte and a date, and 0.7.0 ignores both notes.
+//! What a restore notes beside the log of its node. Each note begins with a version byte and a date.
 
 use quartet_broker::Timestamp;
 use quartet_raft_log::{Placement, RaftLog, SLOT_BYTES};

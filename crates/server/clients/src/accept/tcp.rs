@@ -13,8 +13,8 @@ use quartet_host::net::{Port, TcpListener, TcpStream};
 use quartet_replica::Replica;
 
 use super::keepalive;
-use crate::limits::unsent::UnsentLimit;
-use crate::system;
+use quartet_edge::limits::unsent::UnsentLimit;
+use quartet_edge::system;
 
 /// The delay between applying such an entry and checking again whether the accept queue is empty. If a client moves between nodes within this
 /// time, sends everything in one write and closes, its new connection may be mistaken for a stale one.
@@ -22,18 +22,6 @@ const LOOK: Duration = Duration::from_millis(5);
 
 /// The maximum number of clients accepted before the task yields, so that a flood of connections does not monopolize a runtime thread.
 const TURN: usize = 128;
-
-/// An address cannot be bound.
-#[derive(Debug, thiserror::Error)]
-#[error("{what} {address}: {source}; end the process that uses it, or choose another address")]
-pub struct ListenError {
-    /// What the port is for, such as "MQTT listener".
-    pub what: &'static str,
-    /// The address that could not be bound.
-    pub address: SocketAddr,
-    /// The error from the operating system.
-    pub source: io::Error,
-}
 
 /// A listening socket. It also tracks the last Raft log index that was applied here while its accept queue was empty.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use super::series::{IN_CLUSTER, Series};
 const SHOWN: usize = 200;
 
 /// The tenants' usage and quotas from the replicated state, and their traffic on this node.
-pub struct TenantReport {
+pub(crate) struct TenantReport {
     count: usize,
     shown: Vec<(String, Figures)>,
 }
@@ -45,7 +45,7 @@ impl Figures {
 impl TenantReport {
     /// Collects the tenants' figures. `traffic` returns how many messages a tenant has published on this node, and how often it was
     /// throttled.
-    pub fn of(replica: &Replica, traffic: impl Fn(TenantId) -> (u64, u64)) -> Self {
+    pub(crate) fn of(replica: &Replica, traffic: impl Fn(TenantId) -> (u64, u64)) -> Self {
         let all = Self::ranked(replica, traffic);
         Self {
             count: all.len(),
@@ -54,7 +54,7 @@ impl TenantReport {
     }
 
     /// All tenants, the fullest or largest first.
-    pub fn fullest(replica: &Replica) -> impl Iterator<Item = Arc<Tenant>> + use<> {
+    pub(crate) fn fullest(replica: &Replica) -> impl Iterator<Item = Arc<Tenant>> + use<> {
         Self::ranked(replica, |_| (0, 0)).into_iter().map(|one| one.tenant)
     }
 

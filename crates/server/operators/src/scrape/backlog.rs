@@ -10,10 +10,10 @@ use quartet_admin::backlog::{Backlog, LongQueue, ReceiverKind};
 use quartet_admin::name_of;
 use quartet_replica::BacklogFiles;
 
-use super::label::Always;
+use quartet_metrics::label::Always;
 
 /// How many of the longest queues get their own metric series.
-pub const RANKED: usize = 5;
+pub(crate) const RANKED: usize = 5;
 
 pub(super) type OfQueue = [(&'static str, String); 3];
 

@@ -25,9 +25,9 @@ use super::caller::{Caller, Connection};
 use super::proof;
 use super::refusal::{LogThrottle, RefusedConnection};
 use super::socket::{GrpcSocket, GrpcStream};
-use crate::limits::half_open::HalfOpenSockets;
-use crate::limits::open_files;
-use crate::tls::TlsIdentity;
+use quartet_edge::limits::half_open::HalfOpenSockets;
+use quartet_edge::limits::open_files;
+use quartet_edge::tls::TlsIdentity;
 use quartet_metrics::Metrics;
 use quartet_metrics::cluster_port::ClusterRefusal;
 

@@ -7,7 +7,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use super::label::Always;
+use quartet_metrics::label::Always;
 
 pub(crate) const IN_CLUSTER: &str = "in the cluster";
 

@@ -12,19 +12,19 @@ use quartet_admin::waiting::WaitingLine;
 use quartet_connection::HeldAccount;
 
 use super::backlog::{OfQueue, RANKED, link_label};
-use super::label::Always;
+use quartet_metrics::label::Always;
 
 /// The waits of one node's own clients.
 #[derive(Clone, Copy)]
-pub struct WaitReport<'a> {
+pub(crate) struct WaitReport<'a> {
     /// The messages that wait.
-    pub account: &'a HeldAccount,
+    pub(crate) account: &'a HeldAccount,
     /// The number of their clients.
-    pub clients: u64,
+    pub(crate) clients: u64,
     /// The longest time for which none of a client's messages has got in.
-    pub longest_milliseconds: u64,
+    pub(crate) longest_milliseconds: u64,
     /// How many connections have ended during a lasting wait.
-    pub given_up: u64,
+    pub(crate) given_up: u64,
 }
 
 pub(super) fn register(registry: &mut Registry, backlog: &Backlog, node: WaitReport<'_>) {

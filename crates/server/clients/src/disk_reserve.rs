@@ -9,6 +9,9 @@
 //! The reserve leaves space for the Raft log and checkpoints. A node that has stopped serving clients still applies the log, which may free
 //! disk space, until half of its reserve is used. If the disk fills up nevertheless, the node stops.
 
+mod budget_rise;
+mod room;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,11 +20,11 @@ use std::time::{Duration, Instant};
 use quartet_broker::{ClusterCommand, NodeCapacity, ReportDisk};
 use quartet_replica::{Replica, Shortage, TestSwitch};
 
-use crate::limits::budget_rise::BudgetRise;
-use crate::limits::check_interval::CheckInterval;
-use crate::limits::memory::MemoryMark;
-use crate::limits::room::RoomReports;
+use budget_rise::BudgetRise;
+use quartet_edge::limits::check_interval::CheckInterval;
+use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::Metrics;
+use room::RoomReports;
 
 /// A `ReportDisk` command that has not been applied after this time is proposed again.
 const AGAIN: Duration = Duration::from_secs(2);
@@ -154,7 +157,7 @@ impl DiskReserve {
         if let Some(file) = &self.instead {
             return std::fs::read_to_string(file).ok()?.trim().parse().ok();
         }
-        crate::system::free_bytes(&self.directory).ok()
+        quartet_edge::system::free_bytes(&self.directory).ok()
     }
 }
 

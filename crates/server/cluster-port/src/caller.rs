@@ -15,7 +15,7 @@ use std::sync::Arc;
 use quartet_replica::{CertifiedNodes, ReceivedBytes, Unproved};
 use tonic::{Request, Status};
 
-use crate::tls::holder::HolderNames;
+use quartet_edge::tls::holder::HolderNames;
 
 /// Describes a connection to the cluster port. It is attached to each gRPC request as an extension.
 #[derive(Clone, Debug)]

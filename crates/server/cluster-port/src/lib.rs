@@ -33,9 +33,9 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tower::util::MapRequestLayer;
 
-use crate::listener::tcp::ListenError;
-use crate::tls::TlsIdentity;
 use acceptor::Acceptor;
+use quartet_edge::listener::ListenError;
+use quartet_edge::tls::TlsIdentity;
 use quartet_metrics::Metrics;
 
 /// How long the gRPC server may take to shut down. Its long-running calls end when the replica stops.

@@ -12,9 +12,8 @@ use quartet_broker::FaultKind;
 use quartet_broker::Undelivered;
 use quartet_replica::{Role, Status};
 
-use super::OfLimit;
-use super::label::Always;
-use super::times::Histogram;
+use quartet_metrics::Histogram;
+use quartet_metrics::label::Always;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OfPeer {
@@ -271,9 +270,9 @@ fn state(registry: &mut Registry, status: &Status) {
     );
     one("retained_refused", "Messages with RETAIN not kept because of the limits", counted.retained_refused);
     one("retained_expired", "Retained messages removed at their expiry", counted.retained_expired);
-    let reached = Family::<OfLimit, Counter>::default();
+    let reached = Family::<[(&str, &str); 1], Counter>::default();
     for (limit, count) in counted.reached.iter() {
-        reached.get_or_create(&OfLimit { limit: limit.name() }).inc_by(count);
+        reached.get_or_create(&[("limit", limit.name())]).inc_by(count);
     }
     registry.register(
         "cluster_limits_reached",

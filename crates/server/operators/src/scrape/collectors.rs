@@ -9,7 +9,7 @@ use quartet_replica::Replica;
 use super::series::{IN_CLUSTER, Series};
 
 /// A snapshot of the streams, work queues and delayed messages in the replicated state.
-pub struct CollectorReport {
+pub(crate) struct CollectorReport {
     streams: Vec<(String, StreamFigures)>,
     queues: Vec<(String, WorkView)>,
     delayed: usize,
@@ -40,7 +40,7 @@ impl StreamFigures {
 
 impl CollectorReport {
     /// Reads the numbers from the replicated state, in short steps. Ages are computed relative to `time`.
-    pub fn of(replica: &Replica, time: Timestamp) -> Self {
+    pub(crate) fn of(replica: &Replica, time: Timestamp) -> Self {
         Self {
             streams: replica.read_each(replica.collector_names(CollectorKind::Stream), |broker, name| {
                 broker.receivers().stream(&name).map(|stream| (name, StreamFigures::of(stream)))

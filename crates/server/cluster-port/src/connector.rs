@@ -23,8 +23,8 @@ use tonic::codegen::http::uri::{Authority, Uri};
 use tonic::transport::{Channel, Endpoint};
 
 use super::refusal::LogThrottle;
-use crate::tls::TlsIdentity;
-use crate::tls::holder::HolderNames;
+use quartet_edge::tls::TlsIdentity;
+use quartet_edge::tls::holder::HolderNames;
 
 /// The size of the read buffer, in bytes: one HTTP/2 frame header. Larger reads bypass the buffer.
 const AHEAD: usize = 9;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quartet_broker::{Broker, ClusterCommand, NodeCapacity, Origin, ReportRoom};
 use quartet_replica::Replica;
 
-use crate::limits::memory::MemoryMark;
+use quartet_edge::limits::memory::MemoryMark;
 
 /// The minimum time between two capacity reports. A lost report is repeated after this time.
 const APART: Duration = Duration::from_millis(500);
@@ -35,7 +35,6 @@ impl RoomReports {
     ) {
         let measure = replica.backlog_files().measure;
         let look = move |broker: &Broker| {
-            let disk = broker.ledger().disk_to_report(disk);
             let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));
             let is_news = measured.is_some()
                 || differs(

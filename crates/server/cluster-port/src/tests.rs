@@ -1,9 +1,11 @@
 //! Tests of how the cluster port authenticates or refuses each kind of caller.
 
-use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
+use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType};
 use rustls::client::ClientConfig;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -14,11 +16,45 @@ use super::acceptor::{Acceptor, UNIDENTIFIED};
 use super::caller::Caller;
 use super::connector::{ClientTls, Connector};
 use super::socket::GrpcSocket;
-use crate::tls::holder::HolderRole;
-use crate::tls::issuing::Authority;
-use crate::tls::{Certificates, ClusterFiles, TlsConfigs};
+use quartet_edge::tls::holder::HolderRole;
+use quartet_edge::tls::{Certificates, ClusterFiles, TlsConfigs};
 use quartet_metrics::Metrics;
 use quartet_metrics::cluster_port::ClusterRefusal;
+
+/// A CA; its certificate is `ca.pem` in its directory.
+struct Authority {
+    directory: tempfile::TempDir,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl Authority {
+    fn new() -> Self {
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let key = KeyPair::generate().expect("a key");
+        let certificate = params.self_signed(&key).expect("signed");
+        fs::write(directory.path().join("ca.pem"), certificate.pem()).expect("written");
+        Self { directory, issuer: Issuer::new(params, key) }
+    }
+
+    /// Issues a cluster port certificate for `name` in this role, writes it to files, and returns their paths.
+    fn issue_to(&self, role: HolderRole, name: &str) -> ClusterFiles {
+        let mut params = CertificateParams::default();
+        let uri = role.uri(name).map(|uri| SanType::URI(uri.try_into().expect("ASCII")));
+        params.subject_alt_names = uri.into_iter().collect();
+        let key = KeyPair::generate().expect("a key");
+        let certificate = params.signed_by(&key, &self.issuer).expect("signed").pem();
+        let file = |extension| self.path().join(format!("{name}.{extension}"));
+        fs::write(file("crt"), certificate).expect("written");
+        fs::write(file("key"), key.serialize_pem()).expect("written");
+        ClusterFiles { certificate: file("crt"), key: file("key"), authority: self.path().join("ca.pem") }
+    }
+
+    fn path(&self) -> &Path {
+        self.directory.path()
+    }
+}
 
 /// A CA, and a port that trusts it.
 struct Port {
