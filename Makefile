@@ -169,6 +169,9 @@ clients-table: setup-tests build-quick ## Client libraries behind HAProxy, while
 	@$(CARGO) build --locked --example balanced-rumqttc
 	@python3 -B tests/clients/balanced/table.py $(ARGS)
 
+brokers-table: $(if $(QUARTET_BIN),,build-quick) ## A bridge to six real brokers, with a cut connection and a killed node
+	@python3 -B tests/links/brokers/table.py $(ARGS)
+
 habits: setup-tests $(if $(QUARTET_BIN)$(findstring --program,$(ARGS)),,build-quick) ## Everyday programs beside Mosquitto
 	@benches/setup.sh mosquitto
 	@tests/clients/habits/run.py --beside-mosquitto $(ARGS)
