@@ -17,6 +17,20 @@ use crate::proxy::{Forwarding, ProxyError};
 /// The maximum size of a response body, in bytes. The longest body that a caller needs is the list of an MQTT client's topics.
 const LONGEST_ANSWER: usize = 64 << 10;
 
+/// The most header lines of an answer. hyper's own limit of 100 is below what proxies and frameworks add together.
+const MOST_HEADERS: usize = 1024;
+
+/// A client that reads the answers which curl and browsers read. A request whose answer cannot be read would be sent for ever.
+pub(crate) fn lenient_client() -> http1::Builder {
+    let mut client = http1::Builder::new();
+    client
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .max_headers(MOST_HEADERS);
+    client
+}
+
 /// A connection, which closes when it is dropped. Keep it until the body of an answer is read.
 #[derive(Debug)]
 pub struct HttpConnection {
@@ -29,7 +43,7 @@ pub struct HttpConnection {
 impl HttpConnection {
     /// Starts an HTTP/1 client on an open socket, with a background task that drives the connection.
     pub async fn new(socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Self> {
-        let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
+        let (sender, connection) = lenient_client().handshake(TokioIo::new(socket)).await?;
         Ok(Self {
             sender,
             forwarding: None,
@@ -81,4 +95,33 @@ impl HttpConnection {
 /// Reads the whole body of a response. A body of more than 64 KiB is an error.
 pub async fn read_body(body: Incoming) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
     Ok(Limited::new(body, LONGEST_ANSWER).collect().await?.to_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn answer_with_odd_headers_is_read() -> anyhow::Result<()> {
+        for headers in [
+            "A: b\r\n c\r\n".to_owned(),
+            "A : b\r\n".to_owned(),
+            "no colon\r\n".to_owned(),
+            "A: b\r\n".repeat(200),
+        ] {
+            let (near, mut far) = tokio::io::duplex(1 << 16);
+            let mut connection = HttpConnection::new(near).await?;
+            let answer = async {
+                far.read_u8().await?;
+                far.write_all(format!("HTTP/1.1 200 OK\r\n{headers}Content-Length: 0\r\n\r\n").as_bytes())
+                    .await
+            };
+            let (read, written) = tokio::join!(connection.send(Request::new(Bytes::new())), answer);
+            written?;
+            assert_eq!(read?.status(), 200);
+        }
+        Ok(())
+    }
 }

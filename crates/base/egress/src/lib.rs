@@ -4,6 +4,7 @@
 pub mod http;
 mod own_authorities;
 pub mod proxy;
+pub mod socket;
 pub mod tls;
 pub mod trust;
 pub mod web_client;

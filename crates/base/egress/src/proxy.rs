@@ -20,7 +20,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http_body_util::Empty;
-use hyper::client::conn::http1;
 use hyper::header::{CACHE_CONTROL, HOST, HeaderValue, PROXY_AUTHORIZATION, SERVER, USER_AGENT};
 use hyper::http::response::Parts;
 use hyper::http::uri::{Authority, Scheme};
@@ -153,8 +152,10 @@ impl Proxy {
             .body(Empty::<Bytes>::new())
             .map_err(|error| self.broken(&error))?;
         request.headers_mut().extend(authorization.map(|value| (PROXY_AUTHORIZATION, value)));
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(socket)).await.map_err(|error| self.broken(&error))?;
+        let (mut sender, connection) = crate::http::lenient_client()
+            .handshake(TokioIo::new(socket))
+            .await
+            .map_err(|error| self.broken(&error))?;
         let _task = AbortOnDropHandle::new(tokio::spawn(connection.with_upgrades()));
         let answer = sender.send_request(request).await.map_err(|error| self.broken(&error))?;
         if !answer.status().is_success() {
@@ -191,12 +192,11 @@ impl Proxy {
             .header()
             .await
             .map_err(|why| ProxyError(format!("no login for {self}: {why}")))?;
-        let socket = TcpStream::connect((self.host.as_str(), self.port)).await.map_err(|error| {
+        let socket = crate::socket::connect((self.host.as_str(), self.port)).await.map_err(|error| {
             ProxyError(format!(
                 "{self} cannot be reached: {error}; check that it runs, and its address under [forward_proxy]"
             ))
         })?;
-        socket.set_nodelay(true).map_err(|error| self.broken(&error))?;
         Ok((socket, authorization))
     }
 

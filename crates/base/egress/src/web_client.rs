@@ -9,7 +9,6 @@ use http_body_util::{BodyExt, Limited};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
 use hyper::{Method, Request, Response, Uri};
 use rustls::pki_types::{CertificateDer, ServerName};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::http::HttpConnection;
@@ -120,9 +119,8 @@ impl WebClient {
         let socket = match self.proxies.to(host, port, is_https) {
             Some(proxy) if is_https => proxy.tunnel(host, port).await.map_err(text)?,
             Some(proxy) => return proxy.forwarding(host, port).await.map_err(text),
-            None => TcpStream::connect((host, port)).await.map_err(text)?,
+            None => crate::socket::connect((host, port)).await.map_err(text)?,
         };
-        socket.set_nodelay(true).map_err(text)?;
         if !is_https {
             return HttpConnection::new(socket).await.map_err(text);
         }

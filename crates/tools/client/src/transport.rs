@@ -10,6 +10,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use quartet_egress::socket::{self, Keepalive};
 use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
 use tokio_socks::tcp::Socks5Stream;
 
@@ -74,7 +75,7 @@ impl Transport {
     }
 
     async fn socket(&self, host: &str, port: u16) -> io::Result<TcpStream> {
-        let Some(bind) = &self.bind else { return TcpStream::connect((host, port)).await };
+        let Some(bind) = &self.bind else { return socket::connect((host, port)).await };
         let from = |error: io::Error| io::Error::new(error.kind(), format!("from {bind}: {error}"));
         let locals: Vec<SocketAddr> = lookup_host((bind.as_str(), 0)).await.map_err(from)?.collect();
         let mut last = io::Error::other("one address is IPv4, and the other is IPv6");
@@ -85,7 +86,7 @@ impl Transport {
             let socket = if remote.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
             socket.bind(*local).map_err(from)?;
             match socket.connect(remote).await {
-                Ok(stream) => return Ok(stream),
+                Ok(stream) => return socket::tune(&stream, Some(Keepalive::default())).map(|()| stream),
                 Err(error) => last = error,
             }
         }

@@ -18,6 +18,9 @@ use crate::simulator::{Socket, installed};
 /// The delay before the next IP address of a host name is tried in parallel (Happy Eyeballs, RFC 8305, section 5).
 const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 
+/// The silence after which a connection to a node is probed, so that no firewall forgets it.
+const QUIET: Duration = Duration::from_secs(30);
+
 /// A TCP connection.
 #[derive(Debug)]
 pub enum TcpStream {
@@ -41,6 +44,9 @@ impl TcpStream {
     pub async fn connect_to_node(address: &str) -> io::Result<Self> {
         let socket = Self::connect_to_any(look_up(address).await?).await?;
         socket.set_nodelay(true)?;
+        if let Self::Real(socket) = &socket {
+            SockRef::from(socket).set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(QUIET))?;
+        }
         Ok(socket)
     }
 
