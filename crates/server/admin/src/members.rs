@@ -12,7 +12,10 @@ mod sites;
 mod tally;
 
 use anyhow::{anyhow, bail};
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use quartet_host::net::look_up;
 
 use crate::client::{Address, Error};
 use crate::nodes::{GetNode, KnownMember, Node, Role};
@@ -27,6 +30,9 @@ pub use tally::{Shortfall, Tally};
 
 /// The newest cluster version that 0.8.0 knows.
 const VERSION_OF_OLDEST_RELEASE: u32 = 8;
+
+/// The most addresses of one name that are asked.
+const MOST_ADDRESSES: usize = 64;
 
 /// A member and its status.
 #[derive(Clone, Debug)]
@@ -228,11 +234,41 @@ fn name_of<'a>(known: impl IntoIterator<Item = &'a KnownMember>, node: u64) -> S
 async fn ask_each(nodes: Vec<(Option<String>, Address)>) -> Vec<Member> {
     Address::wait_for_any(Vec::from_iter(nodes.iter().map(|(_, address)| address))).await;
     join_all(nodes.into_iter().map(async |(name, address)| {
-        let status = address.ask_at_once(GetNode {}).await;
+        let (address, status) = match name {
+            Some(_) => (address.clone(), address.ask_at_once(GetNode {}).await),
+            None => ask_any(address).await,
+        };
         let said = status.as_ref().ok().map(|status| status.name.clone());
         Member { name: said.or(name).unwrap_or_else(|| address.to_string()), address, voter: true, status }
     }))
     .await
+}
+
+/// Asks each address of a name that stands for any node. A node that belongs to a cluster answers for all: a headless service of
+/// Kubernetes also lists the pods that wait to be added.
+async fn ask_any(name: Address) -> (Address, Result<Node, Error>) {
+    let found = look_up(&name.to_string()).await.unwrap_or_default();
+    if found.len() < 2 {
+        let status = name.ask_at_once(GetNode {}).await;
+        return (name, status);
+    }
+    let ask = async |address: Address| (address.ask_at_once(GetNode {}).await, address);
+    let mut answers = FuturesUnordered::from_iter(
+        found.iter().take(MOST_ADDRESSES).map(|at| ask(name.beside(at.to_string()))),
+    );
+    let mut best = None;
+    while let Some((status, address)) = answers.next().await {
+        match status {
+            Ok(node) if !node.members.is_empty() => return (address, Ok(node)),
+            Ok(node) => best = Some((address, Ok(node))),
+            Err(_) => {}
+        }
+    }
+    match best {
+        Some(best) => best,
+        // The name's own error says more than that of an address on which no node listens.
+        None => (name.clone(), name.ask_at_once(GetNode {}).await),
+    }
 }
 
 #[cfg(test)]

@@ -179,8 +179,9 @@ async fn wait_for_node(target: &Target) -> anyhow::Result<Member> {
             Err(error) => Some(format!("{} {error}", member.name)),
         });
         let faults = faults.collect::<Vec<_>>().join("; ");
-        let is_slow = |member: &Member| matches!(member.status, Err(quartet_admin::Error::Silent(..)));
-        if began.elapsed() >= NODE_TIMEOUT || !members.iter().any(is_slow) {
+        let may_serve_soon =
+            |member: &Member| matches!(member.status, Ok(_) | Err(quartet_admin::Error::Silent(..)));
+        if began.elapsed() >= NODE_TIMEOUT || !members.iter().any(may_serve_soon) {
             bail!("no node can make a backup: {faults}");
         }
         if !std::mem::replace(&mut has_warned, true) {
