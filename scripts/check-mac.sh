@@ -46,7 +46,8 @@ export AARCH64_APPLE_DARWIN_OPENSSL_NO_VENDOR=1 AARCH64_APPLE_DARWIN_OPENSSL_DIR
 # These name files of one clone, and another clone would compile the C libraries again.
 export CXX=c++ MAKEFILES=
 
-# The first setting takes the place of librdkafka's build script, which configures for the machine that it runs on.
+# The first two settings take the place of the build scripts for librdkafka, which configures for the machine that it runs on.
 cargo check --locked --bin quartet --target $target --config "target.$target.rdkafka.root='$cache'" \
+  --config "target.$target.rdkafka-mended.root='$cache'" \
   --config "target.$target.rustflags=['--deny=warnings']" "$@"
 echo "the program's Rust code compiles for $target"

@@ -14,19 +14,6 @@ else ifeq ($(CARGO_PKG_NAME) $(DEBUG),rdkafka-sys false)
 %.o: CFLAGS += -g0
 endif
 
-# librdkafka 2.16 skips to a wrong place behind a batch with a wrong checksum, and aborts the process. Each node would take the link in turn,
-# and die. So this mends the copy that cargo builds. Only that copy checks checksums by default, and links leave the default as it is.
-ifeq ($(CARGO_PKG_NAME),rdkafka-sys)
-# $(call quartet_patch,FILE,LINES,OLD,NEW) replaces OLD in those lines, and stops the build unless they have NEW afterwards.
-# A file may be patched already. It works with BSD sed and make 3.81, as macOS has them: no `sed -i`, and no `.SHELLSTATUS`.
-quartet_patch = $(if $(shell sed '$2s/$3/$4/' $1 >$1.patched && mv $1.patched $1 && sed -n '$2p' $1 | grep -F '$4'),,$(error \
-  quartet: the patch for Kafka checksums does not apply to $(CURDIR)/$1, and links could accept damaged messages without it. \
-  Build with --locked, or adapt scripts/librdkafka.mk to this version of librdkafka))
-quartet_comma := ,
-$(call quartet_patch,rdkafka_msgset_reader.c,/rd_kafka_buf_skip_to/,rkbuf$(quartet_comma) crc_len,rkbuf$(quartet_comma) len_start + hdr.Length)
-$(call quartet_patch,rdkafka_conf.c,/"check.crcs"/$(quartet_comma)/}/,1$(quartet_comma) 0},1$(quartet_comma) 1})
-endif
-
 # Both builds must accept the same certificates of Kafka brokers, although their OpenSSL differs.
 ifeq ($(CARGO_PKG_NAME),rdkafka-sys)
 quartet_names := $(dir $(lastword $(MAKEFILE_LIST)))librdkafka-names.h

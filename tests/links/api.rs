@@ -43,7 +43,8 @@ fn links_are_managed_over_http_and_have_metrics() -> Result<()> {
         );
         let node = stage.cluster.http_address(0);
         let description: Value = serde_json::from_str(&http::get(node, "/openapi.json").await?.body)?;
-        let is_always_there = |key: &&String| !["plan", "side_queues"].contains(&key.as_str());
+        let is_always_there =
+            |key: &&String| !["plan", "shortfall", "side_queues", "terms"].contains(&key.as_str());
         let keys = |value: &Value| {
             value.as_object().map(|fields| fields.keys().filter(is_always_there).cloned().collect::<Vec<_>>())
         };

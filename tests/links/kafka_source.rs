@@ -244,3 +244,41 @@ fn corrupt_kafka_record_stops_the_link_until_it_is_skipped_and_counted_as_lost()
         stage.link_where("in", |link| link["lost"] == 1 && link["state"] == "running").await.map(drop)
     })
 }
+
+#[test]
+fn records_that_take_the_offsets_of_lost_ones_are_read_and_the_loss_is_counted() -> Result<()> {
+    on_stage(async |stage| {
+        let (mut server, mut client) = (start(&stage).await?, stage.client().await?);
+        client.subscribe(1, &[("back/#", 1)]).await?;
+        topic(&stage, "create", "a").await?;
+        produce(&stage, "a", 0..3).await?;
+        stage.add("in", &format!("{} --kafka-from-beginning", from(&stage, "t.a"))).await?;
+        expect(&mut client, "a", 0..3).await?;
+        let segment = stage.file("data/t.a-0/00000000000000000000.log");
+        let synced = fs::metadata(&segment)?.len();
+        produce(&stage, "a", 3..4).await?;
+        expect(&mut client, "a", 3..4).await?;
+        stage.drained("in").await?;
+        for link in ["in", "out"] {
+            stage.run(&format!("link pause {link}")).await?;
+        }
+        // A power cut takes what was only in the page cache.
+        server.kill().await?;
+        fs::OpenOptions::new().write(true).open(segment)?.set_len(synced)?;
+        server.restart().await?;
+        stage
+            .add(
+                "later",
+                &format!(
+                    "--filter new/# --kafka-topic t.a --kafka-key plant/a --to kafka://{}",
+                    stage.port(9092)
+                ),
+            )
+            .await?;
+        stage.send("new/a", (10..20).map(|number| number.to_string())).await?;
+        stage.link_where("later", |link| link["position"] == 10).await?;
+        stage.run("link resume in").await?;
+        expect(&mut client, "a", 10..20).await?;
+        stage.link_where("in", |link| link["lost"] == 1 && link["state"] == "running").await.map(drop)
+    })
+}

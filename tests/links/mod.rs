@@ -15,6 +15,7 @@ mod odd_brokers;
 mod plain_text;
 mod postgresql;
 mod postgresql_tables;
+mod restored;
 mod server;
 mod services;
 mod side_queues;

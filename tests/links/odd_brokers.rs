@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Client, Connect, Version};
+use quartet_tests::{AckKind, Client, Connect, Version, frame};
 use serde_json::json;
 
 use crate::links::faults::Target;
@@ -106,5 +106,72 @@ fn link_says_when_the_other_broker_has_lost_its_subscriptions() -> Result<()> {
             .link_where("hub", |link| link["last_loss"].as_str().is_some_and(|text| text.contains("session")))
             .await
             .map(drop)
+    })
+}
+
+#[test]
+fn message_waits_for_a_broker_without_qos_2_until_that_is_accepted() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = mosquitto(
+            &stage,
+            &format!("listener 1884 {}\nmax_qos 1\nallow_anonymous true", stage.port(0).ip()),
+        )
+        .await?;
+        let mut there = reader(&stage, "up").await?;
+        let added = stage.run(&format!("link add hub --filter up --to mqtt://{}", stage.port(1884))).await?;
+        ensure!(added.contains("up to QoS 1"), "{added}");
+        stage.send("up", ["order"]).await?;
+        stage.fails("hub", "--maximum-qos 1").await?;
+        there.silence().await?;
+        stage.run("link change hub --maximum-qos 1").await?;
+        ensure!(there.take().await?.payload == b"order");
+        ensure!(stage.drained("hub").await?["shortfall"].is_null());
+        Ok(())
+    })
+}
+
+#[test]
+fn new_two_way_bridge_ends_with_one_retained_value_and_keeps_the_other() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = mosquitto(&stage, "").await?;
+        let mut there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "valves")).await?;
+        for (topic, qos) in [("valve/0", 0), ("valve/1", 1), ("valve/same", 1), ("valve/there", 1)] {
+            let payload = if topic == "valve/same" { "open" } else { "closed" };
+            there
+                .send(&frame::publish_with(
+                    Version::V5,
+                    topic,
+                    payload,
+                    qos,
+                    (qos > 0).then_some(1),
+                    false,
+                    true,
+                    &[],
+                ))
+                .await?;
+            if qos > 0 {
+                there.receive_ack(AckKind::PubAck, 1).await?;
+            }
+        }
+        for topic in ["valve/0", "valve/1", "valve/same", "valve/here"] {
+            stage.publish(json!({ "topic": topic, "payload": "open", "retain": true })).await?;
+        }
+        stage
+            .add("hub", &format!("--filter valve/# --remote-filter valve/# --to mqtt://{}", stage.port(1883)))
+            .await?;
+        let mut here = stage.client().await?;
+        here.subscribe(1, &[("valve/#", 1)]).await?;
+        for mut client in [here, reader(&stage, "valve/#").await?] {
+            for _ in 0..5 {
+                let found = client.take().await?;
+                ensure!((found.payload == b"closed") == (found.topic == "valve/there"), "{found:?}");
+            }
+        }
+        let letters = stage.set_aside("hub").await?;
+        ensure!(
+            letters.len() == 2 && letters.iter().all(|letter| letter.to_string().contains("closed")),
+            "{letters:?}"
+        );
+        Ok(())
     })
 }

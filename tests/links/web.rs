@@ -227,7 +227,7 @@ fn link_tries_a_later_message_even_if_a_failing_one_fills_its_send_window() -> R
 }
 
 #[test]
-fn message_keeps_its_id_when_it_is_dead_lettered_and_retried() -> Result<()> {
+fn message_keeps_its_id_and_its_key_when_it_is_dead_lettered_and_retried() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage
@@ -250,6 +250,10 @@ fn message_keeps_its_id_when_it_is_dead_lettered_and_retried() -> Result<()> {
         let requests = requests(&stage)?;
         ensure!(accepted(&requests).count() == 1, "{requests:?}");
         ensure!(requests.iter().all(|request| request["headers"]["x-id"] == id), "{id}: {requests:?}");
+        let has_first_key = |request: &Value| {
+            request["headers"]["idempotency-key"].as_str().is_some_and(|key| key.ends_with(":1-1"))
+        };
+        ensure!(requests.iter().all(has_first_key), "{requests:?}");
         Ok(())
     })
 }

@@ -110,7 +110,7 @@ fn only_the_replay_of_stored_data_names_old_rules() -> Result<()> {
 /// Each crate may depend only on the workspace crates that are listed for it here.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
-    let allowed: [(&str, &[&str]); 36] = [
+    let allowed: [(&str, &[&str]); 37] = [
         ("host", &[]),
         (
             "node-sim",
@@ -140,7 +140,8 @@ fn crates_depend_only_downwards() -> Result<()> {
         ("replica-core", &["broker", "codec", "packet"]),
         ("raft-log", &["host", "replica-core"]),
         ("import", &["acl", "broker", "link", "packet", "text-file"]),
-        ("link", &["broker", "connection", "packet", "sparkplug"]),
+        ("link-options", &[]),
+        ("link", &["broker", "connection", "link-options", "packet", "sparkplug"]),
         ("link-runner", &["kafka-ffi", "broker", "link", "packet", "egress", "text-file"]),
         ("replica", &["host", "acl", "broker", "codec", "replica-core", "packet", "raft-log"]),
         ("text-file", &["acl"]),
@@ -255,7 +256,7 @@ fn crates_depend_only_downwards() -> Result<()> {
                 "replica",
             ],
         ),
-        ("admin", &["host"]),
+        ("admin", &["host", "link-options"]),
         ("client", &["packet", "egress", "text-file"]),
         (
             "quartet",

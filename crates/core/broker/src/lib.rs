@@ -138,9 +138,10 @@ pub use receivers::link::epoch::LinkEpoch;
 pub use receivers::link::isolation::{Direction, Isolation};
 pub use receivers::link::notes::LinkNote;
 pub use receivers::link::notes::kinds::{
-    ADDED_NOTE, DEFINED_NOTE, DROP_NOTES, ISOLATION_NOTE, NoteKey, NoteValue, RESERVED_NOTE, SLOW_NOTE,
-    VERSION_NOTE,
+    ADDED_NOTE, DEFINED_NOTE, DROP_NOTES, ISOLATION_NOTE, NoteKey, NoteValue, RESERVED_NOTE, RESTORED_NOTE,
+    SLOW_NOTE, VERSION_NOTE,
 };
+pub use receivers::link::restored::Restored;
 pub use receivers::link::spans::{DropNote, Spans};
 pub use receivers::link::{
     LINK_WINDOW_BYTES, Link, LinkMarks, MAX_LINKS, MAX_PARTITIONS, Partition, SEARCH_WINDOW,

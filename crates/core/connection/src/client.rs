@@ -15,6 +15,9 @@ pub const WHEN_FULL: &str = "when-full";
 /// The value of [`WHEN_FULL`] that asks for it.
 pub const REFUSE: &str = "refuse";
 
+/// The value of [`WHEN_FULL`] that asks for the wait. CONNACK then repeats it, so that the client knows what silence means.
+pub const WAIT: &str = "wait";
+
 /// The parts of CONNECT that the connection needs later.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -53,6 +56,7 @@ pub(crate) struct Client {
     response_information: bool,
     /// Whether a message for which there is no room gets 0x97, and does not wait.
     pub(crate) is_refused_when_full: bool,
+    asks_to_wait: bool,
     asks_for_message_ids: bool,
     /// Whether CONNECT asked if the cluster supports idempotency keys. If it does, CONNACK confirms this in a user property.
     asks_for_keys: bool,
@@ -70,6 +74,11 @@ impl Client {
     /// Takes the client's settings from its CONNECT. Also called for a client that is rejected, because its CONNACK depends on them.
     pub(crate) fn new(config: &Config, connect: &Connect, assigned: &Utf8String) -> Self {
         let is_v5 = connect.version.is_v5();
+        let when_full = connect
+            .user_properties
+            .iter()
+            .find(|(name, _)| name.as_str() == WHEN_FULL)
+            .map(|(_, value)| value);
         let asks = |wanted: &str| connect.user_properties.is_true(wanted);
         let given = connect.keep_alive;
         let maximum = config.maximum_keep_alive;
@@ -104,14 +113,10 @@ impl Client {
             claimed_tenant: None,
             authentication_data: None,
             response_information: connect.request_response_information,
-            is_refused_when_full: match connect
-                .user_properties
-                .iter()
-                .find(|(name, _)| name.as_str() == WHEN_FULL)
-            {
-                Some((_, value)) => value.as_str() == REFUSE,
-                None => is_link_before_0_9(connect),
-            },
+            is_refused_when_full: when_full
+                .as_ref()
+                .map_or_else(|| is_link_before_0_9(connect), |value| value.as_str() == REFUSE),
+            asks_to_wait: when_full.as_ref().is_some_and(|value| value.as_str() == WAIT),
             asks_for_message_ids: asks(MESSAGE_ID),
             asks_for_keys: asks(IDEMPOTENCY_KEY),
             message_ids: None,
@@ -164,10 +169,14 @@ impl Client {
             let text = config.response_information.as_ref();
             connack.response_information = text.and_then(|text| text.of(&self.client_id));
         }
-        let granted =
-            [(MESSAGE_ID, self.message_ids.is_some()), (IDEMPOTENCY_KEY, self.asks_for_keys && uses_keys)];
-        connack.user_properties =
-            yes(granted.into_iter().filter(|(_, is_granted)| *is_granted).map(|(name, _)| name));
+        let granted = [
+            (MESSAGE_ID, "true", self.message_ids.is_some()),
+            (IDEMPOTENCY_KEY, "true", self.asks_for_keys && uses_keys),
+            (WHEN_FULL, WAIT, self.asks_to_wait),
+        ];
+        connack.user_properties = pairs(
+            granted.into_iter().filter(|(.., is_granted)| *is_granted).map(|(name, value, _)| (name, value)),
+        );
         connack
     }
 }
@@ -186,9 +195,12 @@ fn is_link_before_0_9(connect: &Connect) -> bool {
 
 /// Builds User Properties in which each of these names has the value `true`.
 pub(crate) fn yes<'a>(names: impl IntoIterator<Item = &'a str>) -> UserProperties {
-    let pairs = names
-        .into_iter()
-        .filter_map(|name| Utf8String::try_from(name).ok().zip(Utf8String::try_from("true").ok()));
+    pairs(names.into_iter().map(|name| (name, "true")))
+}
+
+fn pairs<'a>(texts: impl Iterator<Item = (&'a str, &'a str)>) -> UserProperties {
+    let pairs = texts
+        .filter_map(|(name, value)| Utf8String::try_from(name).ok().zip(Utf8String::try_from(value).ok()));
     UserProperties::new(pairs).unwrap_or_default()
 }
 

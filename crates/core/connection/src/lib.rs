@@ -75,7 +75,7 @@ mod waiting;
 mod wind_down;
 
 pub use authentication::{AuthenticationResult, AuthenticationStep};
-pub use client::{REFUSE, WHEN_FULL};
+pub use client::{REFUSE, WAIT, WHEN_FULL};
 pub use collectors::read_start;
 pub use config::{Config, MAX_OUTBOUND_ALIASES};
 pub use connection::Connection;

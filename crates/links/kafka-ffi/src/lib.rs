@@ -1,14 +1,16 @@
 //! Safe wrappers for librdkafka calls that the `rdkafka` crate lacks. That crate cannot query a topic's id, does not say which partition
-//! has failed or ended, and panics on a header name that is not UTF-8.
+//! has failed or ended, knows no leader epochs, and panics on a header name that is not UTF-8.
 //!
 //! Each function returns owned copies, so no pointer into librdkafka's memory reaches the caller.
 
+mod epoch;
 mod poll;
 mod topics;
 
 use std::ffi::{CStr, c_char, c_int};
 use std::time::Duration;
 
+pub use epoch::set_leader_epoch;
 pub use poll::{Event, Fetched, Polled, poll};
 pub use topics::{TopicDescription, describe_topics};
 

@@ -38,6 +38,8 @@ pub enum Event {
 pub struct Fetched {
     /// The record's timestamp in milliseconds since the Unix epoch, or -1 if it has none.
     pub time: i64,
+    /// The epoch of the partition's leader that has written the record, if Kafka tells it.
+    pub leader_epoch: Option<i32>,
     /// The record's key.
     pub key: Option<Vec<u8>>,
     /// The record's value. Empty for a tombstone (a null value).
@@ -76,6 +78,7 @@ fn record(event: &Owned<c::rd_kafka_event_t>) -> Option<Polled> {
             *message.as_ref()?;
         let fetched = Fetched {
             time: c::rd_kafka_message_timestamp(message, null_mut()),
+            leader_epoch: Some(c::rd_kafka_message_leader_epoch(message)).filter(|epoch| *epoch >= 0),
             key: copied(key.cast(), key_len),
             value: copied(payload.cast(), len).unwrap_or_default(),
             headers: headers(message),

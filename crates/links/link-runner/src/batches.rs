@@ -2,6 +2,7 @@
 //! decides each step, and this module performs the I/O.
 
 pub(crate) mod lines;
+mod restored;
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use quartet_broker::{RESERVED_NOTE, RelaySink, RelaySource, RelayStep, SEARCH_WINDOW};
 use quartet_link::error::ContentError;
+use quartet_link::restored::WrittenBefore;
 use quartet_link::{
     Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Part, Record, Refusal, Rejection,
     SessionEvent, Shape, Watch, side_queue,
@@ -60,6 +62,11 @@ pub(crate) trait BatchTarget: Send {
 
     /// Returns the position (sequence number) up to which the target has this link's records. `None` if the target stores no position.
     fn position(&self) -> Option<u64>;
+
+    /// The position of another stream, if the target has all messages up to it. Those up to `known` need not be there.
+    async fn position_of(&mut self, _stream: &str, _known: u64) -> Result<Option<u64>, Failure> {
+        Ok(None)
+    }
 
     /// Whether the target forgets its stored position when the link is idle for long.
     fn may_forget(&self) -> bool {
@@ -148,8 +155,10 @@ pub(crate) async fn carry(
     history: &mut BatchHistory,
 ) -> Result<Infallible, Failure> {
     losses::compare_positions(runner, session, &mut target).await?;
+    let written_before = restored::ask_target(runner, session, &mut target).await?;
     loop {
-        let (view, window) = (session.view()?, runner.window(session, history.wants_later_messages())?);
+        let (view, window) =
+            (session.view()?, runner.window(session, runner.plan.window(), history.wants_later_messages())?);
         session.take(window).await?;
         if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
             runner.progress.carried(0);
@@ -169,6 +178,7 @@ pub(crate) async fn carry(
             batches,
             is_broken: false,
             may_expire: false,
+            written_before,
         };
         let ended = carrier.run(&mut target, window == SEARCH_WINDOW).await;
         carrier.session.acknowledge(carrier.batches.take_acks());
@@ -187,6 +197,7 @@ struct Carrier<'a> {
     is_broken: bool,
     /// Whether records have waited in the window, where the cluster does not expire them.
     may_expire: bool,
+    written_before: Option<WrittenBefore>,
 }
 
 impl Carrier<'_> {
@@ -339,7 +350,10 @@ impl Carrier<'_> {
     }
 
     async fn add(&mut self, events: Vec<SessionEvent>) -> Result<(), Failure> {
-        let records = self.intake.records(self.session, events).await?;
+        let mut records = self.intake.records(self.session, events).await?;
+        if let Some(written) = &self.written_before {
+            restored::mark_written(self.runner, self.session, written, &mut records)?;
+        }
         if records.iter().any(|record| record.tenant_since.is_some()) {
             self.batches.set_side_queues(self.session.side_queues(), self.runner.plan.most_side_queues());
         }

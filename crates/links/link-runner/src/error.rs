@@ -79,7 +79,17 @@ impl Failure {
 
     /// The wait that the target has asked for.
     pub(crate) fn retry_after(&self) -> Duration {
-        if let Self::Stalled { wait, .. } = self { *wait } else { Duration::ZERO }
+        match self {
+            Self::Stalled { wait, .. } => *wait,
+            Self::Bridge(BridgeError::Disconnected { reply }) | Self::Mqtt(MqttError::Refused { reply }) => {
+                reply.pause()
+            }
+            Self::InStep { why, .. } => why.retry_after(),
+            Self::NoHost(failures) => {
+                failures.iter().map(|(_, why)| why.retry_after()).max().unwrap_or_default()
+            }
+            _ => Duration::ZERO,
+        }
     }
 }
 

@@ -65,6 +65,13 @@ impl BatchTarget for KafkaTarget<'_> {
         true
     }
 
+    async fn position_of(&mut self, stream: &str, known: u64) -> Result<Option<u64>, Failure> {
+        let (settings, stream) = (settings(self.runner, self.plan.sasl)?, stream.to_owned());
+        let stored = self.producer.call(move |producer| producer.stored_by(&settings, &stream)).await?;
+        // Kafka has no copy of a refused message, and its dead letter is gone with the old cluster.
+        Ok(stored.filter(|stored| stored.last_refused <= known).map(|stored| stored.position))
+    }
+
     fn set_tenants_can_wait(&mut self, can_wait: bool) {
         self.tenants_can_wait = can_wait;
     }

@@ -6,15 +6,16 @@
 mod freeing;
 mod incoming;
 mod login;
+mod meeting;
 mod packets;
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quartet_broker::{LinkNote, RelaySource};
+use quartet_broker::{Capability, LinkNote, RelaySource};
 use quartet_link::error::BridgeError;
-use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan, Unkept};
+use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, Meeting, MqttPlan, Terms, Unkept};
 use quartet_link::{note, read_note};
 use quartet_packet::Packet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
@@ -32,10 +33,16 @@ const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// The connection is closed if, for this long, the broker neither sends anything nor accepts bytes of a pending write, or leaves a packet
 /// unanswered. A PUBLISH may stay unanswered for as long as pings are answered.
 const SILENCE: Duration = Duration::from_secs(15);
+/// Refused filters are tried again at every so many pings.
+const PINGS_PER_SUBSCRIBE: u32 = 6;
 /// The pause before messages are sent again when the broker has rejected all of them.
 const TRY_AGAIN: Duration = Duration::from_secs(3);
 /// The socket is not read while this many of the broker's packets wait to be committed to the log. Also the link's Receive Maximum.
 const UNANSWERED: u16 = 1024;
+/// A broker that asks the link to slow down counts as failing once it has taken nothing for this long.
+const OBJECTION: Duration = Duration::from_millis(1500);
+/// How old the terms that operators see may be, while messages pass.
+const TERMS_INTERVAL: Duration = Duration::from_millis(200);
 /// Nothing more is published while this many bytes are unwritten.
 const UNWRITTEN: usize = 256 << 10;
 /// While the broker has no room for one tenant, the link looks for others' messages in its queue: at each ping, in so many reads of so many.
@@ -49,11 +56,17 @@ struct Connected<'a> {
     reader: PacketReader,
     writer: PacketWriter,
     bridge: Bridge,
+    /// The session's window, and what it is while no good message is searched for.
     window: u16,
+    usual_window: u16,
+    meeting: Option<Meeting>,
+    pings: u32,
+    /// When operators were last given the terms.
+    reported_at: Option<Instant>,
     heard_at: Instant,
     /// The answer that the link has waited for longest, and since when.
     awaited: Option<(Awaited, Instant)>,
-    /// Whether that answer is to a PUBLISH for which the broker has had no room since the ping before the last.
+    /// Whether that answer is to a PUBLISH which the broker has read, and left unanswered since the ping before the last.
     is_made_to_wait: bool,
     /// The position up to which the queue has only messages of the tenant for which the broker has no room.
     looked_until: u64,
@@ -64,7 +77,6 @@ struct Connected<'a> {
     /// read.
     answers_unwritten: usize,
     has_closed: bool,
-    is_silent: bool,
     /// Since when the next message waits for [`OUTPUT_ROOM`].
     held_back_at: Option<Instant>,
     /// Whether the link has the note of an [`Unkept`] message.
@@ -85,7 +97,12 @@ pub(crate) async fn carry(
         (reader, writer, connack) = login::login(runner, connect).await?;
     }
     let before = session.view()?;
-    let window = runner.window(session, history.wants_later_messages())?;
+    let reserved = read_note(&session.note(BridgeHistory::RESERVATION_NOTE)).unwrap_or(before.last_position);
+    history.inherit(before.last_position, session.has(Capability::SafeDefaults).then_some(reserved));
+    let terms = Terms::new(plan.version, &connack);
+    let usual_window = terms.session_window().min(runner.plan.window());
+    let window = runner.window(session, usual_window, history.wants_later_messages())?;
+    let meeting = meeting::begin(runner, session, &connack).await?;
     let unreleased = session.take(window).await?;
     // The packet identifier for SUBSCRIBE comes from the earlier view: it must not belong to a message that was already in flight.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
@@ -93,7 +110,7 @@ pub(crate) async fn carry(
         runner,
         session,
         connack.session_present,
-        before.inflight + unreleased.len() as u64,
+        history.open_handshakes(before.inflight, &terms) + unreleased.len() as u64,
     )
     .await?;
     // A broker that has lost the session has probably lost its retained messages too, so send them again.
@@ -103,7 +120,6 @@ pub(crate) async fn carry(
     let asked = connack.server_keep_alive.filter(|seconds| *seconds > 0);
     let ping_interval =
         asked.map_or(PING_INTERVAL, |seconds| PING_INTERVAL.min(Duration::from_secs(seconds.into())));
-    history.set_time(runner.progress.age());
     let mut bridge = Bridge::new(
         plan.clone(),
         runner.plan.shape.clone(),
@@ -118,12 +134,17 @@ pub(crate) async fn carry(
     if let Some(unkept) = unkept {
         bridge.skip(unkept);
     }
-    let (awaited, doubt, answers_unwritten, has_closed, is_silent) = Default::default();
+    bridge.hold_retained(meeting.is_some());
+    let (awaited, doubt, answers_unwritten, has_closed) = Default::default();
     let mut connected = Connected {
         runner,
         reader,
         writer,
         window,
+        usual_window,
+        meeting,
+        pings: 0,
+        reported_at: None,
         bridge,
         heard_at: Instant::now(),
         awaited,
@@ -132,7 +153,6 @@ pub(crate) async fn carry(
         doubt,
         answers_unwritten,
         has_closed,
-        is_silent,
         held_back_at: None,
         has_unkept: unkept.is_some(),
     };
@@ -140,12 +160,13 @@ pub(crate) async fn carry(
     if let Failure::Bridge(BridgeError::TooLargeToKeep { unkept }) = &failure {
         losses::commit(runner, session, None, vec![RelaySource::Note(note(Unkept::NOTE, unkept))]).await?;
     }
-    let Connected { bridge, has_closed, is_silent, .. } = connected;
+    let Connected { bridge, has_closed, .. } = connected;
     runner.hosts.pass();
     let at = bridge.awaited().filter(|_| has_closed);
-    *history = bridge.into_history(has_closed, is_silent);
+    *history = bridge.into_history(has_closed);
     Err(match (failure, at) {
-        (failure @ Failure::Lost, _) | (failure, None) => failure,
+        (failure @ (Failure::Lost | Failure::Bridge(BridgeError::Disconnected { .. })), _)
+        | (failure, None) => failure,
         (failure, Some(awaited)) => Failure::WhileAwaiting { why: failure.into(), awaited },
     })
 }
@@ -173,6 +194,9 @@ impl Connected<'_> {
                 return Err(why.into());
             }
             self.watch_doubt();
+            let meeting_end = self.meeting.as_ref().map(Meeting::ends_at);
+            let due = self.bridge.paced_until().into_iter().chain(meeting_end).min();
+            let pause = due.map(|at| at.saturating_sub(self.runner.progress.age()));
             let reads = self.bridge.unanswered() < UNANSWERED.into()
                 && self.answers_unwritten < UNWRITTEN
                 && !self.bridge.is_line_full();
@@ -182,6 +206,7 @@ impl Connected<'_> {
             let from_session = if wants_records { session.receive() } else { session.receive_answers() };
             tokio::select! {
                 () = std::future::ready(()), if has_more => {}
+                () = sleep(pause.unwrap_or_default()), if pause.is_some() => {}
                 () = sleep(LOOK), if self.held_back_at.is_some() => {}
                 events = from_session => {
                     self.bridge.set_time(self.runner.progress.age());
@@ -199,8 +224,14 @@ impl Connected<'_> {
                 }
                 () = sleep_until(self.doubt.map_or(self.heard_at, |(at, _)| at)), if self.doubt.is_some() => self.end_doubt(session)?,
                 _ = pings.tick() => {
+                    self.bridge.set_time(self.runner.progress.age());
                     self.check_silence()?;
                     self.spare_other_tenants(session).await?;
+                    self.pings += 1;
+                    if self.pings.is_multiple_of(PINGS_PER_SUBSCRIBE) {
+                        self.bridge.retry_filters(session.view()?.free_packet_id);
+                    }
+                    self.reported_at = None;
                     self.bridge.ping();
                 }
             }
@@ -229,6 +260,7 @@ impl Connected<'_> {
     /// Performs the bridge's output: packets, log commands and dead letters. Returns whether the bridge may have more output immediately.
     async fn perform(&mut self, session: &mut dyn LinkSession, is_idle: bool) -> Result<bool, Failure> {
         self.check_memory();
+        self.end_meeting_if_over(session).await?;
         let progress = &*self.runner.progress;
         if self.writer.output.len() < UNWRITTEN && !self.has_closed {
             self.answers_unwritten = 0;
@@ -239,7 +271,17 @@ impl Connected<'_> {
         let mut output = self.bridge.take_output();
         // Before anything is awaited, so that the next link sees the room that these take.
         let encoded = output.packets.drain(..).try_for_each(|packet| self.writer.put(&packet));
+        if let Some(meeting) = &mut self.meeting {
+            meeting::overrule(self.runner, session, meeting, &mut output.commands).await?;
+        }
         session.propose(output.commands).await;
+        if self.bridge.is_subscribed() && self.reported_at.is_none_or(|at| at.elapsed() >= TERMS_INTERVAL) {
+            self.reported_at = Some(Instant::now());
+            progress.note_terms(self.bridge.describe_terms(), self.bridge.shortfall());
+            if let Some(why) = self.bridge.obstacle(OBJECTION) {
+                progress.stalled(Some(&why));
+            }
+        }
         output.refused.iter().for_each(|why| progress.refused(why));
         progress.filtered(output.filtered);
         if output.carried + output.filtered > 0 || (self.bridge.is_subscribed() && is_idle) {
@@ -255,7 +297,30 @@ impl Connected<'_> {
             output.dead_letters.iter().for_each(|(record, _)| self.bridge.dead_letter(record));
             progress.carried(0);
         }
-        Ok(!output.dead_letters.is_empty())
+        let reservation = self.bridge.wanted_reservation();
+        if let Some(until) = reservation {
+            let change = RelaySource::Note(note(BridgeHistory::RESERVATION_NOTE, &until));
+            losses::commit(self.runner, session, None, vec![change]).await?;
+            self.bridge.note_reservation(until);
+        }
+        Ok(!output.dead_letters.is_empty() || reservation.is_some())
+    }
+
+    async fn end_meeting_if_over(&mut self, session: &mut dyn LinkSession) -> Result<(), Failure> {
+        let Some(meeting) = &mut self.meeting else { return Ok(()) };
+        let now = self.runner.progress.age();
+        if !self.bridge.is_subscribed()
+            || self.bridge.unanswered() > 0
+            || self.bridge.incoming_wait().is_some()
+        {
+            meeting.note_busy(now);
+        }
+        if meeting.ends_at() <= now {
+            meeting::end(self.runner, session).await?;
+            self.meeting = None;
+            self.bridge.hold_retained(false);
+        }
+        Ok(())
     }
 
     /// Holds the next message back if it may be large, while other links have all the room for that.
@@ -279,13 +344,16 @@ impl Connected<'_> {
             self.doubt.get_or_insert((Instant::now() + DOUBT, false));
         } else if self.bridge.is_moving() {
             self.doubt = None;
-            self.is_made_to_wait = self.is_made_to_wait && self.bridge.is_made_to_wait();
+            self.is_made_to_wait = self.is_made_to_wait && self.bridge.has_read_oldest();
             self.runner.progress.stalled(self.describe_wait().as_deref());
         }
     }
 
-    /// Says which side has no room, once that has lasted.
+    /// Says what holds messages up, once that has lasted.
     fn describe_wait(&self) -> Option<String> {
+        if let Some(why) = self.bridge.obstacle(OBJECTION) {
+            return Some(why);
+        }
         if let Some((topic, time)) = self.bridge.incoming_wait()
             && time >= REPORT_AFTER
         {
@@ -325,7 +393,9 @@ impl Connected<'_> {
         } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_later_message()).flatten()
         {
             // Reconnect if a wider session window is needed to get a later message: the window is set only when connecting.
-            if self.runner.window(session, self.bridge.history().wants_later_messages())? > self.window {
+            if self.runner.window(session, self.usual_window, self.bridge.history().wants_later_messages())?
+                > self.window
+            {
                 return Err(Failure::Stalled { stall: why, wait: Duration::ZERO });
             }
             self.runner.progress.stalled(Some(&why.to_string()));
@@ -346,13 +416,13 @@ impl Connected<'_> {
         }
         self.is_made_to_wait = false;
         match (self.bridge.awaited(), &self.awaited) {
-            (Some(what), Some((before, _))) if what == *before && self.bridge.is_made_to_wait() => {
+            (Some(what), Some((before, _))) if what == *before && self.bridge.has_read_oldest() => {
                 self.is_made_to_wait = true;
+                self.bridge.resend_if_overdue()?;
             }
             (Some(what), Some((before, since)))
                 if what == *before && since.elapsed() >= SILENCE - PING_INTERVAL / 2 =>
             {
-                self.is_silent = true;
                 return Err(MqttError::Unanswered { seconds, what }.into());
             }
             (Some(what), Some((before, _))) if what == *before => {}

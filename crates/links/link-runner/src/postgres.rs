@@ -128,6 +128,13 @@ impl BatchTarget for PostgresTarget<'_> {
         Some(self.position.cast_unsigned())
     }
 
+    /// The table of refused messages has those that became dead letters.
+    async fn position_of(&mut self, stream: &str, _: u64) -> Result<Option<u64>, Failure> {
+        let query = format!("SELECT position FROM {} WHERE stream = $1", self.tables.positions);
+        let rows = self.connection.client.query_typed(&query, &[(&stream, Type::TEXT)]).await?;
+        Ok(rows.first().map(|row| row.try_get(0)).transpose()?.map(i64::cast_unsigned))
+    }
+
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
         self.deaths.note(records, &self.runner.plan.shape);
         // The caller's time-out ends this loop if the table's columns never stop changing.

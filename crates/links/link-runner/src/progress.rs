@@ -47,6 +47,10 @@ pub struct ProgressReport {
     pub last_error: Option<(String, Instant)>,
     /// For a link from Kafka: the known records that are not published yet.
     pub lag: SourceLag,
+    /// For a link to another broker: what that has granted.
+    pub terms: Option<String>,
+    /// Where that gives messages less than the link's definition asks for.
+    pub shortfall: Option<String>,
 }
 
 /// The records that a link from Kafka has not published yet.
@@ -173,6 +177,15 @@ impl LinkProgress {
 
     pub(crate) fn lags(&self, lag: SourceLag) {
         self.tally.lock().report.lag = lag;
+    }
+
+    pub(crate) fn note_terms(&self, terms: String, shortfall: Option<String>) {
+        let report = &mut self.tally.lock().report;
+        let shortfall = shortfall.as_deref().map(one_line);
+        if let Some(error) = shortfall.as_ref().filter(|_| shortfall != report.shortfall) {
+            tracing::warn!(link = self.link, error, "link continues");
+        }
+        (report.terms, report.shortfall) = (Some(terms), shortfall);
     }
 
     pub(crate) fn filtered(&self, count: u64) {

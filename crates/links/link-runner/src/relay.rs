@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quartet_broker::{Limit, Message, MessageHandle, MessageOutline, RelaySource, RelayStep};
-use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
+use quartet_broker::{Capability, Limit, Message, MessageHandle, MessageOutline, RelaySource, RelayStep};
+use quartet_link::{DeadLetter, Record, Refusal, SessionEvent, TargetPlan};
 
 use crate::room::{Blocked, Turns, no_room};
 use crate::{LinkLost, LinkProgress, LinkSession, Runner};
@@ -102,13 +102,17 @@ pub async fn retry(
         let view = session.view().map_err(lost)?;
         let wanted = most.min(view.queued + view.inflight);
         session.take(RETRY_WINDOW.min(wanted.try_into().unwrap_or(u16::MAX))).await.map_err(lost)?;
+        // Only a webhook can have stored a message that it has refused.
+        let is_marked =
+            matches!(runner.plan.target, TargetPlan::Http(_)) && session.has(Capability::SafeDefaults);
+        let seal = is_marked.then(|| session.retry_seal());
         while done < wanted {
             let events = tokio::time::timeout(RETRY_TIMEOUT, session.receive()).await;
             let events = events.map_err(|_| RetryError::DiskTimeout)?.map_err(lost)?;
             let step = |stored: Record| {
                 let incoming = runner.retry_incoming(session, &stored);
                 let letter = incoming.as_ref().map(|_| stored.delivery.handle);
-                let mut step = incoming.or_else(|| DeadLetter::retry(&stored))?;
+                let mut step = incoming.or_else(|| DeadLetter::retry(&stored, seal))?;
                 for message in &mut step.messages {
                     message.retain = message.retain && !is_outdated(message, letter);
                 }

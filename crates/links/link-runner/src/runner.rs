@@ -201,17 +201,18 @@ impl Runner {
     }
 
     /// The number of unacknowledged messages that the next attempt allows. It is `SEARCH_WINDOW` if rejected messages have filled the
-    /// window, so that no later message could test the target. Side queues keep their window, because many may fail at once.
-    pub(crate) fn window(&self, session: &dyn LinkSession, wants_later: bool) -> Result<u16, LinkLost> {
+    /// `usual` window, so that no later message could test the target. Side queues keep their window, because many may fail at once.
+    pub(crate) fn window(
+        &self,
+        session: &dyn LinkSession,
+        usual: u16,
+        wants_later: bool,
+    ) -> Result<u16, LinkLost> {
         let view = session.view()?;
         let needs_room = view.queued + view.unread > 0
-            || view.inflight > self.plan.window().into()
+            || view.inflight > usual.into()
             || view.waiting_bytes > LINK_WINDOW_BYTES;
-        Ok(if wants_later && needs_room && !self.progress.is_side_queue() {
-            SEARCH_WINDOW
-        } else {
-            self.plan.window()
-        })
+        Ok(if wants_later && needs_room && !self.progress.is_side_queue() { SEARCH_WINDOW } else { usual })
     }
 
     /// Reads an optional secret. Returns `None` if `name` is `None`.

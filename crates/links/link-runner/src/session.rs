@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, LinkNote, LinkView, MessageHandle, NoteKey, NoteValue, RelayStep, Relayed, Timestamp,
+    Ack, Capability, IdMask, LinkNote, LinkView, MessageHandle, NoteKey, NoteValue, RelayStep, Relayed,
+    Timestamp,
 };
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::{BridgeCommand, HeldAccount};
@@ -76,6 +77,15 @@ pub trait LinkSession: Send {
 
     /// Returns the Sparkplug birth certificate that the cluster retains for the birth topic `birth`, if any.
     fn certificate(&self, birth: &str) -> Option<MessageHandle>;
+
+    /// The retained message on this topic, unless it has come through this link, which then does not send it.
+    fn retained_to_send(&self, topic: &Topic) -> Option<MessageHandle>;
+
+    /// The key that seals the marks of retried dead letters.
+    fn retry_seal(&self) -> IdMask;
+
+    /// Whether all nodes that may run the link know this.
+    fn has(&self, capability: Capability) -> bool;
 
     /// Reads the payload of a message. `None` if the message is no longer stored.
     fn payload(&self, handle: MessageHandle) -> BoxFuture<'static, Option<Bytes>>;

@@ -36,10 +36,9 @@ impl Dialer {
         let socket = step(
             "connecting",
             CONNECT_TIMEOUT,
-            TcpStream::connect(address).map_err(|error| explained(&error)),
+            quartet_egress::socket::connect(address).map_err(|error| explained(&error)),
         )
         .await?;
-        socket.set_nodelay(true).map_err(|error| explained(&error))?;
         self.secure(host, socket).await
     }
 

@@ -184,7 +184,7 @@ impl Shape {
         record: &Record,
         mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
     ) -> Result<(Vec<T>, usize), ContentError> {
-        if record.message.is_lost() || record.is_only_context() {
+        if record.message.is_lost() || record.is_written || record.is_only_context() {
             return Ok((Vec::new(), 0));
         }
         // Catch panics, so that a bug here or in a library fails only this message and not the whole link.

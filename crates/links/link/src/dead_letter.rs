@@ -4,11 +4,12 @@
 use std::fmt::Display;
 
 use bytes::Bytes;
-use quartet_broker::{Message, RelaySink, RelaySource, RelayStep, Timestamp};
+use quartet_broker::{IdMask, Message, RelaySink, RelaySource, RelayStep, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::kafka::Oversized;
 use crate::mqtt::incoming::refusal_of;
+use crate::retry_mark::RetryMark;
 use crate::{Record, sparkplug};
 
 /// Maximum number of characters in an error text, which may quote a message or the target's answer.
@@ -88,7 +89,7 @@ impl Refusal {
     #[must_use]
     pub fn step(&self, record: &Record, source: RelaySource) -> RelayStep {
         let note =
-            Note { position: record.link_position(), time: record.delivery.time.0, refusal: self.clone() };
+            Note { position: record.first_position(), time: record.delivery.time.0, refusal: self.clone() };
         let payload =
             [&serde_json::to_vec(&note).unwrap_or_default()[..], b"\n", &record.message.payload].concat();
         let message = Message {
@@ -137,9 +138,14 @@ impl DeadLetter {
     }
 
     /// Returns the step that moves a stored dead letter back into its link's queue. `None` unless `stored` is an outgoing dead letter.
+    /// With a `seal`, it keeps its first position in a mark.
     #[must_use]
-    pub fn retry(stored: &Record) -> Option<RelayStep> {
-        let Self { time, message, refusal, .. } = Self::read(&stored.message).filter(Self::is_outgoing)?;
+    pub fn retry(stored: &Record, seal: Option<IdMask>) -> Option<RelayStep> {
+        let Self { position, time, mut message, refusal } =
+            Self::read(&stored.message).filter(Self::is_outgoing)?;
+        if let Some(seal) = seal {
+            message = RetryMark { position, seal }.put_on(message);
+        }
         Some(RelayStep {
             source: RelaySource::Message(stored.delivery.packet_id),
             sink: RelaySink::Link(time),

@@ -65,6 +65,8 @@ pub struct HttpRequest {
     pub body: Bytes,
     /// Identifies the request's first message in the idempotency key: `POSITION`, or `POSITION.ELEMENT` for a split message.
     first: String,
+    /// The same at the first try, if that message is a retried dead letter.
+    first_try: Option<String>,
     /// The derived key of the request's first message, if the link derives keys.
     key: Option<String>,
 }
@@ -152,11 +154,9 @@ impl HttpPlan {
     pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), ContentError> {
         self.path.spare_successor(part)?;
         let (record, body, key) = (part.record, part.body(), part.key());
-        let first = format!(
-            "{}{}",
-            record.link_position(),
-            part.number.map(|number| format!(".{number}")).unwrap_or_default()
-        );
+        let number = part.number.map(|number| format!(".{number}")).unwrap_or_default();
+        let first = format!("{}{number}", record.link_position());
+        let first_try = record.retry_mark.map(|mark| format!("{}{number}", mark.position));
         let content_type = self.content_type.clone().unwrap_or_else(|| self.usual_type(part, &body));
         let body = match self.format {
             Format::Single => body.into_bytes(),
@@ -167,8 +167,10 @@ impl HttpPlan {
                     ..with_body(part, body)
                 };
                 let mut message = json!(MessageJson::from(&message));
-                message["idempotency_key"] =
-                    key.clone().unwrap_or_else(|| format!("{stream}:{first}")).into();
+                message["idempotency_key"] = key
+                    .clone()
+                    .unwrap_or_else(|| format!("{stream}:{}", first_try.as_ref().unwrap_or(&first)))
+                    .into();
                 if let Some(id) = part.sent_id() {
                     message["message_id"] = id.into();
                 }
@@ -192,7 +194,7 @@ impl HttpPlan {
             return Err(ContentError::UrlOrHeaderTooLong { max: LONGEST_FILLED });
         }
         let size = body.len() + lengths().sum::<usize>();
-        Ok((HttpRequest { path, headers, body, first, key }, size))
+        Ok((HttpRequest { path, headers, body, first, first_try, key }, size))
     }
 
     fn usual_type(&self, part: &Part<'_>, body: &Body) -> String {
@@ -245,6 +247,10 @@ impl HttpPlan {
                 request.headers.extract_if(.., |(name, _)| name.eq_ignore_ascii_case(IDEMPOTENCY_KEY)).last();
             let key = match (shares.iter().map(|share| share.key.as_deref()).collect::<Option<Vec<_>>>(), own)
             {
+                // Among others, its first position could give the key of a batch that has had other messages.
+                (None, _) if let ([_], Some(first)) = (shares, &request.first_try) => {
+                    format!("{stream}:{first}-{first}")
+                }
                 (None, _) => format!("{stream}:{}-{}", request.first, last.first),
                 (Some(_), Some((_, own))) if !own.is_empty() => {
                     request.first.split_once('.').map(|(_, number)| format!("{own}.{number}")).unwrap_or(own)

@@ -1,6 +1,7 @@
 //! The settings of links to and from Kafka, and the conversion between MQTT messages and Kafka records.
 
 mod cursor;
+mod epochs;
 mod oversized;
 
 use base64::Engine as _;
@@ -15,6 +16,7 @@ use crate::url::choice;
 use crate::{LinkDefinition, Part, TargetUrl, Template};
 
 pub use cursor::{Identity, OffsetRange, TopicCursor};
+pub use epochs::{LeaderEpochs, end_of_truncated_log};
 pub use oversized::Oversized;
 
 /// The user property with the key of a record from Kafka.

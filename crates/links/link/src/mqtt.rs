@@ -2,10 +2,18 @@
 
 mod awaited;
 mod bridge;
+mod history;
 pub(crate) mod incoming;
 mod line;
+mod meeting;
 mod outgoing;
+mod pace;
+mod publish;
 mod remote_filters;
+mod subscribing;
+mod terms;
+mod verdict;
+mod written;
 
 use quartet_broker::Message;
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
@@ -16,11 +24,14 @@ use crate::plan::filters;
 use crate::{LinkDefinition, Record, Shape, TargetUrl};
 pub use awaited::Awaited;
 pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
+pub use history::BridgeHistory;
 pub use incoming::{Findings, Unkept};
 pub use line::Incoming;
-pub use outgoing::BridgeHistory;
+pub use meeting::Meeting;
 pub use quartet_connection::HeldAccount;
 use remote_filters::disjoint;
+pub use terms::Terms;
+pub use verdict::{Reply, Verdict, verdict};
 
 /// The validated settings of a link to another MQTT broker.
 #[derive(Clone, Debug)]
@@ -39,6 +50,10 @@ pub struct MqttPlan {
     pub remote_prefix: String,
     /// The highest QoS in both directions.
     pub maximum_qos: QoS,
+    /// Whether a message waits if the other broker cannot give it its QoS. A link from before 0.9.0 lowers the QoS instead.
+    pub(crate) keeps_guarantees: bool,
+    /// The most messages that go out in a second.
+    pub(crate) rate: Option<u32>,
     /// Whether messages keep their RETAIN flag on the way out.
     pub retains: bool,
     /// Whether the link asks another Quartet for message ids, by which it knows each resend.
@@ -74,7 +89,12 @@ impl MqttPlan {
             return Err(DefinitionError::InvalidAlpn);
         }
         let state_topic = definition.state_topic.as_deref().map(Topic::try_from).transpose();
+        if definition.rate == Some(0) {
+            return Err(DefinitionError::InvalidRate);
+        }
         Ok(Self {
+            keeps_guarantees: true,
+            rate: definition.rate,
             maximum_qos: maximum_qos(definition)?,
             retains: !definition.no_retain,
             asks_for_ids: definition.derive_keys,

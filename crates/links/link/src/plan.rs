@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use quartet_broker::{Capability, Direction, Isolation, LogIndex};
+use quartet_link_options::OPTIONS;
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
 use crate::content::keys::{Derive, Keys};
 use crate::content::{Deletions, Expression};
-use crate::error::DefinitionError;
+use crate::error::{DefinitionError, UrlError};
 use crate::http::{Format, HttpPlan};
 use crate::kafka::{KafkaPlan, KafkaSourcePlan};
 use crate::local::LocalPlan;
@@ -157,6 +158,7 @@ impl LinkPlan {
         }
         if let TargetPlan::Mqtt(plan) = &mut self.target {
             plan.isolates_tenants = self.isolates_tenants;
+            plan.keeps_guarantees = Capability::SafeDefaults.is_in(cluster_version);
             if cluster_version >= ISOLATES_AND_DERIVES_KEYS {
                 self.shape.keys.derive = Derive::ForBroker;
                 plan.asks_for_ids |= !plan.remote_filters.is_empty();
@@ -205,6 +207,16 @@ impl LinkPlan {
         self.shape.deletions == Deletions::EmptyRetained
     }
 
+    /// Whether the link both sends this cluster's retained values as they are, and takes the other broker's on the same topics.
+    #[must_use]
+    pub fn exchanges_retained(&self) -> bool {
+        let definition = &self.definition;
+        let sends_all =
+            definition.condition.is_none() && definition.body.is_none() && definition.from_stream.is_none();
+        sends_all
+            && matches!(&self.target, TargetPlan::Mqtt(plan) if plan.retains && is_two_way(&self.filters, plan))
+    }
+
     /// Extra checks for a new definition: rejects a jq expression or a URL that would not behave as written. Links that an earlier release
     /// has added keep running without these checks.
     ///
@@ -213,6 +225,11 @@ impl LinkPlan {
     pub fn check_new(&self) -> Result<(), DefinitionError> {
         if let TargetPlan::Http(plan) = &self.target {
             plan.check_new()?;
+        }
+        if let TargetPlan::Postgres(plan) = &self.target
+            && let Some(name) = plan.connection.without_effect.clone()
+        {
+            return Err(UrlError::ParameterWithoutEffect { name }.into());
         }
         let columns = if let TargetPlan::Postgres(plan) = &self.target { &plan.columns[..] } else { &[] };
         let of_columns = columns.iter().filter_map(|column| {
@@ -328,24 +345,7 @@ pub(crate) const BRIDGED: SubscriptionOptions = SubscriptionOptions {
 
 /// Refuses options of other kinds of targets.
 fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), DefinitionError> {
-    let fits = |option: &str| match option {
-        "table" | "columns" | "skip_columns" | "upsert" | "time_zone" => kind == "postgresql",
-        "kafka_topic" => matches!(kind, "kafka" | "from"),
-        "kafka_key" | "kafka_compression" | "kafka_tombstones" | "kafka_escape" => kind == "kafka",
-        "kafka_from_beginning" => kind == "from",
-        "topic" => matches!(kind, "local" | "from"),
-        "maximum_qos" | "no_retain" => matches!(kind, "mqtt" | "local" | "from"),
-        "remote_filters" | "retired_filters" | "local_prefix" | "remote_prefix" | "client_id"
-        | "state_topic" | "alpn" | "no_host_check" => kind == "mqtt",
-        "header_secrets" | "headers" | "format" | "method" | "content_type" | "url_secret" => kind == "http",
-        "decode" => !matches!(kind, "mqtt" | "from"),
-        "linger" | "patience" => matches!(kind, "postgresql" | "kafka" | "http"),
-        "pass_deletions" => matches!(kind, "mqtt" | "local" | "kafka"),
-        "batch" | "each" => kind != "mqtt",
-        "body" => kind != "postgresql",
-        "filters" | "from_stream" | "since" => kind != "from",
-        _ => kind != "local" || !option.ends_with("_secret"),
-    };
+    let fits = |key: &str| OPTIONS.iter().any(|option| option.key == key && option.kinds.contains(&kind));
     let link = if kind == "from" { "from kafka".to_owned() } else { format!("to {kind}") };
     match definition.fields().keys().find(|option| !fits(option)) {
         Some(option) => Err(DefinitionError::ForeignOption { link, option: option.replace('_', " ") }),
@@ -440,4 +440,19 @@ pub(crate) fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<Topi
         (Ok(filter), _) => Ok(filter),
     };
     texts.iter().map(filter).collect()
+}
+
+fn is_two_way(filters: &[TopicFilter], plan: &MqttPlan) -> bool {
+    let overlap = |here: &TopicFilter, there: &TopicFilter| {
+        let mut here = here.as_str().strip_prefix(&plan.local_prefix).unwrap_or_default().split('/');
+        let mut there = there.as_str().strip_prefix(&plan.remote_prefix).unwrap_or_default().split('/');
+        loop {
+            match (here.next(), there.next()) {
+                (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
+                (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
+                _ => return false,
+            }
+        }
+    };
+    filters.iter().any(|here| plan.remote_filters.iter().any(|there| overlap(here, there)))
 }

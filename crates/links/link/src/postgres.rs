@@ -10,7 +10,7 @@ use crate::error::{DefinitionError, TableError};
 use crate::{Field, LinkDefinition, TargetUrl, sparkplug};
 pub use column::Column;
 use column::check_identifier;
-pub use connection::{ChannelBinding, ConnectionPlan, SslMode};
+pub use connection::{ChannelBinding, ConnectionPlan, SslMode, TcpPlan};
 pub use value::ColumnType;
 
 /// Maximum length of a table name in bytes. PostgreSQL allows 63, and the table of refused rows appends `_refused`.

@@ -10,6 +10,7 @@ use quartet_broker::{
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_packet::{PacketId, ReasonCode, Topic};
 
+use crate::retry_mark::RetryMark;
 use crate::side_queue::Origin;
 use crate::sparkplug::context::Context;
 
@@ -50,6 +51,10 @@ pub struct Record {
     pub id_mask: Option<IdMask>,
     /// Set if the record has moved to a side queue.
     pub moved_from: Option<Origin>,
+    /// Set if the record is a retried dead letter of a webhook.
+    pub retry_mark: Option<RetryMark>,
+    /// Whether the cluster from before a restore has written the record to the target.
+    pub is_written: bool,
 }
 
 impl Record {
@@ -66,6 +71,8 @@ impl Record {
             has_successor: false,
             id_mask: None,
             moved_from: None,
+            retry_mark: None,
+            is_written: false,
         }
     }
 
@@ -103,6 +110,12 @@ impl Record {
     #[must_use]
     pub fn link_position(&self) -> u64 {
         self.moved_from.map_or(self.position(), |origin| origin.position)
+    }
+
+    /// The position of the record's first try, which its idempotency key has.
+    #[must_use]
+    pub fn first_position(&self) -> u64 {
+        self.retry_mark.map_or(self.link_position(), |mark| mark.position)
     }
 
     /// The record's position in the session that has delivered it.

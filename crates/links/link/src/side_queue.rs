@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quartet_broker::{Message, RelaySink, RelaySource, RelayStep, Timestamp};
-use quartet_packet::PublishProperty;
 
 use crate::Record;
+use crate::retry_mark::without_last;
 
 /// The last user property of a message that has left its link's queue: its position there, the date until which it rests, and its
 /// whole Message Expiry Interval. The target then sees the same position and idempotency key as at the first try.
@@ -25,11 +25,12 @@ pub struct Origin {
 pub fn move_aside(record: &Record, now: Timestamp, rest: Duration) -> RelayStep {
     let interval = record.message.message_expiry.map(|seconds| seconds.to_string()).unwrap_or_default();
     let origin = format!("{} {} {interval}", record.position(), u128::from(now.0) + rest.as_millis());
-    let message = Message {
-        properties: record.message.properties.with_user_properties(&[(ORIGIN, &origin)]),
-        message_expiry: record.seconds_left(now),
-        ..Message::clone(&record.message)
-    };
+    let mut message = Message::clone(&record.message);
+    if let Some(mark) = record.retry_mark {
+        message = mark.put_on(message);
+    }
+    message.properties = message.properties.with_user_properties(&[(ORIGIN, &origin)]);
+    message.message_expiry = record.seconds_left(now);
     RelayStep {
         source: RelaySource::Position(record.position()),
         sink: RelaySink::SideQueue(record.delivery.time),
@@ -42,14 +43,7 @@ pub fn restore(record: &mut Record) {
     let properties = &record.message.properties;
     let Some(origin) = properties.last_user_property(ORIGIN) else { return };
     let [position, rests_until, interval] = Vec::from_iter(origin.as_str().split(' '))[..] else { return };
-    // A publisher may have used the same name.
-    let is_origin =
-        |property: &_| matches!(property, PublishProperty::UserProperty(name, _) if name.as_str() == ORIGIN);
-    let mut later = properties.iter().filter(is_origin).count();
-    let properties = properties.without_user_properties(|name| {
-        later -= usize::from(name == ORIGIN);
-        name == ORIGIN && later == 0
-    });
+    let properties = without_last(properties, ORIGIN);
     record.moved_from = position
         .parse()
         .ok()

@@ -4,9 +4,6 @@ mod dropped;
 mod left_behind;
 mod twins;
 
-use quartet_packet::TopicFilter;
-
-use crate::mqtt::MqttPlan;
 use crate::postgres::zone::is_read_as_west;
 use crate::{LinkPlan, TargetPlan};
 pub use dropped::{dropped_filters, dropped_in_words};
@@ -75,26 +72,7 @@ impl LinkPlan {
                 definition.topic.as_ref().is_some_and(|topic| topic.starts_with("{tenant_topic")),
                 "with this --topic, a tenant can publish to the topics of others; begin it with {tenant}/ or fixed text",
             ),
-            (
-                matches!(target, TargetPlan::Mqtt(plan) if plan.retains && is_two_way(&self.filters, plan)),
-                "some topics go both ways: where the brokers retain different values, they swap them; publish those again",
-            ),
         ];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
     }
-}
-
-fn is_two_way(filters: &[TopicFilter], plan: &MqttPlan) -> bool {
-    let overlap = |here: &TopicFilter, there: &TopicFilter| {
-        let mut here = here.as_str().strip_prefix(&plan.local_prefix).unwrap_or_default().split('/');
-        let mut there = there.as_str().strip_prefix(&plan.remote_prefix).unwrap_or_default().split('/');
-        loop {
-            match (here.next(), there.next()) {
-                (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
-                (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
-                _ => return false,
-            }
-        }
-    };
-    filters.iter().any(|here| plan.remote_filters.iter().any(|there| overlap(here, there)))
 }

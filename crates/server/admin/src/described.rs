@@ -5,73 +5,27 @@
 
 use schemars::JsonSchema;
 
-/// The options of `quartet link add`
-#[derive(JsonSchema)]
-pub(crate) struct LinkDefinition {
-    #[schemars(default)]
-    to: String,
-    from: Option<String>,
-    from_stream: Option<String>,
-    since: Option<String>,
-    r#where: Option<String>,
-    each: Option<String>,
-    body: Option<String>,
-    topic: Option<String>,
-    #[schemars(default)]
-    upsert: Vec<String>,
-    skip_columns: Option<Vec<String>>,
-    time_zone: Option<String>,
-    kafka_compression: Option<String>,
-    #[schemars(default)]
-    all_tenants: bool,
-    #[schemars(default)]
-    kafka_tombstones: bool,
-    #[schemars(default)]
-    kafka_escape: bool,
-    #[schemars(default)]
-    kafka_from_beginning: bool,
-    maximum_qos: Option<u8>,
-    #[schemars(default)]
-    no_retain: bool,
-    state_topic: Option<String>,
-    alpn: Option<String>,
-    #[schemars(default)]
-    no_host_check: bool,
-    format: Option<String>,
-    method: Option<String>,
-    content_type: Option<String>,
-    #[schemars(default)]
-    headers: Vec<String>,
-    url_secret: Option<String>,
-    #[schemars(default)]
-    filters: Vec<String>,
-    #[schemars(default)]
-    columns: Vec<String>,
-    #[schemars(default)]
-    remote_filters: Vec<String>,
-    #[schemars(default, extend("readOnly" = true))]
-    retired_filters: Vec<String>,
-    #[schemars(default)]
-    header_secrets: Vec<String>,
-    batch: Option<u16>,
-    linger: Option<String>,
-    patience: Option<String>,
-    order: Option<String>,
-    decode: Option<String>,
-    rebirth: Option<bool>,
-    derive_keys: Option<bool>,
-    pass_deletions: Option<bool>,
-    no_seq_check: Option<bool>,
-    table: Option<String>,
-    kafka_topic: Option<String>,
-    kafka_key: Option<String>,
-    local_prefix: Option<String>,
-    remote_prefix: Option<String>,
-    client_id: Option<String>,
-    password_secret: Option<String>,
-    authority_secret: Option<String>,
-    certificate_secret: Option<String>,
-    key_secret: Option<String>,
+macro_rules! definition {
+    ($($(#[doc = $help:literal])+ $field:ident $(as $key:literal)?: $type:ty = $about:expr;)*) => {
+        /// The options of `quartet link add`
+        #[derive(JsonSchema)]
+        #[schemars(transform = with_help)]
+        pub(crate) struct LinkDefinition {
+            $(#[schemars(default $(, rename = $key)?)] $field: $type,)*
+        }
+    };
+}
+
+quartet_link_options::with_link_options!(definition);
+
+fn with_help(schema: &mut schemars::Schema) {
+    let Some(fields) = schema.get_mut("properties") else { return };
+    for option in quartet_link_options::OPTIONS {
+        fields[option.key]["description"] = option.help.into();
+        if option.flag.is_none() {
+            fields[option.key]["readOnly"] = true.into();
+        }
+    }
 }
 
 /// A message. It has either `payload` or `payload_base64`
@@ -138,7 +92,6 @@ mod tests {
 
     #[test]
     fn schemas_have_exactly_the_fields_of_the_types_they_describe() {
-        assert_describes::<LinkDefinition, quartet_link::LinkDefinition>();
         assert_describes::<Message, MessageJson>();
         assert_describes::<Properties, PropertiesJson>();
     }

@@ -147,6 +147,8 @@ impl NodeProcess {
                     tenant_since: None,
                     has_successor: false,
                     moved_from: None,
+                    retry_mark: None,
+                    is_written: false,
                 });
             }
             // Kill every third runner after its dead letters are in the log and before the database commits. Random faults would seldom hit

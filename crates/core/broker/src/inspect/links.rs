@@ -5,7 +5,7 @@
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use quartet_packet::{PacketId, Utf8String};
+use quartet_packet::{PacketId, Topic, Utf8String};
 
 use crate::receivers::inspector::Inspector;
 use crate::receivers::link::Link;
@@ -13,6 +13,7 @@ use crate::receivers::link::notes::kinds::{FIRST_NAME_NOTE, VERSION_NOTE};
 use crate::receivers::session::Session;
 use crate::values::connection_id::ConnectionId;
 use crate::values::digest::length;
+use crate::values::message::MessageHandle;
 use crate::values::receiver::{SessionSlot, dead_letter_queue_name};
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::Undelivered;
@@ -47,6 +48,8 @@ pub struct LinkView {
     pub unread: u64,
     /// The positions that its stream has deleted before the link read them.
     pub missed: u64,
+    /// The messages that have left the queue without a position, or a few more.
+    pub dropped_unsent: u64,
     /// The bytes of the queued and in-flight messages.
     pub waiting_bytes: u64,
     /// Messages that were not queued because of the session's limits.
@@ -73,6 +76,15 @@ impl Inspector<'_> {
         self.receivers.link_names().filter_map(move |name| self.link(name))
     }
 
+    /// The retained message on this topic, unless the session `link` has published it.
+    #[must_use]
+    pub fn retained_of_others(self, link: SessionSlot, topic: &Topic) -> Option<MessageHandle> {
+        let client_id = &self.receivers.sessions.get(link)?.client_id;
+        let retained = self.store.retained.get(topic)?;
+        let is_own = retained.is_published_by(self.cluster.seed, client_id.as_str());
+        (!is_own && !retained.expired(self.cluster.time)).then_some(retained.handle)
+    }
+
     /// The link with this name.
     #[must_use]
     pub fn link(self, name: &str) -> Option<LinkView> {
@@ -94,6 +106,12 @@ impl Inspector<'_> {
         Some(LinkView {
             unread,
             missed,
+            dropped_unsent: session.overflowed
+                + missed
+                + [Undelivered::Expired, Undelivered::Removed, Undelivered::ReceiverDenied]
+                    .map(undelivered)
+                    .iter()
+                    .sum::<u64>(),
             first_name: self.receivers.notes.value(*slot, &FIRST_NAME_NOTE).unwrap_or_else(|| name.clone()),
             added_in: self.receivers.notes.value(*slot, &VERSION_NOTE).unwrap_or(0),
             name: name.clone(),

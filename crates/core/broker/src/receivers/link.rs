@@ -13,6 +13,7 @@
 pub(crate) mod epoch;
 pub(crate) mod isolation;
 pub(crate) mod notes;
+pub(crate) mod restored;
 pub(crate) mod spans;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -8,6 +8,8 @@
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
+use crate::receivers::link::notes::kinds::RESTORED_NOTE;
+use crate::receivers::link::restored::Restored;
 use crate::stored::fork::ForkKind;
 use crate::stores::registry::audit::AuditAction;
 use crate::values::connection_id::NodeId;
@@ -23,6 +25,27 @@ impl Broker {
             self.receivers
                 .sessions
                 .change(slot, |session| session.link.iter_mut().for_each(|link| link.paused = true));
+        }
+    }
+
+    /// Notes how each link and side queue stands, before this state of the cluster `cluster_id` becomes that of a new one.
+    pub fn note_links_of(&mut self, cluster_id: u128) {
+        let names = Vec::from_iter(self.receivers.links.keys().cloned());
+        for name in names {
+            let Some(link) = self.inspect().link(name.as_str()) else { continue };
+            let Some(session) = self.receivers.sessions.get(link.slot).filter(|it| it.kind().has_runner())
+            else {
+                continue;
+            };
+            let is_counted = session.outbound.replays().is_empty();
+            let restored = Restored {
+                cluster: u64::try_from(cluster_id >> 64).unwrap_or_default(),
+                first_message: self.store.messages.next().number(),
+                last_position: if is_counted { link.last_position + link.queued } else { u64::MAX },
+                dropped_unsent: link.dropped_unsent,
+                date: self.date(),
+            };
+            self.receivers.notes.set(link.slot, RESTORED_NOTE.note(&restored));
         }
     }
 

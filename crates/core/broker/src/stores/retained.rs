@@ -92,7 +92,11 @@ impl RetainedMessage {
         seed: u64,
         client_id: &str,
     ) -> bool {
-        subscription.options.no_local && self.publisher == publisher(seed, client_id.as_bytes())
+        subscription.options.no_local && self.is_published_by(seed, client_id)
+    }
+
+    pub(crate) fn is_published_by(&self, seed: u64, client_id: &str) -> bool {
+        self.publisher == publisher(seed, client_id.as_bytes())
     }
 
     /// The copy for a new subscription. Its RETAIN is always 1, regardless of the subscription's options (MQTT 5.0 section 3.3.1.3).

@@ -57,6 +57,7 @@ impl Founder<'_> {
         let old_ids = Vec::from_iter(members.keys().copied().chain([self.node]));
         let highest =
             broker.boots().map(|(origin, _)| origin.node.0).chain(old_ids.iter().copied()).max().unwrap_or(0);
+        broker.note_links_of(self.cluster_id);
         if let Some(site) = self.promoted_site {
             broker.fork(now, ForkKind::Promotion);
             broker.extend_sessions(now);

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-use quartet_link::mqtt::Awaited;
-use quartet_packet::{ReasonCode, TopicProblem, Utf8String};
+use quartet_link::mqtt::{Awaited, Reply};
+use quartet_packet::{TopicProblem, Utf8String};
 use rdkafka::error::RDKafkaErrorCode;
 
 use super::library::LibraryError;
@@ -115,17 +115,6 @@ pub enum MqttError {
     Silent { seconds: u64 },
     #[error("for {seconds} s it has not answered {what}")]
     Unanswered { seconds: u64, what: Awaited },
-    #[error("it refuses the connection: {reason:?}; {}", connack_remedy(*.reason))]
-    Refused { reason: ReasonCode },
-}
-
-fn connack_remedy(reason: ReasonCode) -> &'static str {
-    match reason {
-        ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized => "check the user and the password",
-        ReasonCode::UnsupportedProtocolVersion => "add ?version=3.1.1 to the URL",
-        ReasonCode::ClientIdentifierNotValid => "choose another with --client-id",
-        ReasonCode::RetainNotSupported => "add --no-retain",
-        ReasonCode::QosNotSupported => "add --maximum-qos 0",
-        _ => "see its log",
-    }
+    #[error("it refuses the connection: {reply}")]
+    Refused { reply: Reply },
 }

@@ -49,6 +49,8 @@ pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, Secr
         .set("security.protocol", protocol)
         .set("socket.nagle.disable", "true")
         .set("socket.keepalive.enable", "true")
+        // librdkafka cannot shorten the system's two hours until the first probe. So idle connections end before a cloud's NAT forgets them.
+        .set("connections.max.idle.ms", "180000")
         .set("socket.connection.setup.timeout.ms", "5000")
         .set("reconnect.backoff.max.ms", "1000")
         // Refresh topic metadata every 10 s, so that new partitions are used soon.

@@ -94,6 +94,14 @@ pub(super) struct Producer {
     committed_at: Instant,
     /// The link's position, as stored in Kafka.
     pub(super) position: u64,
+    last_refused: u64,
+}
+
+/// What Kafka stores for a link.
+pub(super) struct Stored {
+    pub(super) position: u64,
+    /// No message after this position was refused. It is the metadata of the offset.
+    pub(super) last_refused: u64,
 }
 
 /// The records that are made of one message.
@@ -148,14 +156,7 @@ impl Producer {
         connect(producer.client(), &broker_errors, || producer.poll(POLL))
             .map_err(|error| failed("connecting", error))?;
         create_topics(common, topic).map_err(|error| failed("creating topics", error))?;
-        let mut reading = common.clone();
-        reading
-            .set("group.id", &stream)
-            .set("isolation.level", "read_committed")
-            .set("enable.auto.commit", "false");
-        let consumer: BaseConsumer<BrokerErrors> = reading
-            .create_with_context(BrokerErrors::default())
-            .map_err(|error| failed("starting", error))?;
+        let consumer = position_reader(common, &stream).map_err(|error| failed("starting", error))?;
         let group = consumer.group_metadata().ok_or(KafkaFailure::NoConsumerGroup)?;
         let mut started = Self {
             settings,
@@ -166,13 +167,14 @@ impl Producer {
             is_open: false,
             committed_at: Instant::now(),
             position: 0,
+            last_refused: 0,
         };
-        started.position = started.take_over()?;
+        Stored { position: started.position, last_refused: started.last_refused } = started.take_over()?;
         Ok(started)
     }
 
     /// Fences all earlier producers with this transactional id, and returns the link's stored position.
-    fn take_over(&self) -> Result<u64, Failure> {
+    fn take_over(&self) -> Result<Stored, Failure> {
         self.producer.init_transactions(CALL_TIMEOUT).map_err(|error| {
             let hint = "starting transactions (with fewer than three brokers, lower \
                 transaction.state.log.replication.factor and transaction.state.log.min.isr)";
@@ -186,6 +188,17 @@ impl Producer {
             )
         })?;
         read_position(&self.consumer).map_err(|error| self.failed("reading the position", &error))
+    }
+
+    /// What Kafka stores under another stream's name. `None` if this user may not read that.
+    pub(super) fn stored_by(&self, settings: &ClientConfig, stream: &str) -> Result<Option<Stored>, Failure> {
+        match position_reader(settings, stream).and_then(|reader| read_position(&reader)) {
+            Ok(stored) => Ok(Some(stored)),
+            Err(error) if error.rdkafka_error_code() == Some(RDKafkaErrorCode::GroupAuthorizationFailed) => {
+                Ok(None)
+            }
+            Err(error) => Err(self.failed("reading the position", &error)),
+        }
     }
 
     fn failed(&self, doing: &str, error: &KafkaError) -> Failure {
@@ -354,7 +367,7 @@ impl Producer {
         // This explicit abort may fail: it only saves the new client a wait.
         old.abort_transaction(FIRST_CONTACT).ok();
         drop_elsewhere(old);
-        match self.take_over()? == self.position {
+        match self.take_over()?.position == self.position {
             true => Ok(()),
             false => Err(KafkaFailure::Fenced.into()),
         }
@@ -379,8 +392,14 @@ impl Producer {
             }
         }
         at_once.lock().take_if(|most| *most == 0);
+        if !notes.is_empty() {
+            self.last_refused = position;
+        }
         let offsets = position_list(Offset::Offset(position.cast_signed()));
         let stored = offsets.and_then(|offsets| {
+            for mut offset in offsets.elements() {
+                offset.set_metadata(self.last_refused.to_string());
+            }
             self.producer.send_offsets_to_transaction(&offsets, &self.group, CALL_TIMEOUT)
         });
         stored.map_err(|error| {
@@ -436,14 +455,24 @@ fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()
 }
 
 /// Reads the link's stored position, or 0 if Kafka has none. Waits for any open transaction that changes the position.
-fn read_position(consumer: &BaseConsumer<BrokerErrors>) -> KafkaResult<u64> {
+fn position_reader(common: &ClientConfig, stream: &str) -> KafkaResult<BaseConsumer<BrokerErrors>> {
+    let mut settings = common.clone();
+    settings
+        .set("group.id", stream)
+        .set("isolation.level", "read_committed")
+        .set("enable.auto.commit", "false");
+    settings.create_with_context(BrokerErrors::default())
+}
+
+fn read_position(consumer: &BaseConsumer<BrokerErrors>) -> KafkaResult<Stored> {
     while consumer.poll(Duration::ZERO).is_some() {}
     let found = consumer.committed_offsets(position_list(Offset::Invalid)?, CALL_TIMEOUT)?;
     let stored = found
         .find_partition(POSITION_TOPIC, 0)
         .ok_or(KafkaError::OffsetFetch(RDKafkaErrorCode::UnknownPartition))?;
     stored.error()?;
-    Ok(if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 })
+    let position = if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 };
+    Ok(Stored { position, last_refused: stored.metadata().parse().unwrap_or(position) })
 }
 
 fn new_client(

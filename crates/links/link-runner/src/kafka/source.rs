@@ -10,6 +10,7 @@
 //! The first partition without room waits in line, and those that need the same room rest until it has got through. A session has only one
 //! place in the lines, so a partition that needs other room tries again on a timer.
 
+mod epochs;
 mod flows;
 mod reader;
 mod survey;
@@ -21,12 +22,13 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use quartet_broker::{Partition, RelaySource, ServerPacket};
 use quartet_kafka_ffi::{Event, Polled};
-use quartet_link::kafka::{KafkaSourcePlan, OffsetRange, Oversized, TopicCursor};
+use quartet_link::kafka::{KafkaSourcePlan, OffsetRange, Oversized, TopicCursor, end_of_truncated_log};
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::{Loss, Record, Refusal, SessionEvent, read_note};
 use rdkafka::error::RDKafkaErrorCode;
 use tokio::time::timeout;
 
+use self::epochs::Epochs;
 use self::flows::Flows;
 use self::reader::Reader;
 use super::client::{Blocking, settings};
@@ -53,6 +55,7 @@ struct Source<'a> {
     reader: Blocking<Reader>,
     cursors: BTreeMap<String, TopicCursor>,
     flows: Flows,
+    epochs: Epochs,
     skipped: Option<OffsetRange>,
     /// Dead letters that an operator has retried and that wait to be published. The session's window bounds their number.
     retried: VecDeque<Item>,
@@ -77,6 +80,7 @@ pub(crate) async fn carry(
         let reader = within(WRITE_TIMEOUT, Blocking::start(move || Reader::start(settings))).await?;
         session.take(runner.plan.window()).await?;
         let skipped = read_note(&session.note(OffsetRange::SKIPPED));
+        let epochs = Epochs::read(session)?;
         Source {
             runner,
             plan,
@@ -84,6 +88,7 @@ pub(crate) async fn carry(
             reader,
             cursors,
             flows: Flows::default(),
+            epochs,
             skipped,
             retried: VecDeque::new(),
             retry_pause: None,
@@ -113,7 +118,7 @@ impl Source<'_> {
             self.retry().await?;
             let no_room = self.retry_pause.as_ref().map(|(_, why)| why.clone());
             let marks = self.session.view()?.link.marks;
-            let wanted = self.flows.wanted(&marks.offsets, Instant::now());
+            let wanted = self.epochs.places(self.flows.wanted(&marks.offsets, Instant::now()));
             progress.lags(self.flows.lag(&marks.offsets));
             progress.stalled(self.flows.error().or(no_room).as_deref());
             progress.carried(0);
@@ -131,6 +136,7 @@ impl Source<'_> {
     /// Publishes the polled records, and then handles the end-of-partition events and errors.
     async fn take(&mut self, events: Vec<Polled>) -> Result<(), Failure> {
         let (mut items, mut ends, mut errors) = (VecDeque::new(), BTreeMap::new(), BTreeMap::new());
+        let before = self.session.view()?.link.marks;
         for Polled { topic, partition: number, offset, event } in events {
             // Ignore a partition's events after an error, because librdkafka would skip a damaged batch and continue with the next one.
             let Some(partition) =
@@ -140,13 +146,23 @@ impl Source<'_> {
             };
             ends.remove(&partition);
             match event {
-                Event::Record(fetched) => items.push_back(
-                    self.item(reader::record(&partition, offset.cast_unsigned(), &fetched)?, partition),
-                ),
+                Event::Record(fetched) => {
+                    let offset = offset.cast_unsigned();
+                    if let Some(epoch) = fetched.leader_epoch {
+                        let next = before.offsets.get(&partition).copied().unwrap_or(0);
+                        self.epochs.note_record(&partition, offset, epoch, next);
+                    }
+                    items.push_back(self.item(
+                        reader::record(&partition, offset, &fetched)?,
+                        partition,
+                        fetched.leader_epoch,
+                    ));
+                }
                 Event::End => ends.extend(u64::try_from(offset).map(|end| (partition, end))),
                 Event::Error(code, why) => errors.extend([(partition, (code, offset, why))]),
             }
         }
+        losses::commit(self.runner, self.session, None, self.epochs.take_changes()).await?;
         self.publish(items, usize::MAX).await?;
         let (marks, mut passed) = (self.session.view()?.link.marks, Vec::new());
         let next = |partition: &Partition| marks.offsets.get(partition).copied().unwrap_or(0);
@@ -155,7 +171,9 @@ impl Source<'_> {
             self.flows.of(&partition).reach_end(end);
             // Advance past transaction markers and aborted records. They have offsets too, but must not count as lag, or as a loss when
             // Kafka deletes them.
-            passed.extend((end > next(&partition)).then_some(RelaySource::Offset(partition, end)));
+            if end > next(&partition) {
+                passed.extend(self.epochs.pass(&partition, next(&partition)..end));
+            }
         }
         errors.retain(|partition, _| !self.flows.of(partition).is_halted());
         for (partition, (code, offset, why)) in errors {
@@ -165,19 +183,16 @@ impl Source<'_> {
             let damaged = u64::try_from(offset)
                 .ok()
                 .filter(|offset| code == RDKafkaErrorCode::BadMessage && *offset > next);
-            losses::commit(
-                self.runner,
-                self.session,
-                None,
-                Vec::from_iter(damaged.map(|offset| RelaySource::Offset(partition.clone(), offset))),
-            )
-            .await?;
+            if let Some(offset) = damaged {
+                losses::commit(self.runner, self.session, None, self.epochs.pass(&partition, next..offset))
+                    .await?;
+            }
             self.cannot_read(damaged.unwrap_or(next), partition, code, why).await?;
         }
         Ok(losses::commit(self.runner, self.session, None, passed).await?)
     }
 
-    fn item(&mut self, mut record: Record, partition: Partition) -> Item {
+    fn item(&mut self, mut record: Record, partition: Partition, leader_epoch: Option<i32>) -> Item {
         let (offset, flow) = (record.position(), self.flows.of(&partition));
         (flow.end, flow.oldest, flow.is_out_of_range) =
             (flow.end.max(offset + 1), Some(record.time()), false);
@@ -188,6 +203,7 @@ impl Source<'_> {
                 topic_id: self.cursor(partition.topic.as_str()).id.clone(),
                 partition: partition.number,
                 offset,
+                leader_epoch,
             };
             (record.message, refusal) = (place.stand_in(&record.message).into(), Some(Oversized::refusal()));
         }
@@ -260,6 +276,11 @@ impl Source<'_> {
         why: String,
     ) -> Result<(), Failure> {
         let flow = self.flows.of(&partition);
+        if let Some(end) = end_of_truncated_log(&why).filter(|end| *end < next) {
+            flow.halt(end, why);
+            let (loss, changes) = self.epochs.go_back(&partition, end, next);
+            return Ok(losses::commit(self.runner, self.session, loss, changes).await?);
+        }
         flow.is_out_of_range = code == RDKafkaErrorCode::AutoOffsetReset;
         flow.halt(next, format!("{why}; fix Kafka, or pass it with quartet link skip"));
         let Some(OffsetRange { topic, partition: number, end, .. }) =
@@ -275,7 +296,7 @@ impl Source<'_> {
             self.runner,
             self.session,
             Some(Loss { count: end - next, what }),
-            vec![RelaySource::Offset(partition, end)],
+            self.epochs.jump(&partition, end),
         )
         .await?)
     }
@@ -325,9 +346,9 @@ impl Source<'_> {
         let is_wanted = item.refusal.replace(Oversized::refusal()).is_none();
         let place = read_note::<Oversized>(&message.payload)
             .filter(|place| is_wanted && place.topic_id == self.cursor(message.topic.as_str()).id);
-        let Some(Oversized { partition: number, offset, .. }) = place else { return Ok(()) };
+        let Some(Oversized { partition: number, offset, leader_epoch, .. }) = place else { return Ok(()) };
         let partition = Partition { topic: message.topic.as_utf8().clone(), number };
-        let found = self.call(move |reader| Ok(reader.fetch(&partition, offset))).await?;
+        let found = self.call(move |reader| Ok(reader.fetch(&partition, offset, leader_epoch))).await?;
         if let Some(record) = found.filter(|record| record.message.size() <= self.runner.maximum_packet_size)
         {
             (item.record, item.refusal) = (record, None);

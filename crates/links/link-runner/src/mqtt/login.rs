@@ -5,9 +5,9 @@ use std::num::NonZeroU16;
 use quartet_broker::MESSAGE_ID;
 use quartet_egress::websocket;
 use quartet_link::Host;
-use quartet_link::mqtt::MqttPlan;
+use quartet_link::mqtt::{MqttPlan, Reply, Terms};
 use quartet_packet::{
-    ConnAck, Connect, Disconnect, Packet, QoS, ReasonCode, UserProperties, Utf8String, Will,
+    ConnAck, Connect, Disconnect, Packet, PacketType, QoS, ReasonCode, UserProperties, Utf8String, Will,
 };
 use tokio_util::either::Either;
 
@@ -69,7 +69,10 @@ async fn greet(
     };
     match connack.reason {
         ReasonCode::Success => Ok((reader, writer, connack)),
-        reason => Err(MqttError::Refused { reason }.into()),
+        code => {
+            let reply = Reply::new(PacketType::ConnAck, code, false, connack.reason_string.as_ref());
+            Err(MqttError::Refused { reply: reply.referring_to(connack.server_reference.as_ref()) }.into())
+        }
     }
 }
 
@@ -111,10 +114,7 @@ pub(crate) async fn try_out(runner: &Runner, plan: &MqttPlan) -> Result<String, 
             .await?;
     writer.put(&Packet::Disconnect(Disconnect::new(ReasonCode::Success)))?;
     writer.write().await?;
-    let retain = if connack.retain_available { "" } else { ", without RETAIN" };
-    Ok(if plan.version.is_v5() {
-        format!("the broker lets the link in, up to QoS {}{retain}", connack.maximum_qos.value())
-    } else {
-        "the broker lets the link in".to_owned()
-    })
+    let terms = Terms::new(plan.version, &connack);
+    let risks = terms.risks(plan).into_iter().map(|risk| format!("; {risk}"));
+    Ok(format!("the broker lets the link in, {terms}{}", String::from_iter(risks)))
 }

@@ -2,13 +2,15 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
+use quartet_egress::socket::{self, Keepalive};
 use quartet_link::Host;
-use quartet_link::postgres::{ChannelBinding, PostgresPlan, SslMode};
+use quartet_link::postgres::{ChannelBinding, PostgresPlan, SslMode, TcpPlan};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio_postgres::config::{self, TargetSessionAttrs};
+use tokio_postgres::config;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, Error, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -47,6 +49,7 @@ struct Server {
     name: String,
     address: SocketAddr,
     tls: MakeRustlsConnect,
+    tcp: TcpPlan,
 }
 
 /// A connection whose login has succeeded.
@@ -78,9 +81,8 @@ impl Connection {
             SslMode::VerifyFull => (Check::AuthorityAndHost, Require, None),
         };
         let tls = MakeRustlsConnect::new(tls::config(runner, check)?);
-        let server = Server { name: host.name.clone(), address, tls };
+        let server = Server { name: host.name.clone(), address, tls, tcp: plan.connection.tcp };
         let mut settings = settings(runner, plan)?;
-        settings.host(&host.name).hostaddr(address.ip()).port(host.port);
         let is_guarded = plan.connection.withholds_password && !address.ip().to_canonical().is_loopback();
         // As in psql, switch between TLS and plain text if TLS fails, or if pg_hba.conf has no line for the mode that was tried first.
         let is_way = |error: &Error| {
@@ -93,9 +95,7 @@ impl Connection {
                 }
                 (logged_in, _) => logged_in?,
             };
-            if is_guarded {
-                check_writable(&logged_in.client).await?;
-            }
+            check_writable(&logged_in.client).await?;
             Ok(logged_in)
         };
         let LoggedIn { client, task, has_utf8 } = step(
@@ -113,7 +113,7 @@ impl Connection {
     pub(super) async fn cancel(&self) {
         let token = self.client.cancel_token();
         let cancel = async {
-            let socket = TcpStream::connect(self.server.address).await.ok()?;
+            let socket = self.server.connect().await.ok()?;
             let Ok(tls) = MakeTlsConnect::<TcpStream>::make_tls_connect(
                 &mut self.server.tls.clone(),
                 &self.server.name,
@@ -140,18 +140,35 @@ impl Connection {
 }
 
 impl Server {
-    /// Connects and logs in. The outer error is that of a socket that the link has opened itself.
+    /// Connects and logs in. The outer error is that of the socket.
     async fn log_in(&self, settings: &Config, is_guarded: bool) -> Result<Result<LoggedIn, Error>, Failure> {
         let mut tls = self.tls.clone();
+        let socket = self.connect().await.map_err(|error| explained(&error))?;
         if !is_guarded {
-            return Ok(settings.connect(tls).await.map(LoggedIn::new));
+            let Ok(tls) = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, &self.name);
+            return Ok(settings.connect_raw(socket, tls).await.map(LoggedIn::new));
         }
-        let socket = TcpStream::connect(self.address).await.map_err(|error| explained(&error))?;
-        socket.set_nodelay(true).map_err(|error| explained(&error))?;
         let password = settings.get_password().unwrap_or_default();
         let Ok(tls) = MakeTlsConnect::<Guarded<TcpStream>>::make_tls_connect(&mut tls, &self.name);
         let connected = settings.connect_raw(Guarded::new(socket, password), Guarded::new(tls, password));
         Ok(connected.await.map(LoggedIn::new))
+    }
+
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let TcpPlan { is_unprobed, idle, interval, probes, user_timeout } = self.tcp;
+        let seconds = |seconds: NonZeroU32| Duration::from_secs(seconds.get().into());
+        let usual = Keepalive::default();
+        let keepalive = Keepalive {
+            idle: idle.map_or(usual.idle, seconds),
+            interval: interval.map_or(usual.interval, seconds),
+            probes: probes.map_or(usual.probes, NonZeroU32::get),
+        };
+        let socket = TcpStream::connect(self.address).await?;
+        socket::tune(&socket, (!is_unprobed).then_some(keepalive))?;
+        if let Some(timeout) = user_timeout {
+            socket::set_user_timeout(&socket, Duration::from_millis(timeout.get().into()))?;
+        }
+        Ok(socket)
     }
 }
 
@@ -166,7 +183,7 @@ impl LoggedIn {
     }
 }
 
-/// Passes over a standby. The library does that only where it has opened the socket.
+/// Passes over a standby.
 async fn check_writable(client: &Client) -> Result<(), Failure> {
     let answer = client.simple_query("SHOW transaction_read_only").await?;
     let says_on = |message: &SimpleQueryMessage| match message {
@@ -198,7 +215,6 @@ fn settings(runner: &Runner, plan: &PostgresPlan) -> Result<Config, SecretError>
         .application_name(
             plan.application_name.clone().unwrap_or_else(|| format!("quartet link {}", runner.name)),
         )
-        .target_session_attrs(TargetSessionAttrs::ReadWrite)
         .channel_binding(match plan.channel_binding {
             ChannelBinding::Disable => config::ChannelBinding::Disable,
             ChannelBinding::Prefer => config::ChannelBinding::Prefer,

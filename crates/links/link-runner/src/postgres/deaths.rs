@@ -31,6 +31,7 @@ impl Deaths {
     pub(super) fn note(&mut self, records: &[Record], shape: &Shape) {
         let deaths = records
             .iter()
+            .filter(|record| !record.is_written)
             .filter(|record| record.context.as_ref().is_some_and(|context| context.ends_values))
             .filter(|record| !shape.refuses_tenants || record.tenant().is_none());
         self.0.extend(deaths.map(|record| (record.position(), record.message.topic.clone())));

@@ -58,7 +58,10 @@ async fn http_server_on_mqtt_port_is_reported_as_not_tls_or_missing_connack() ->
 #[tokio::test]
 async fn refused_login_reports_the_server_code_and_a_remedy() -> Result<()> {
     let why = failure(format!("mqtt://{}", answering(b"\x20\x03\0\x87\0").await?)).await?;
-    assert!(matches!(why, Failure::Mqtt(MqttError::Refused { reason: ReasonCode::NotAuthorized })), "{why}");
+    assert!(
+        matches!(why, Failure::Mqtt(MqttError::Refused { ref reply }) if reply.code == ReasonCode::NotAuthorized),
+        "{why}"
+    );
     assert_eq!(why.to_string(), "it refuses the connection: NotAuthorized; check the user and the password");
 
     let database = answering(b"E\0\0\0\x17SFATAL\0C28P01\0Mno\0\0").await?;

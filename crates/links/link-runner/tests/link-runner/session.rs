@@ -1,12 +1,14 @@
 //! An in-memory `LinkSession` for tests. Once all its messages are acknowledged it returns `LinkLost`, which stops the runner.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use futures::future::{BoxFuture, pending, ready};
 use quartet_broker::{
-    Ack, Link, LinkNote, LinkView, LogIndex, MessageHandle, RelayStep, Relayed, SessionSlot, Timestamp,
+    Ack, Broker, Capability, IdMask, Link, LinkNote, LinkView, LogIndex, MessageHandle, RelayStep, Relayed,
+    SessionSlot, TenantId, Timestamp,
 };
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::message_json::request;
@@ -64,10 +66,23 @@ impl LinkSession for Session {
             added_in: 0,
             unread: 0,
             missed: 0,
+            dropped_unsent: 0,
             expired: 0,
             dead_letters: self.dead_letters.len() as u64,
             free_packet_id: PacketId::new(u16::MAX).expect("not 0"),
         })
+    }
+
+    fn retained_to_send(&self, _: &Topic) -> Option<MessageHandle> {
+        None
+    }
+
+    fn retry_seal(&self) -> IdMask {
+        Broker::new(0, Default::default()).id_mask(TenantId(NonZeroU32::MAX))
+    }
+
+    fn has(&self, _: Capability) -> bool {
+        true
     }
 
     fn held_account(&self) -> Arc<HeldAccount> {

@@ -72,6 +72,8 @@ pub enum DefinitionError {
     InvalidTopic { why: TopicError },
     #[error("--maximum-qos is 0, 1 or 2")]
     InvalidQos,
+    #[error("--rate is at least 1; leave it out for no limit")]
+    InvalidRate,
     #[error("the link sets the header {name} itself")]
     ReservedHeader { name: String },
     #[error("write a header as {form}")]
@@ -138,6 +140,8 @@ pub enum UrlError {
     ConnectTimeout,
     #[error("a link has no GSSAPI; use sslmode")]
     Gssapi,
+    #[error("a link cannot do what the URL's parameter {name:?} asks for; correct it or leave it out")]
+    ParameterWithoutEffect { name: String },
     #[error("the target's URL needs a user and a database: postgresql://USER@HOST/DATABASE")]
     NoUserOrDatabase,
     #[error("a CA needs TLS; leave sslmode=disable out")]

@@ -1,8 +1,8 @@
 //! Errors that interrupt the delivery to a target. Their messages are tried again.
 
-use quartet_packet::{PacketType, ReasonCode};
+use quartet_packet::PacketType;
 
-use crate::mqtt::Unkept;
+use crate::mqtt::{Reply, Unkept};
 
 const REMEDY: &str = "fix the target, or pass the message with quartet link skip";
 
@@ -10,10 +10,13 @@ const REMEDY: &str = "fix the target, or pass the message with quartet link skip
 #[expect(missing_docs, reason = "the texts say it")]
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BridgeError {
-    #[error("it refuses the filter {filter:?}: {reason:?}; allow it there")]
-    FilterRefused { filter: String, reason: ReasonCode },
-    #[error("it has disconnected the link: {reason:?}")]
-    Disconnected { reason: ReasonCode },
+    #[error("it has disconnected the link: {reply}")]
+    Disconnected { reply: Reply },
+    #[error(
+        "for {seconds} s it has answered pings, but not the PUBLISH (position {position}), so the link slows down and sends it again; \
+         if it never answers, {REMEDY}"
+    )]
+    Ignored { position: u64, seconds: u64 },
     #[error("it has sent an unexpected {}", .packet_type.name())]
     UnexpectedPacket { packet_type: PacketType },
     #[error("it has sent a topic alias, which the link has not allowed")]
@@ -28,8 +31,6 @@ pub enum BridgeError {
         .unkept.bytes
     )]
     TooLargeToKeep { unkept: Unkept },
-    #[error("it does not take a message now: {reason:?}")]
-    RemoteFull { reason: ReasonCode },
     #[error(
         "it has no room for the tenant {tenant}, and others wait behind that, so the link asks it to refuse such messages; \
          to let all tenants wait instead, use --order link"

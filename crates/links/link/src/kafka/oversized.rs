@@ -22,6 +22,9 @@ pub struct Oversized {
     pub partition: u32,
     /// The record's offset in its partition.
     pub offset: u64,
+    /// The record's leader epoch, since another record may take its offset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_epoch: Option<i32>,
 }
 
 impl Oversized {

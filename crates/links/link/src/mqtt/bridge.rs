@@ -17,21 +17,19 @@ use quartet_broker::{
     PublishVerdict, ServerPacket, Undelivered,
 };
 use quartet_packet::{
-    ConnAck, Packet, PacketId, PingReq, PubAck, PubComp, PubRec, Publish, PublishProperties, PublishProperty,
-    QoS, ReasonCode, Subscribe, SubscriptionOptions, SubscriptionRequest, Topic, Unsubscribe, Utf8String,
-    matches,
+    ConnAck, Packet, PacketId, PacketType, PingReq, PubAck, PubComp, PubRec, Publish, PublishProperties,
+    PublishProperty, QoS, ReasonCode, Topic, Utf8String, matches,
 };
 
 use super::incoming::{Findings, UNWANTED, Unkept, refusal_of};
 use super::line::{Incoming, Line};
 use super::outgoing::Outgoing;
+use super::subscribing::Subscribing;
+use super::terms::Terms;
+use super::verdict::Reply;
 use super::{Awaited, BridgeHistory, HeldAccount, MqttPlan};
 use crate::error::{BridgeError, Stall};
-use crate::plan::BRIDGED;
 use crate::{Record, Refusal, SessionEvent, Shape};
-
-/// Maximum number of filters in one SUBSCRIBE or UNSUBSCRIBE. This is the limit of AWS IoT.
-const FILTERS_AT_ONCE: usize = 8;
 
 /// No further PUBLISH is prepared while this many payload bytes wait for the socket.
 const OUTPUT_BYTES: usize = 256 << 10;
@@ -77,9 +75,11 @@ pub struct BridgeOutput {
 }
 
 impl BridgeOutput {
-    pub(super) fn publish(&mut self, publish: Publish) {
-        self.bytes += publish.payload.len();
-        self.packets.push(Packet::Publish(publish));
+    pub(super) fn send(&mut self, packet: Packet) {
+        if let Packet::Publish(publish) = &packet {
+            self.bytes += publish.payload.len();
+        }
+        self.packets.push(packet);
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -105,11 +105,8 @@ impl BridgeOutput {
 #[derive(Debug)]
 pub struct Bridge {
     outgoing: Outgoing,
-    /// The number of filters that the broker has acknowledged: first the subscribed, then the unsubscribed ones. Records are published only
-    /// after the last, so that no packet identifier is used twice.
-    confirmed: usize,
-    /// The identifiers of incoming QoS 2 messages from an earlier connection that still await PUBREL.
-    inherited: BTreeSet<PacketId>,
+    /// Records are published only while none of its packets is open, so that no packet identifier is used twice.
+    subscribing: Subscribing,
     /// QoS 2 identifiers from an earlier connection that the other broker has forgotten. They are released locally, and the broker gets no
     /// PUBCOMP.
     forgotten: BTreeSet<PacketId>,
@@ -122,7 +119,7 @@ pub struct Bridge {
     line: Line,
     /// The number of the other broker's PUBRELs and QoS 0 messages that the link's session has not answered yet.
     unanswered: usize,
-    /// Set when either side has refused a message for lack of room, which can only be resent on a new connection. No new handshake begins, and the
+    /// Set when this cluster has refused a message, which the broker resends only on a new connection. No new handshake begins, and the
     /// open ones are completed, so that their messages are not resent too.
     full: Option<BridgeError>,
     output: BridgeOutput,
@@ -143,15 +140,16 @@ impl Bridge {
         unreleased: Vec<PacketId>,
         free: PacketId,
         marks: Arc<LinkMarks>,
-        history: BridgeHistory,
+        mut history: BridgeHistory,
         account: &Arc<HeldAccount>,
     ) -> Self {
         let (session_present, state_topic) = (connack.session_present, plan.state_topic.clone());
         let retain = plan.retains && connack.retain_available;
+        let terms = Terms::new(plan.version, &connack);
+        history.written.begin_connection(session_present, terms.window);
         let mut bridge = Self {
-            outgoing: Outgoing::new(plan, shape, connack, marks, history),
-            confirmed: 0,
-            inherited: BTreeSet::new(),
+            subscribing: Subscribing::new(&plan),
+            outgoing: Outgoing::new(plan, shape, terms, marks, history),
             forgotten: BTreeSet::new(),
             received: BTreeMap::new(),
             refusals: BTreeMap::new(),
@@ -161,12 +159,11 @@ impl Bridge {
             full: None,
             output: BridgeOutput::default(),
         };
-        match session_present {
-            true => bridge.inherited.extend(unreleased),
-            false => unreleased.into_iter().for_each(|packet_id| bridge.forget(packet_id)),
+        if !session_present {
+            unreleased.into_iter().for_each(|packet_id| bridge.forget(packet_id));
         }
         if let Some(topic) = state_topic {
-            bridge.output.publish(Publish { retain, ..Publish::new(topic, "1".into()) });
+            bridge.output.send(Packet::Publish(Publish { retain, ..Publish::new(topic, "1".into()) }));
         }
         // Subscribe even if the session is present: the runner that created it may have died before its SUBSCRIBE.
         bridge.change_subscriptions(free);
@@ -192,9 +189,10 @@ impl Bridge {
         self.unanswered + self.line.on_their_way()
     }
 
-    /// Sets the time by which incoming messages expire while they wait. It may be measured from any start.
+    /// Sets the time since the runner's start.
     pub fn set_time(&mut self, now: Duration) {
         self.line.set_time(now);
+        self.outgoing.history.now = now;
     }
 
     /// The topic of the first incoming message that waits for room here, and for how long none has got in.
@@ -243,10 +241,10 @@ impl Bridge {
         self.full.clone().filter(|_| self.outgoing.is_at_rest() && self.unanswered() == 0)
     }
 
-    /// Whether the broker has granted the link's subscriptions.
+    /// Whether the broker has answered all of the link's subscriptions.
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
-        self.confirmed == self.outgoing.plan.subscriptions.len() + self.outgoing.plan.retired.len()
+        self.subscribing.awaited().is_none()
     }
 
     /// Handles an event of the session.
@@ -282,21 +280,27 @@ impl Bridge {
         match packet {
             Packet::Publish(publish) => self.receive(publish, Findings::default())?,
             Packet::PubRel(pubrel) => self.release(pubrel.packet_id),
-            Packet::PubAck(ack) => self.answered(AckKind::PubAck, ack.packet_id, ack.reason),
-            Packet::PubRec(ack) => self.answered(AckKind::PubRec, ack.packet_id, ack.reason),
-            Packet::PubComp(ack) => self.answered(AckKind::PubComp, ack.packet_id, ReasonCode::Success),
-            Packet::SubAck(suback) => {
-                let mut answers = self.next_filters().1.iter().zip(suback.reasons);
-                if let Some((filter, reason)) = answers.find(|(_, reason)| reason.is_error()) {
-                    return Err(BridgeError::FilterRefused { filter: filter.as_str().to_owned(), reason });
-                }
-                self.confirm(suback.packet_id);
+            Packet::PubAck(ack) => {
+                self.note_answer((AckKind::PubAck, ack.packet_id), (ack.reason, ack.reason_string.as_ref()))
             }
-            Packet::UnsubAck(unsuback) => self.confirm(unsuback.packet_id),
+            Packet::PubRec(ack) => {
+                self.note_answer((AckKind::PubRec, ack.packet_id), (ack.reason, ack.reason_string.as_ref()))
+            }
+            Packet::PubComp(ack) => self.note_answer((AckKind::PubComp, ack.packet_id), (ack.reason, None)),
+            Packet::SubAck(suback) => {
+                self.subscribing.note_suback(&suback, &mut self.outgoing.terms);
+                self.change_subscriptions(suback.packet_id);
+            }
+            Packet::UnsubAck(unsuback) => {
+                self.subscribing.note_unsuback(&unsuback);
+                self.change_subscriptions(unsuback.packet_id);
+            }
             Packet::PingResp(_) => self.outgoing.note_ping_answered(),
-            Packet::Disconnect(disconnect) => {
-                self.outgoing.is_ended_for_room = disconnect.reason == ReasonCode::QuotaExceeded;
-                return Err(BridgeError::Disconnected { reason: disconnect.reason });
+            Packet::Disconnect(end) => {
+                let reply = Reply::new(PacketType::Disconnect, end.reason, false, end.reason_string.as_ref())
+                    .referring_to(end.server_reference.as_ref());
+                self.outgoing.disconnect = Some(reply.clone());
+                return Err(BridgeError::Disconnected { reply });
             }
             other => return Err(BridgeError::UnexpectedPacket { packet_type: other.packet_type() }),
         }
@@ -348,8 +352,8 @@ impl Bridge {
     /// The answer of the broker that the link has waited for longest.
     #[must_use]
     pub fn awaited(&self) -> Option<Awaited> {
-        if !self.is_subscribed() {
-            return self.next_filters().1.first().cloned().map(Awaited::Subscription);
+        if let Some(filter) = self.subscribing.awaited() {
+            return Some(Awaited::Subscription(filter.clone()));
         }
         let (position, packet_id, kind) = self.outgoing.awaited()?;
         Some(match kind {
@@ -359,15 +363,86 @@ impl Bridge {
         })
     }
 
-    /// Returns the retry state for the next connection. `has_closed` means that the broker closed this connection, and `is_silent` that it
-    /// never sent the [awaited](Self::awaited) answer.
+    /// Returns the retry state for the next connection. `has_closed` means that the broker closed this connection.
     #[must_use]
-    pub fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
-        self.outgoing.into_history(has_closed, is_silent)
+    pub fn into_history(self, has_closed: bool) -> BridgeHistory {
+        self.outgoing.into_history(has_closed)
     }
 
-    fn answered(&mut self, kind: AckKind, packet_id: PacketId, reason: ReasonCode) {
-        self.full = self.outgoing.answered(kind, packet_id, reason, &mut self.output).or(self.full.take());
+    /// What the broker has granted, and the pace that its objections allow.
+    #[must_use]
+    pub fn describe_terms(&self) -> String {
+        match self.outgoing.history.pace.rate() {
+            Some(rate) => {
+                format!("{}; the link has slowed down to {rate:.1} messages a second", self.outgoing.terms)
+            }
+            None => self.outgoing.terms.to_string(),
+        }
+    }
+
+    /// Where messages pass with less than the link's definition asks for.
+    #[must_use]
+    pub fn shortfall(&self) -> Option<String> {
+        let Outgoing { terms, plan, .. } = &self.outgoing;
+        let all = [self.outgoing.shortfall(), terms.lower_grant(plan), self.subscribing.not_ended.clone()];
+        all.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"))
+    }
+
+    /// Why messages do not pass, in one direction or both, although the connection stays. An objection of the broker counts once it has
+    /// lasted for `patience`.
+    #[must_use]
+    pub fn obstacle(&self, patience: Duration) -> Option<String> {
+        self.outgoing.obstacle(patience).or_else(|| self.subscribing.refusal())
+    }
+
+    /// The position that must be stored under [`BridgeHistory::RESERVATION_NOTE`], and then given to
+    /// [`note_reservation`](Self::note_reservation).
+    #[must_use]
+    pub fn wanted_reservation(&self) -> Option<u64> {
+        self.outgoing.wanted_reservation()
+    }
+
+    /// Lets the bridge write up to this position.
+    pub fn note_reservation(&mut self, until: u64) {
+        let history = &mut self.outgoing.history;
+        history.written.note_reservation(until, history.now);
+    }
+
+    /// When the pace lets the next message go, if it holds one back.
+    #[must_use]
+    pub fn paced_until(&self) -> Option<Duration> {
+        self.outgoing.paced_until()
+    }
+
+    /// Whether the broker has answered a ping that followed the oldest unanswered PUBLISH.
+    #[must_use]
+    pub fn has_read_oldest(&self) -> bool {
+        self.is_subscribed() && self.outgoing.has_read_oldest()
+    }
+
+    /// Slows down and sends messages again, if the broker may have discarded them.
+    ///
+    /// # Errors
+    /// Why the connection must end for that.
+    pub fn resend_if_overdue(&mut self) -> Result<(), BridgeError> {
+        self.outgoing.resend_if_overdue()
+    }
+
+    /// Subscribes to the refused filters again, if there are any. `free` is an identifier that no record of the bridge has.
+    pub fn retry_filters(&mut self, free: PacketId) {
+        if self.is_subscribed() {
+            self.subscribing.try_refused_again();
+            self.change_subscriptions(free);
+        }
+    }
+
+    /// Says whether retained messages wait for the end of a [`Meeting`](super::Meeting).
+    pub fn hold_retained(&mut self, holds: bool) {
+        self.outgoing.holds_retained = holds;
+    }
+
+    fn note_answer(&mut self, packet: (AckKind, PacketId), reason: (ReasonCode, Option<&Utf8String>)) {
+        self.outgoing.note_answer(packet, reason, &mut self.output);
     }
 
     /// Handles a PUBLISH from the other broker. What cannot be published here becomes a dead letter.
@@ -377,13 +452,6 @@ impl Bridge {
     pub fn receive(&mut self, publish: Publish, findings: Findings) -> Result<(), BridgeError> {
         let Publish { topic, packet_id, dup, qos, retain, message_expiry, properties, payload, .. } = publish;
         let remote = topic.ok_or(BridgeError::TopicAlias)?;
-        // A repeated PUBLISH has DUP [MQTT-3.3.1-1]. Without it, the broker has lost its state and uses the identifier anew.
-        if let Some(packet_id) = packet_id
-            && self.inherited.remove(&packet_id)
-            && !dup
-        {
-            self.forget(packet_id);
-        }
         if self.full.is_some() {
             return Ok(());
         }
@@ -460,8 +528,7 @@ impl Bridge {
         mut properties: PublishProperties,
         packet_id: Option<PacketId>,
     ) -> (PublishProperties, Option<Utf8String>) {
-        let has_ids = self.outgoing.plan.asks_for_ids
-            && self.outgoing.connack.user_properties.iter().any(|(name, _)| name.as_str() == MESSAGE_ID);
+        let has_ids = self.outgoing.plan.asks_for_ids && self.outgoing.terms.has_ids;
         let key = properties
             .last_user_property(if has_ids { MESSAGE_ID } else { IDEMPOTENCY_KEY })
             .filter(|key| !key.is_empty());
@@ -531,52 +598,9 @@ impl Bridge {
         self.output.packets.extend(packet);
     }
 
-    /// Returns the next filters to send, with `true` for SUBSCRIBE and `false` for UNSUBSCRIBE. Old filters are unsubscribed last, so that
-    /// no message is lost in between.
-    fn next_filters(&self) -> (bool, &[quartet_packet::TopicFilter]) {
-        let MqttPlan { subscriptions, retired, .. } = &self.outgoing.plan;
-        let (subscribes, rest) = match self.confirmed.checked_sub(subscriptions.len()) {
-            None => (true, &subscriptions[self.confirmed..]),
-            Some(ended) => (false, &retired[ended..]),
-        };
-        (subscribes, &rest[..rest.len().min(FILTERS_AT_ONCE)])
-    }
-
-    fn confirm(&mut self, packet_id: PacketId) {
-        self.confirmed += self.next_filters().1.len();
-        self.change_subscriptions(packet_id);
-    }
-
     fn change_subscriptions(&mut self, packet_id: PacketId) {
-        let (qos, (beyond, user_properties)) = (self.outgoing.connack.maximum_qos, Default::default());
-        let options = if self.outgoing.plan.version.is_v5() {
-            SubscriptionOptions { qos, ..BRIDGED }
-        } else {
-            SubscriptionOptions::new(qos)
-        };
-        let packet = match self.next_filters() {
-            (_, []) => return,
-            (true, filters) => {
-                let filters = filters
-                    .iter()
-                    .map(|filter| SubscriptionRequest { filter: Ok(filter.clone()), options })
-                    .collect();
-                Packet::Subscribe(Subscribe {
-                    packet_id,
-                    subscription_identifier: None,
-                    filters,
-                    beyond,
-                    user_properties,
-                })
-            }
-            (false, filters) => Packet::Unsubscribe(Unsubscribe {
-                packet_id,
-                filters: filters.iter().cloned().map(Ok).collect(),
-                beyond,
-                user_properties,
-            }),
-        };
-        self.output.packets.push(packet);
+        let Outgoing { plan, terms, .. } = &self.outgoing;
+        self.output.packets.extend(self.subscribing.open_next(packet_id, plan, terms));
     }
 
     fn forget(&mut self, packet_id: PacketId) {
@@ -585,7 +609,6 @@ impl Bridge {
     }
 
     fn release(&mut self, packet_id: PacketId) {
-        self.inherited.remove(&packet_id);
         self.received.remove(&packet_id);
         self.unanswered += 1;
         self.output.acknowledge(AckKind::PubRel, packet_id);

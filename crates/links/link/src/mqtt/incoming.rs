@@ -2,11 +2,11 @@
 //!
 //! The core keeps a refused message (`broker/commands/relay/incoming.rs`), and with it only a reason code. This file knows what they mean.
 
-use quartet_broker::{Message, PublishVerdict};
+use quartet_broker::{Message, PublishVerdict, Timestamp};
 use quartet_packet::{PacketId, PublishProperties, PublishProperty, ReasonCode, Topic, Utf8String};
 use serde::{Deserialize, Serialize};
 
-use super::{MqttPlan, with_prefix};
+use super::{Incoming, MqttPlan, with_prefix};
 use crate::error::ForbiddenMessage;
 use crate::{Refusal, RefusalReason};
 
@@ -16,6 +16,7 @@ const REMOTE_TOPIC: &str = "remote-topic";
 const TOO_LARGE: ReasonCode = ReasonCode::ImplementationSpecificError;
 const NO_TOPIC: ReasonCode = ReasonCode::TopicNameInvalid;
 const FORBIDDEN: ReasonCode = ReasonCode::PayloadFormatInvalid;
+const OVERRULED: ReasonCode = ReasonCode::RetainNotSupported;
 
 /// What the runner has found out about a PUBLISH.
 #[derive(Clone, Debug, Default)]
@@ -93,6 +94,17 @@ impl MqttPlan {
 
 pub(super) const UNWANTED: PublishVerdict = PublishVerdict::Refuse(PublishVerdict::UNWANTED_CODE);
 
+impl Incoming {
+    /// Lets this cluster's retained value win over this message. Returns its dead letter, and the words for that. The message is then only
+    /// acknowledged.
+    pub fn overrule(&mut self, date: Timestamp) -> (Message, String) {
+        let why = format!("{:?}: {}", self.message.topic.as_str(), refusal_of(OVERRULED).answer);
+        let letter = self.message.clone().into_incoming_letter(OVERRULED, date);
+        self.verdict = UNWANTED;
+        (letter, why)
+    }
+}
+
 /// Why an incoming message was kept with this code.
 pub(crate) fn refusal_of(code: ReasonCode) -> Refusal {
     let answer = match code {
@@ -103,6 +115,7 @@ pub(crate) fn refusal_of(code: ReasonCode) -> Refusal {
         FORBIDDEN => {
             "its topic or its properties have a control character, its properties are too large, or its topic is under $sparkplug/"
         }
+        OVERRULED => "both brokers had a retained value on its topic, and this cluster's has replaced it",
         _ => "the link may not publish on its topic",
     };
     Refusal::new(RefusalReason::Incoming, answer)

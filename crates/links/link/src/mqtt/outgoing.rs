@@ -1,26 +1,27 @@
 //! The messages that go to another broker on one connection, and whose fault it is if one does not arrive (`search.rs`).
 //!
-//! An MQTT 5.0 broker rejects a message with a reason code. An older broker can only close the connection. If it does that twice at the
-//! same message, the link sends messages one at a time. A message at which it then closes twice more counts as rejected.
+//! `verdict.rs` says what an answer means. A broker may also just close the connection. If it does that twice at the same message, the
+//! link sends messages one at a time. A message at which it then closes twice more counts as rejected.
 //!
-//! A broker that answers pings and leaves the oldest message unanswered has no room for it. That is nobody's fault, and the link waits.
+//! A broker that answers pings and leaves a message unanswered has no room for it, or has discarded it. That is nobody's fault.
 
-use std::collections::{BTreeMap, VecDeque};
+mod silence;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
+use quartet_broker::{Ack, AckKind, LinkMarks, Undelivered};
 use quartet_connection::MESSAGE_OVERHEAD;
-use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
+use quartet_packet::{Packet, PacketId, PacketType, PubRel, Publish, QoS, ReasonCode, Utf8String};
 
-use super::{BridgeOutput, MqttPlan};
-use crate::content::keys::{Derive, with_key};
-use crate::error::{BridgeError, Stall};
-use crate::search::Search;
+use super::pace::Objection;
+use super::publish::publish_of;
+use super::terms::{NO_RETAIN, Terms, WINDOW_BEFORE_V5};
+use super::verdict::{Reply, Verdict};
+use super::{BridgeHistory, BridgeOutput, MqttPlan};
+use crate::error::Stall;
 use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
-
-/// Maximum number of messages in flight before MQTT 5.0, where a broker cannot announce its limit. This is Mosquitto's default.
-const WINDOW_BEFORE_V5: usize = 20;
 
 /// The most bytes of unanswered messages, unless there is only one. Another Quartet holds them while it has no room, and reads the pings
 /// behind them. It lets one connection hold 3.75 % of its `limits.memory_mark`.
@@ -29,95 +30,33 @@ const WINDOW_BYTES: u64 = 2 << 20;
 /// How many connections in a row must end at one message before the message is suspected. A single end may be the network's fault.
 const ENDS: u32 = 2;
 
-/// How long all tenants wait while the other broker is full for one. After that its refusals count as those of bad messages.
-const FULL_TENANT_HOLD: Duration = Duration::from_secs(10);
-
-/// The retry state that is kept from one connection to the next.
-#[derive(Clone, Debug, Default)]
-pub struct BridgeHistory {
-    search: Search,
-    /// The position of the first unacknowledged message when the last connection ended, and how many connections in a row have ended there.
-    ended_at: (u64, u32),
-    /// Messages up to this position are sent one at a time.
-    careful_until: u64,
-    /// The position of a message whose last try has ended the connection. The next connection makes it a dead letter with this refusal.
-    at_fault: Option<(u64, Refusal)>,
-    /// Whether the broker has left a message unanswered while it answered later ones. Its silence is then no sign that it is full.
-    ignores_messages: bool,
-    /// The tenants for which the other broker is full, each with the time until which the others wait for it.
-    full_tenants: BTreeMap<String, Duration>,
-    asks_for_refusals: bool,
-    /// When the present connection began, measured from the runner's start.
-    now: Duration,
-}
-
-impl BridgeHistory {
-    /// Whether all messages in the window have failed, so that only a wider window can show whether the broker works.
-    #[must_use]
-    pub fn wants_later_messages(&self) -> bool {
-        self.search.has_run_out
-    }
-
-    /// The position up to which the search for a good message has come.
-    #[must_use]
-    pub fn searched(&self) -> u64 {
-        self.search.last_suspect_position()
-    }
-
-    /// Whether the next connection asks for a refusal in place of a wait, because one tenant's message has held up the others.
-    #[must_use]
-    pub fn asks_for_refusals(&self) -> bool {
-        self.asks_for_refusals
-    }
-
-    /// Sets the time at which a connection begins, measured from the runner's start.
-    pub fn set_time(&mut self, now: Duration) {
-        self.now = now;
-    }
-
-    /// Records that the other broker is full for this record, and returns whether it has long been so for the record's tenant.
-    fn note_full_and_check_hold(&mut self, record: &Record) -> bool {
-        let Some(tenant) = record.tenant() else { return false };
-        self.now >= *self.full_tenants.entry(tenant.to_owned()).or_insert(self.now + FULL_TENANT_HOLD)
-    }
-
-    /// A success of a refused tenant shows that the other broker has room again, perhaps for all.
-    fn note_success(&mut self, record: &Record) {
-        if !self.full_tenants.is_empty()
-            && record.tenant().is_some_and(|tenant| self.full_tenants.contains_key(tenant))
-        {
-            self.full_tenants.clear();
-            self.asks_for_refusals = false;
-        }
-    }
-
-    /// A suspect is sent alone, because its answer decides which one is next.
-    fn goes_alone(&self, position: u64) -> bool {
-        position <= self.careful_until
-            || (self.search.is_suspect(position) && !self.search.is_on_last_try(position))
-    }
-
-    fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        let refusal = self.search.note_rejection(position, rejection);
-        if refusal.is_none() {
-            self.search.advance_round_after_failure();
-        }
-        refusal
-    }
-}
-
 /// An open outgoing handshake, and the packet that it waits for. `PubRel` comes from the local session, and the others from the other
 /// broker.
 #[derive(Debug)]
 struct Handshake {
     awaits: AckKind,
-    /// The record, kept until the broker has received it.
-    record: Option<Record>,
+    /// The message, kept until the broker has received it.
+    sent: Option<Sent>,
+}
+
+#[derive(Debug)]
+struct Sent {
+    record: Record,
+    at: Duration,
+    /// The round of the pace in which it was sent.
+    round: u32,
+    is_resend: bool,
+    /// Whether it was sent alone, after a pause that the broker had asked for.
+    is_probe: bool,
 }
 
 impl Handshake {
+    fn record(&self) -> Option<&Record> {
+        self.sent.as_ref().map(|sent| &sent.record)
+    }
+
     fn unanswered_bytes(&self) -> u64 {
-        self.record.as_ref().map_or(0, held_bytes)
+        self.record().map_or(0, held_bytes)
     }
 }
 
@@ -129,7 +68,7 @@ fn held_bytes(record: &Record) -> u64 {
 pub(super) struct Outgoing {
     pub(super) plan: MqttPlan,
     shape: Shape,
-    pub(super) connack: ConnAck,
+    pub(super) terms: Terms,
     marks: Arc<LinkMarks>,
     /// Records that wait for a free slot in the other broker's window. The session's window bounds both this queue and `suspects`.
     waiting: VecDeque<Record>,
@@ -145,8 +84,22 @@ pub(super) struct Outgoing {
     pinged: u64,
     /// The same for the last ping that was answered. The broker has read that message.
     read: u64,
-    /// Whether the broker has ended the connection for lack of room.
-    pub(super) is_ended_for_room: bool,
+    /// The unanswered messages that are sent again on this connection.
+    resends: VecDeque<PacketId>,
+    /// The positions whose stale identifier the link has freed, until they are answered again.
+    freed: BTreeSet<u64>,
+    /// How many of those await their PUBCOMP.
+    freeing: usize,
+    /// Why the broker takes no message, and since when.
+    objection: Option<(Reply, Duration)>,
+    /// Whether the next message would lose its guarantee.
+    awaits_consent: bool,
+    has_lowered_qos: bool,
+    has_cleared_retain: bool,
+    /// Whether retained messages wait for the end of a meeting.
+    pub(super) holds_retained: bool,
+    /// The broker's DISCONNECT.
+    pub(super) disconnect: Option<Reply>,
     pub(super) is_moving: bool,
     pub(super) history: BridgeHistory,
 }
@@ -155,11 +108,13 @@ impl Outgoing {
     pub(super) fn new(
         plan: MqttPlan,
         shape: Shape,
-        mut connack: ConnAck,
+        mut terms: Terms,
         marks: Arc<LinkMarks>,
         mut history: BridgeHistory,
     ) -> Self {
-        connack.maximum_qos = connack.maximum_qos.min(plan.maximum_qos);
+        if history.lacks_qos_2 {
+            terms.qos_out = terms.qos_out.min(QoS::AtLeastOnce);
+        }
         if history.search.is_round_over() {
             history.search.end_round();
         }
@@ -167,7 +122,7 @@ impl Outgoing {
         Self {
             plan,
             shape,
-            connack,
+            terms,
             marks,
             waiting,
             waiting_bytes: 0,
@@ -178,7 +133,15 @@ impl Outgoing {
             open_pings: 0,
             pinged: 0,
             read: 0,
-            is_ended_for_room: false,
+            resends: VecDeque::new(),
+            freed: BTreeSet::new(),
+            freeing: 0,
+            objection: None,
+            awaits_consent: false,
+            has_lowered_qos: false,
+            has_cleared_retain: false,
+            holds_retained: false,
+            disconnect: None,
             is_moving: true,
             history,
         }
@@ -191,7 +154,7 @@ impl Outgoing {
 
     /// Sends PUBREL. Called once the other broker's PUBREC is committed to the log.
     pub(super) fn release(&mut self, packet_id: PacketId, output: &mut BridgeOutput) {
-        self.open.insert(packet_id, Handshake { awaits: AckKind::PubComp, record: None });
+        self.open.insert(packet_id, Handshake { awaits: AckKind::PubComp, sent: None });
         output.packets.push(Packet::PubRel(PubRel::new(packet_id)));
     }
 
@@ -203,20 +166,59 @@ impl Outgoing {
         self.open.is_empty()
     }
 
-    /// Publishes waiting records, as far as the broker's window allows.
-    pub(super) fn publish(&mut self, output: &mut BridgeOutput) {
-        let window = match self.connack.receive_maximum {
-            Some(maximum) => maximum.get().into(),
-            None if self.plan.version.is_v5() => usize::MAX,
-            None => WINDOW_BEFORE_V5,
-        };
-        while let Some(position) = self.waiting.front().map(Record::position)
-            && self.open.len() < if self.history.goes_alone(position) { 1 } else { window }
+    /// When the pace lets the next message go, if it holds one back.
+    pub(super) fn paced_until(&self) -> Option<Duration> {
+        let has_next = !self.waiting.is_empty() || !self.resends.is_empty();
+        Some(self.history.pace.next_at()).filter(|at| has_next && *at > self.history.now)
+    }
+
+    pub(super) fn wanted_reservation(&self) -> Option<u64> {
+        let next = self.waiting.front().map(Record::position);
+        self.history.written.wanted_reservation(next, self.awaits_consent, self.history.now)
+    }
+
+    /// Why no message leaves. An objection of the broker counts once it has lasted for `patience`.
+    pub(super) fn obstacle(&self, patience: Duration) -> Option<String> {
+        if self.awaits_consent {
+            return Some(format!("a message waits, because {}", self.terms.lower_guarantee()));
+        }
+        let (reply, _) =
+            self.objection.as_ref().filter(|(_, since)| *since + patience <= self.history.now)?;
+        Some(format!(
+            "the other broker does not take a message now: {reply}; look there for a full queue or a quota, or pass \
+             the message with quartet link skip"
+        ))
+    }
+
+    /// What outgoing messages have lost on this connection.
+    pub(super) fn shortfall(&self) -> Option<String> {
+        if self.has_lowered_qos {
+            return Some(format!("outgoing messages lose their guarantee: {}", self.terms.lower_guarantee()));
+        }
+        self.has_cleared_retain.then(|| NO_RETAIN.to_owned())
+    }
+
+    fn may_send(&self, next: &Record) -> bool {
+        let goes_alone = self.history.goes_alone(next.position()) || self.history.pace.is_probing();
+        self.open.len() < if goes_alone { 1 } else { self.terms.window.into() }
+            && self.resends.is_empty()
+            && self.history.written.may_write(next.position())
+            && self.freeing == 0
+            && !self.awaits_consent
+            && !(self.holds_retained && next.message.retain)
             && !self.history.search.is_round_over()
+            && self.has_bytes_for(next)
+    }
+
+    /// Publishes waiting records, as far as the broker's window and the pace allow.
+    pub(super) fn publish(&mut self, output: &mut BridgeOutput) {
+        self.resend(output);
+        while self.paced_until().is_none()
             && !output.is_full()
-            && self.waiting.front().is_some_and(|next| self.has_bytes_for(next))
+            && self.waiting.front().is_some_and(|next| self.may_send(next))
             && let Some(record) = self.waiting.pop_front()
         {
+            let position = record.position();
             self.waiting_bytes = self.waiting_bytes.saturating_sub(record.message.size() as usize);
             if self.marks.dead_letters.contains(&position) {
                 self.leave_out(&record, Undelivered::Refused.code(), output);
@@ -240,66 +242,65 @@ impl Outgoing {
     }
 
     fn send(&mut self, record: Record, output: &mut BridgeOutput) {
-        let packet_id = record.delivery.packet_id;
-        match self.packet(&record) {
-            Err(refusal) => output.dead_letters.push((record, refusal)),
+        let publish = match publish_of(&self.plan, &self.shape, &record) {
+            Err(refusal) => return output.dead_letters.push((record, refusal)),
             Ok(None) => {
                 output.filtered += 1;
-                self.leave_out(&record, Ack::FILTERED, output);
+                return self.leave_out(&record, Ack::FILTERED, output);
             }
-            Ok(Some(publish)) if publish.qos > QoS::AtMostOnce => {
-                let awaits = if publish.qos == QoS::ExactlyOnce { AckKind::PubRec } else { AckKind::PubAck };
-                self.unanswered_bytes += held_bytes(&record);
-                self.open.insert(packet_id, Handshake { awaits, record: Some(record) });
-                output.publish(publish);
+            Ok(Some(publish)) => publish,
+        };
+        if publish.qos > self.terms.guarantee() {
+            if self.plan.keeps_guarantees {
+                self.awaits_consent = true;
+                return self.put_in_order(record);
             }
-            Ok(Some(publish)) => {
-                // Do not resend a redelivered QoS 0 message: an earlier runner may have sent it already.
-                if !record.delivery.dup || record.message.qos > QoS::AtMostOnce {
-                    output.carried += 1;
-                    output.publish(publish);
-                }
-                output.acknowledge(AckKind::Discard, packet_id);
+            self.has_lowered_qos = true;
+        }
+        self.has_cleared_retain |= publish.retain && !self.terms.retains;
+        let publish = self.within_terms(publish, &record);
+        let (packet_id, qos, is_resend) = (record.delivery.packet_id, publish.qos, publish.dup);
+        let packet = Packet::Publish(publish);
+        if !self.terms.fits(&packet) {
+            let why = "it is larger than the other broker's maximum packet size";
+            return output.dead_letters.push((record, Refusal::new(RefusalReason::Refused, why)));
+        }
+        let BridgeHistory { now, pace, written, .. } = &mut self.history;
+        if qos == QoS::AtMostOnce {
+            output.acknowledge(AckKind::Discard, packet_id);
+            // At most once: it may have been sent before.
+            if record.message.qos == QoS::AtMostOnce && written.has(&record, qos) {
+                return;
             }
+            output.carried += 1;
+            pace.note_answer(*now, pace.round());
+        }
+        written.note_write(record.position(), qos);
+        pace.note_sent(*now, self.plan.rate);
+        output.send(packet);
+        if qos > QoS::AtMostOnce {
+            let awaits = if qos == QoS::ExactlyOnce { AckKind::PubRec } else { AckKind::PubAck };
+            self.unanswered_bytes += held_bytes(&record);
+            let sent = Sent { record, at: *now, round: pace.round(), is_resend, is_probe: pace.is_probing() };
+            self.open.insert(packet_id, Handshake { awaits, sent: Some(sent) });
         }
     }
 
-    fn packet(&self, record: &Record) -> Result<Option<Publish>, Refusal> {
-        let Some(message) = self.plan.message(&self.shape, record).map_err(Refusal::unreadable)? else {
-            return Ok(None);
-        };
-        let (mut publish, qos) =
-            (Publish::new(message.topic, message.payload), message.qos.min(self.connack.maximum_qos));
-        publish.qos = qos;
-        publish.packet_id = (qos > QoS::AtMostOnce).then_some(record.delivery.packet_id);
-        publish.dup = record.delivery.dup && qos > QoS::AtMostOnce;
-        publish.retain = message.retain && self.connack.retain_available;
-        if self.plan.version.is_v5() {
-            (publish.message_expiry, publish.properties) = (message.message_expiry, message.properties);
-            // A link from before 0.7.0 makes the key unique in this way. The other broker sees the link as one user.
-            if record.is_key_judged
-                && self.shape.keys.derive == Derive::Never
-                && publish.properties.last_user_property(IDEMPOTENCY_KEY).is_some()
-                && let Some(id) = record.message.id
-            {
-                publish.properties = with_key(&publish.properties, &format!("{id}-{}", record.position()));
-            } else if publish.retain
-                && self.shape.keys.derive != Derive::Never
-                && let Some(key) = publish.properties.last_user_property(IDEMPOTENCY_KEY)
-            {
-                // Each new session sends the retained messages again. The other broker must not drop them as duplicates.
-                let key = format!("{key}-{}-{}", record.position(), record.delivery.time.0);
-                publish.properties = with_key(&publish.properties, &key);
-            }
+    fn within_terms(&self, publish: Publish, record: &Record) -> Publish {
+        let qos = publish.qos.min(self.terms.qos_out);
+        Publish {
+            qos,
+            packet_id: publish.packet_id.filter(|_| qos > QoS::AtMostOnce),
+            dup: qos > QoS::AtMostOnce && self.history.written.has(record, qos),
+            retain: publish.retain && self.terms.retains,
+            ..publish
         }
-        let largest = self.connack.maximum_packet_size.map_or(usize::MAX, |size| size.get() as usize);
-        match encoded_len(&Packet::Publish(publish.clone()), self.plan.version) {
-            Ok(size) if size <= largest => Ok(Some(publish)),
-            _ => Err(Refusal::new(
-                RefusalReason::Refused,
-                "it is larger than the other broker's maximum packet size",
-            )),
-        }
+    }
+
+    fn put_in_order(&mut self, record: Record) {
+        self.waiting_bytes += record.message.size() as usize;
+        let place = self.waiting.partition_point(|other| other.position() < record.position());
+        self.waiting.insert(place, record);
     }
 
     /// Ends the handshake of a message that the broker will not get.
@@ -308,68 +309,105 @@ impl Outgoing {
         self.history.search.restart_round_if_first_suspect_gone(|first| first == record.position());
         self.is_moving |= reason.is_error() && self.suspects.is_empty();
         // The broker may hold this identifier since an earlier connection. Only PUBREL frees it.
-        if record.delivery.dup && record.message.qos.min(self.connack.maximum_qos) == QoS::ExactlyOnce {
-            self.open.insert(packet_id, Handshake { awaits: AckKind::PubRel, record: None });
+        if record.delivery.dup
+            && record.message.qos.min(self.plan.maximum_qos).min(self.terms.qos_out) == QoS::ExactlyOnce
+        {
+            self.open.insert(packet_id, Handshake { awaits: AckKind::PubRel, sent: None });
             output.propose(Ack { kind: AckKind::LeftOut, packet_id, reason });
         } else {
             output.propose(Ack { kind: AckKind::Discard, packet_id, reason });
         }
     }
 
-    /// Handles PUBACK, PUBREC or PUBCOMP from the other broker, and ignores duplicates. Returns an error that ends the connection if the
-    /// broker cannot accept the message now.
-    pub(super) fn answered(
+    /// Handles PUBACK, PUBREC or PUBCOMP from the other broker, and ignores duplicates.
+    pub(super) fn note_answer(
         &mut self,
-        kind: AckKind,
-        packet_id: PacketId,
-        reason: ReasonCode,
+        (kind, packet_id): (AckKind, PacketId),
+        (code, words): (ReasonCode, Option<&Utf8String>),
         output: &mut BridgeOutput,
-    ) -> Option<BridgeError> {
-        self.open.get(&packet_id).filter(|handshake| handshake.awaits == kind)?;
-        let handshake = self.open.remove(&packet_id)?;
+    ) {
+        let Some(awaits) = self.open.get(&packet_id).map(|handshake| handshake.awaits) else { return };
+        if (awaits, kind) == (AckKind::PubRec, AckKind::PubAck) {
+            (self.history.lacks_qos_2, self.has_lowered_qos) = (true, true);
+            self.terms.qos_out = QoS::AtLeastOnce;
+        } else if awaits != kind {
+            return;
+        }
+        let Some(handshake) = self.open.remove(&packet_id) else { return };
         self.unanswered_bytes -= handshake.unanswered_bytes();
-        let record = handshake.record;
-        let is_tenant_full = reason == ReasonCode::QuotaExceeded
-            && self.plan.isolates_tenants
-            && record.as_ref().is_some_and(|record| self.history.note_full_and_check_hold(record));
-        match (reason, record) {
-            (ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse, _) if !is_tenant_full => {
-                return Some(BridgeError::RemoteFull { reason });
+        if let Some(sent) = handshake.sent {
+            if kind == AckKind::PubComp {
+                self.freeing -= 1;
+                return self.put_in_order(sent.record);
             }
-            (_, Some(record)) if reason.is_error() => {
-                self.rejected(record, reason, output);
-                return None;
+            let packet = if kind == AckKind::PubRec { PacketType::PubRec } else { PacketType::PubAck };
+            let reply = Reply::new(packet, code, sent.is_resend, words);
+            if reply.verdict != Verdict::Taken {
+                return self.note_refusal(sent, reply, output);
             }
-            (_, Some(record)) => {
-                self.history.note_success(&record);
-                self.succeeded(&record);
-            }
-            (_, None) => {}
+            self.note_pace_kept(&sent);
+            self.history.note_success(&sent.record);
+            self.succeeded(&sent.record);
         }
         if kind == AckKind::PubRec {
-            self.open.insert(packet_id, Handshake { awaits: AckKind::PubRel, record: None });
+            self.open.insert(packet_id, Handshake { awaits: AckKind::PubRel, sent: None });
             output.acknowledge(AckKind::PubRec, packet_id);
         } else {
             output.carried += 1;
             // `Discard` ends the session's handshake at any QoS. The QoS towards the other broker may be lower than the session's.
             output.acknowledge(AckKind::Discard, packet_id);
         }
-        None
     }
 
-    fn rejected(&mut self, mut record: Record, reason: ReasonCode, output: &mut BridgeOutput) {
-        use ReasonCode::{NotAuthorized, PacketTooLarge, PayloadFormatInvalid, TopicNameInvalid};
-        let is_specific =
-            matches!(reason, NotAuthorized | TopicNameInvalid | PayloadFormatInvalid | PacketTooLarge);
-        let rejection = Rejection::new(
-            if is_specific { Hint::Message } else { Hint::Open },
-            format!("the other broker answers {reason:?}"),
-        );
-        // The rejection has freed the packet identifier at the other broker, so a retry has no DUP flag.
+    fn note_pace_kept(&mut self, sent: &Sent) {
+        self.note_time_to_answer(sent);
+        self.history.pace.note_answer(self.history.now, sent.round);
+        self.freed.remove(&sent.record.position());
+        if !self.history.pace.is_probing() {
+            self.objection = None;
+        }
+    }
+
+    fn note_refusal(&mut self, sent: Sent, reply: Reply, output: &mut BridgeOutput) {
+        let (position, packet_id) = (sent.record.position(), sent.record.delivery.packet_id);
+        self.history.written.note_refusal(position);
+        let hint = match reply.verdict {
+            Verdict::StaleIdentifier if self.freed.insert(position) => {
+                self.freeing += 1;
+                self.unanswered_bytes += held_bytes(&sent.record);
+                self.open.insert(packet_id, Handshake { awaits: AckKind::PubComp, sent: Some(sent) });
+                return output.packets.push(Packet::PubRel(PubRel::new(packet_id)));
+            }
+            Verdict::SlowDown
+                if self.plan.isolates_tenants && self.history.note_full_and_check_hold(&sent.record) =>
+            {
+                self.history.pace.lift_limit();
+                Hint::Open
+            }
+            Verdict::ThisMessage => Hint::Message,
+            Verdict::Unknown => Hint::Open,
+            Verdict::SlowDown
+            | Verdict::StaleIdentifier
+            | Verdict::ThisLink(_)
+            | Verdict::Reconnect
+            | Verdict::Taken => {
+                let now = self.history.now;
+                self.history.pace.slow_down(now, sent.round, Objection::Refusal);
+                self.objection = Some((reply, self.objection.take().map_or(now, |(_, since)| since)));
+                self.freed.remove(&position);
+                return self.put_in_order(sent.record);
+            }
+        };
+        self.note_pace_kept(&sent);
+        let mut record = sent.record;
+        // The rejection has freed the packet identifier at the other broker.
         (record.delivery.dup, self.is_moving) = (false, false);
-        match self.history.rejected(record.position(), rejection) {
+        match self
+            .history
+            .rejected(position, Rejection::new(hint, format!("the other broker answers {reply}")))
+        {
             Some(refusal) => output.dead_letters.push((record, refusal)),
-            None => self.suspects.extend([(record.position(), record)]),
+            None => self.suspects.extend([(position, record)]),
         }
     }
 
@@ -420,70 +458,27 @@ impl Outgoing {
     pub(super) fn awaited(&self) -> Option<(u64, PacketId, AckKind)> {
         let of_broker = self.open.iter().filter(|(_, handshake)| handshake.awaits != AckKind::PubRel);
         of_broker
-            .map(|(id, handshake)| {
-                (handshake.record.as_ref().map_or(0, Record::position), *id, handshake.awaits)
-            })
+            .map(|(id, handshake)| (handshake.record().map_or(0, Record::position), *id, handshake.awaits))
             .min()
     }
 
     fn unanswered(&self) -> impl Iterator<Item = &Record> {
-        self.open.values().filter_map(|handshake| handshake.record.as_ref())
+        self.open.values().filter_map(|handshake| handshake.record())
     }
 
-    pub(super) fn note_ping(&mut self) {
-        self.open_pings += 1;
-        self.pinged = self.unanswered().map(Record::position).min().unwrap_or(0);
-    }
-
-    pub(super) fn note_ping_answered(&mut self) {
-        self.open_pings = self.open_pings.saturating_sub(1);
-        if self.open_pings == 0 {
-            self.read = self.pinged;
+    /// Returns the retry state for the next connection. If the broker `has_closed` this one, that may count against the first
+    /// unacknowledged message.
+    pub(super) fn into_history(self, has_closed: bool) -> BridgeHistory {
+        let may_be_message = has_closed && self.may_have_ended_for_message();
+        let range =
+            self.unanswered().map(Record::position).min().zip(self.unanswered().map(Record::position).max());
+        let Self { open, disconnect, mut history, .. } = self;
+        history.left_open = Some(open.len() as u64);
+        if disconnect.as_ref().is_some_and(|reply| reply.verdict == Verdict::SlowDown) {
+            history.pace.slow_down(history.now, history.pace.round(), Objection::Refusal);
         }
-    }
-
-    /// The oldest unanswered message, if the broker has read it and has no room for it.
-    pub(super) fn held(&self) -> Option<&Record> {
-        let (position, packet_id, _) = self.awaited()?;
-        let is_held = position == self.read && self.received < position && !self.history.ignores_messages;
-        self.open.get(&packet_id)?.record.as_ref().filter(|_| is_held)
-    }
-
-    pub(super) fn held_tenant(&self) -> Option<&str> {
-        self.held().filter(|_| self.plan.spares_other_tenants && self.plan.version.is_v5())?.tenant()
-    }
-
-    pub(super) fn spare_other_tenants(&mut self, queued: &[Record]) -> Result<(), BridgeError> {
-        // A broker that makes the link wait although it has asked for refusals would do so again.
-        let Some(tenant) = self.held_tenant().filter(|_| !self.history.asks_for_refusals) else {
-            return Ok(());
-        };
-        if self.unanswered().chain(&self.waiting).chain(queued).all(|record| record.tenant() == Some(tenant))
-        {
-            return Ok(());
-        }
-        let tenant = tenant.to_owned();
-        self.history.full_tenants.insert(tenant.clone(), Duration::ZERO);
-        self.history.asks_for_refusals = true;
-        Err(BridgeError::RemoteFullForTenant { tenant })
-    }
-
-    /// Returns the retry state for the next connection. If the broker `has_closed` this one or `is_silent`, that may count against the
-    /// first unacknowledged message.
-    pub(super) fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
-        if self.is_ended_for_room || self.held().is_some() {
-            return self.history;
-        }
-        let Self { open, received, mut history, .. } = self;
-        let positions =
-            || open.values().filter_map(|handshake| handshake.record.as_ref()).map(Record::position);
-        let Some((first, last)) = positions().min().zip(positions().max()) else { return history };
+        let Some((first, last)) = range.filter(|_| may_be_message) else { return history };
         let is_careful = first <= history.careful_until;
-        // Do not suspect the message if the broker answers nothing at all: the broker may only be full.
-        history.ignores_messages |= is_silent && received > first;
-        if !(has_closed || is_silent && (is_careful && history.ignores_messages || received > first)) {
-            return history;
-        }
         let ends = if history.ended_at.0 == first { history.ended_at.1 + 1 } else { 1 };
         history.ended_at = (first, ends);
         if ends < ENDS && !(is_careful && history.search.is_on_last_try(first)) {
@@ -491,16 +486,34 @@ impl Outgoing {
         }
         history.ended_at = (0, 0);
         if is_careful && first == last {
-            let answer = if has_closed {
-                "the other broker closes the connection"
-            } else {
-                "the other broker does not answer"
+            let answer = match disconnect {
+                Some(reply) => format!("the other broker disconnects with {reply}"),
+                None => "the other broker closes the connection".to_owned(),
             };
             history.at_fault =
                 history.rejected(first, Rejection::new(Hint::Open, answer)).map(|refusal| (first, refusal));
         }
         // Also send the messages after the suspected one singly.
-        history.careful_until = last + WINDOW_BEFORE_V5 as u64;
+        history.careful_until = last + u64::from(WINDOW_BEFORE_V5);
         history
+    }
+
+    fn may_have_ended_for_message(&self) -> bool {
+        if self.has_read_oldest() {
+            return false;
+        }
+        let Some(Reply { verdict, code, .. }) = self.disconnect else { return true };
+        match verdict {
+            Verdict::ThisMessage | Verdict::Unknown => true,
+            // AWS also says so of a payload that is too large.
+            Verdict::SlowDown => {
+                let is_probe =
+                    |handshake: &Handshake| handshake.sent.as_ref().is_some_and(|sent| sent.is_probe);
+                code == ReasonCode::QuotaExceeded
+                    && !self.terms.holds_messages
+                    && self.open.values().any(is_probe)
+            }
+            Verdict::Taken | Verdict::StaleIdentifier | Verdict::ThisLink(_) | Verdict::Reconnect => false,
+        }
     }
 }

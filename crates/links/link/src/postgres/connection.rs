@@ -1,5 +1,6 @@
 //! The parameters of a PostgreSQL URL, as `psql` reads them and as hosting services hand them out.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use crate::TargetUrl;
@@ -9,13 +10,70 @@ use crate::url::{choice, decoded};
 /// The minimum and maximum of `connect_timeout`, in seconds. It applies to each host, and must leave time to try the next host.
 const CONNECT_SECONDS: (u64, u64) = (2, 25);
 
-/// URL parameters that are accepted and ignored: hints for other clients and poolers, and settings that a link chooses itself.
-#[rustfmt::skip]
-const WITHOUT_EFFECT: [&str; 20] = [
-    "pgbouncer", "supa", "connection_limit", "pool_timeout", "socket_timeout", "statement_cache_size", "uselibpqcompat", "client_encoding",
-    "fallback_application_name", "keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout",
-    "target_session_attrs", "load_balance_hosts", "sslcompression", "sslsni", "sslnegotiation", "gssencmode",
-];
+/// The most seconds and probes that Linux takes for keepalive.
+const MOST_SECONDS: u32 = 32_767;
+const MOST_PROBES: u32 = 127;
+
+/// The URL's parameters for TCP. As in libpq, the number 0 means the default.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TcpPlan {
+    /// `keepalives=0`
+    pub is_unprobed: bool,
+    /// `keepalives_idle`, in seconds
+    pub idle: Option<NonZeroU32>,
+    /// `keepalives_interval`, in seconds
+    pub interval: Option<NonZeroU32>,
+    /// `keepalives_count`
+    pub probes: Option<NonZeroU32>,
+    /// `tcp_user_timeout`, in milliseconds
+    pub user_timeout: Option<NonZeroU32>,
+}
+
+impl TcpPlan {
+    /// Returns false unless this is one of its parameters, with a value that works.
+    fn set_parameter(&mut self, name: &str, value: &str) -> bool {
+        let Ok(number) = value.parse() else { return false };
+        match name {
+            "keepalives" => self.is_unprobed = number == 0,
+            "keepalives_idle" if number <= MOST_SECONDS => self.idle = NonZeroU32::new(number),
+            "keepalives_interval" if number <= MOST_SECONDS => self.interval = NonZeroU32::new(number),
+            "keepalives_count" if number <= MOST_PROBES => self.probes = NonZeroU32::new(number),
+            "tcp_user_timeout" if number <= i32::MAX.cast_unsigned() => {
+                self.user_timeout = NonZeroU32::new(number)
+            }
+            _ => return false,
+        }
+        true
+    }
+}
+
+/// Whether a link does what this parameter asks for anyway: it has one connection, prepares no statement, and writes UTF-8 to a primary.
+/// `None` for a parameter that is not known.
+fn holds_anyway(name: &str, value: &str) -> Option<bool> {
+    let values: &[&str] = match name {
+        "pgbouncer"
+        | "supa"
+        | "connection_limit"
+        | "pool_timeout"
+        | "statement_cache_size"
+        | "uselibpqcompat" => return Some(true),
+        "client_encoding" => &["utf8", "utf-8", "unicode"],
+        "target_session_attrs" => &["any", "read-write", "primary"],
+        "load_balance_hosts" => &["disable"],
+        "sslcompression" => &["0"],
+        "sslsni" => &["1"],
+        "sslnegotiation" => &["postgres"],
+        "gssencmode" => &["disable", "prefer"],
+        "socket_timeout"
+        | "keepalives"
+        | "keepalives_idle"
+        | "keepalives_interval"
+        | "keepalives_count"
+        | "tcp_user_timeout" => &[],
+        _ => return None,
+    };
+    Some(values.iter().any(|known| known.eq_ignore_ascii_case(value)))
+}
 
 /// How a link connects to PostgreSQL.
 #[derive(Clone, Debug)]
@@ -37,6 +95,10 @@ pub struct ConnectionPlan {
     pub application_name: Option<String>,
     /// Longest wait for one host.
     pub connect_timeout: Option<Duration>,
+    /// The options of the socket.
+    pub tcp: TcpPlan,
+    /// A parameter whose wish the link cannot grant. Only a link from before 0.9.0 may have one.
+    pub(crate) without_effect: Option<String>,
     /// The default schema, for a table name without one.
     pub(super) schema: Option<String>,
 }
@@ -81,6 +143,8 @@ impl ConnectionPlan {
             options: None,
             application_name: None,
             connect_timeout: None,
+            tcp: TcpPlan::default(),
+            without_effect: None,
             schema: None,
         };
         let modes = [
@@ -119,16 +183,19 @@ impl ConnectionPlan {
                 }
                 "options" => plan.options = Some(value),
                 "application_name" => plan.application_name = Some(value),
+                "fallback_application_name" => _ = plan.application_name.get_or_insert(value),
                 "schema" | "currentschema" => plan.schema = Some(value),
                 "user" => plan.user = value,
                 "dbname" => plan.database = value,
                 "gssencmode" if value == "require" => {
                     return Err(UrlError::Gssapi);
                 }
-                _ if WITHOUT_EFFECT.contains(&name.as_str()) => {}
-                _ => {
-                    return Err(UrlError::UnknownParameter { name });
-                }
+                _ if plan.tcp.set_parameter(&name, &value) => {}
+                _ => match holds_anyway(&name, &value) {
+                    Some(true) => {}
+                    Some(false) => plan.without_effect = Some(name),
+                    None => return Err(UrlError::UnknownParameter { name }),
+                },
             }
         }
         if plan.user.is_empty() || plan.database.is_empty() {

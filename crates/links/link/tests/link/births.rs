@@ -200,7 +200,7 @@ fn retried_dead_letter_is_decoded_with_its_original_birth_unless_seq_had_a_gap()
     {
         let kept = outside(Refusal::skipped().step(record, RelaySource::Retained).messages);
         for (births, expected) in [&mut births, &mut trusting].into_iter().zip(expected) {
-            let mut again = outside(DeadLetter::retry(&kept).expect("a step").messages);
+            let mut again = outside(DeadLetter::retry(&kept, None).expect("a step").messages);
             assert_eq!(explained(births, &mut again).ok().as_deref(), expected);
             assert_eq!(again.message, record.message);
         }

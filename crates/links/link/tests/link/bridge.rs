@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quartet_broker::{AckKind, PublishVerdict, ServerPacket};
+use quartet_broker::{PublishVerdict, ServerPacket};
 use quartet_link::error::BridgeError;
 use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory, HeldAccount, Incoming};
 use quartet_link::{LinkPlan, SessionEvent, TargetPlan};
@@ -82,36 +82,16 @@ fn pubrel_waits_for_the_commit_and_receive_maximum_is_respected() -> Result<(), 
     assert_eq!(output(&mut bridge), "PUBREL");
     bridge.packet(Packet::PubComp(PubComp::new(id(1))))?;
     assert_eq!(output(&mut bridge), "PUBLISH, Discard 1");
-    // Quota Exceeded ends the connection without acknowledging the message, so the message is not lost.
-    bridge.packet(Packet::PubRec(PubRec::with_reason(id(2), ReasonCode::QuotaExceeded)))?;
-    assert_eq!(
-        bridge.disconnect_reason(),
-        Some(BridgeError::RemoteFull { reason: ReasonCode::QuotaExceeded })
-    );
-    assert_eq!(output(&mut bridge), "");
-    Ok(())
-}
-
-#[test]
-fn message_is_downgraded_to_qos_1_for_a_broker_without_qos_2() -> Result<(), BridgeError> {
-    let mut bridge = bridge(json!({}), ConnAck { maximum_qos: QoS::AtLeastOnce, ..resumed() }, &[]);
-    bridge.session_event(SessionEvent::Record(record(1, "")));
-    bridge.publish_waiting();
-    assert!(
-        matches!(&bridge.take_output().packets[..], [Packet::Publish(publish)] if publish.qos == QoS::AtLeastOnce)
-    );
-    bridge.packet(Packet::PubAck(PubAck::new(id(1))))?;
-    assert_eq!(output(&mut bridge), format!("{:?} 1", AckKind::Discard));
     Ok(())
 }
 
 #[test]
 fn packet_ids_that_the_other_broker_has_forgotten_are_released_for_new_messages() -> Result<(), BridgeError> {
     let inbound = json!({ "remote_filters": ["r/#"], "remote_prefix": "r/" });
-    assert_eq!(
-        output(&mut bridge(inbound.clone(), ConnAck::new(ReasonCode::Success), &[1, 2])),
-        "SUBSCRIBE, PubRel 1, PubRel 2"
-    );
+    let mut forgotten = bridge(inbound.clone(), ConnAck::new(ReasonCode::Success), &[1, 2]);
+    assert_eq!(output(&mut forgotten), "SUBSCRIBE, PubRel 1, PubRel 2");
+    forgotten.session_event(SessionEvent::Answer(ServerPacket::PubComp(id(2), ReasonCode::Success)));
+    assert_eq!(output(&mut forgotten), "");
     let mut bridge = bridge(inbound, resumed(), &[1, 2]);
     for (topic, number, dup) in
         [("r/old", 1, true), ("r/new", 2, false), ("r/$SYS/forged", 3, false), ("unasked", 4, false)]
@@ -124,9 +104,11 @@ fn packet_ids_that_the_other_broker_has_forgotten_are_released_for_new_messages(
             ..plain
         }))?;
     }
-    assert_eq!(output(&mut bridge), "SUBSCRIBE, publish old, PubRel 2, publish new, drop, drop");
-    bridge.session_event(SessionEvent::Answer(ServerPacket::PubComp(id(2), ReasonCode::Success)));
-    assert_eq!(output(&mut bridge), "");
+    assert_eq!(
+        output(&mut bridge),
+        "SUBSCRIBE, publish old, publish new, drop, drop",
+        "the session knows a resend, with or without DUP"
+    );
     Ok(())
 }
 
@@ -189,7 +171,7 @@ fn with_closing_broker(connections: usize, is_bad: impl Fn(u16) -> bool) -> (Vec
                 bridge.packet(Packet::PubAck(PubAck::new(packet_id))).expect("an answer");
             }
         }
-        history = bridge.into_history(true, false);
+        history = bridge.into_history(true);
     }
     (arrived, dead_letters)
 }
@@ -219,7 +201,8 @@ fn good_message_gets_past_any_number_of_refused_ones_after_an_outage_too() -> Re
     for (bad, outage, window) in [(1, 0, 1), (3000, 0, 20), (3000, 0, 1024), (300, 5000, 20)] {
         let connack =
             ConnAck { maximum_qos: QoS::AtLeastOnce, receive_maximum: window.try_into().ok(), ..resumed() };
-        let (mut bridge, mut tries, mut set_aside) = (bridge(json!({}), connack, &[]), 0, Vec::new());
+        let (mut bridge, mut tries, mut set_aside) =
+            (bridge(json!({ "maximum_qos": 1 }), connack, &[]), 0, Vec::new());
         (1..=bad + 1).for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
         for step in 0.. {
             assert!(step < 100_000 && tries <= outage + 3 * bad, "{tries} tries for {bad}");

@@ -81,6 +81,25 @@ fn definition_stores_only_the_options_that_are_given() {
 }
 
 #[test]
+fn parameter_of_a_new_url_works_or_is_refused_and_a_stored_one_stops_no_link() {
+    for (query, works) in [
+        (
+            "keepalives=1&keepalives_idle=2&keepalives_interval=0&keepalives_count=3&tcp_user_timeout=900",
+            true,
+        ),
+        ("pgbouncer=true&connection_limit=1&target_session_attrs=read-write&client_encoding=UTF8", true),
+        ("keepalives_idle=soon", false),
+        ("keepalives_count=1000", false),
+        ("target_session_attrs=standby", false),
+        ("sslnegotiation=direct", false),
+        ("socket_timeout=5", false),
+    ] {
+        let plan = plan(&format!("postgresql://app@db/plant?{query}"), json!({})).expect(query);
+        assert_eq!(plan.check_new().is_ok(), works, "{query}");
+    }
+}
+
+#[test]
 fn span_beyond_all_limits_is_refused() {
     for option in ["linger", "patience"] {
         let given = json!({ "filters": ["a/#"], option: "18446744073709551615s 1000000000ns" });

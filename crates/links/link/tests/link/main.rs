@@ -3,6 +3,7 @@
 mod batches;
 mod births;
 mod bridge;
+mod brokers;
 mod changes;
 mod content;
 mod definitions;
@@ -15,11 +16,14 @@ mod patience;
 mod plant;
 mod progress;
 mod redefinition;
+mod restored;
 mod side_queues;
 mod successors;
 mod targets;
 mod tenants;
+mod terms;
 mod values;
+mod verdicts;
 mod waiting;
 
 use quartet_broker::{Message, Timestamp};

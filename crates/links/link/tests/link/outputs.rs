@@ -1,10 +1,13 @@
 //! Tests of what links produce: HTTP requests, Kafka records, republished messages and stored dead letters.
 
-use quartet_broker::{RelaySink, RelaySource, Timestamp};
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use quartet_broker::{Broker, RelaySink, RelaySource, RelayStep, TenantId, Timestamp};
 use quartet_link::http::HttpRequest;
 use quartet_link::kafka::{KafkaRecord, message_of};
 use quartet_link::message_json::MessageJson;
-use quartet_link::{DeadLetter, Record, Refusal, TargetPlan};
+use quartet_link::{DeadLetter, Record, Refusal, TargetPlan, retry_mark, side_queue};
 use serde_json::{Value, json};
 
 use crate::{Outcome, plan, record, record_on};
@@ -145,8 +148,36 @@ fn retried_dead_letter_has_its_original_message_and_time() {
         kept.payload,
         "{\"position\":7,\"time\":1500,\"refusal\":{\"reason\":\"unreadable\",\"answer\":\"no way\"}}\ntwo\nlines"
     );
-    let step = DeadLetter::retry(&Record::outside(1, Timestamp(9), kept)).expect("a step");
+    let step = DeadLetter::retry(&Record::outside(1, Timestamp(9), kept), None).expect("a step");
     assert_eq!((step.sink, &step.messages[0]), (RelaySink::Link(Timestamp(1500)), &*original.message));
+}
+
+#[test]
+fn retried_dead_letter_keeps_its_key_through_a_side_queue_and_no_publisher_can_take_a_key() -> Outcome {
+    let seal = |seed| Broker::new(seed, Default::default()).id_mask(TenantId(NonZeroU32::MAX));
+    let arrived =
+        |position, step: RelayStep| Record::outside(position, Timestamp(1500), step.messages[0].clone());
+    let kept = arrived(1, Refusal::skipped().step(&record(7, "x"), RelaySource::Position(7)));
+    let retried = arrived(20, DeadLetter::retry(&kept, Some(seal(1))).ok_or("no step")?);
+
+    let mut forged = retried.clone();
+    retry_mark::restore(&mut forged, seal(2));
+    assert_eq!((forged.first_position(), &forged.message), (20, &retried.message));
+
+    let mut again = retried;
+    retry_mark::restore(&mut again, seal(1));
+    let mut moved = arrived(1, side_queue::move_aside(&again, Timestamp(1500), Duration::ZERO));
+    side_queue::restore(&mut moved);
+    retry_mark::restore(&mut moved, seal(1));
+    let first = requests("http://a", json!({ "format": "single" }), &[record(7, "x")])?;
+    for record in [again, moved] {
+        assert_eq!((record.link_position(), &record.message), (20, &crate::record(7, "x").message));
+        assert_eq!(
+            requests("http://a", json!({ "format": "single" }), &[record])?[0].headers,
+            first[0].headers
+        );
+    }
+    Ok(())
 }
 
 fn republished(options: Value, message: Value) -> Outcome<Value> {

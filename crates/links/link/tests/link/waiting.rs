@@ -56,9 +56,11 @@ fn connections_that_end_during_a_wait_count_against_no_message() -> Outcome {
         if connection < 10 {
             answer_ping(&mut bridge)?;
         } else {
-            assert!(bridge.packet(Packet::Disconnect(Disconnect::new(ReasonCode::QuotaExceeded))).is_err());
+            assert!(
+                bridge.packet(Packet::Disconnect(Disconnect::new(ReasonCode::ServerShuttingDown))).is_err()
+            );
         }
-        history = bridge.into_history(true, false);
+        history = bridge.into_history(true);
     }
     Ok(())
 }
@@ -75,24 +77,6 @@ fn only_a_deletion_may_pass_a_message_that_waits() -> Outcome {
         assert_eq!(bridge.is_made_to_wait(), is_deletion);
     }
     Ok(())
-}
-
-#[test]
-fn message_that_a_broker_ignores_while_it_answers_others_is_still_set_aside() -> Outcome {
-    let mut history = BridgeHistory::default();
-    for connection in 1..20 {
-        let mut bridge = outgoing(history, [record(1, "ignored"), record(connection + 1, "good")]);
-        for _ in 0..3 {
-            if output(&mut bridge).contains("set aside 1") {
-                return Ok(());
-            }
-            bridge.packet(Packet::PubAck(PubAck::new(id(connection + 1))))?;
-        }
-        answer_ping(&mut bridge)?;
-        assert!(!bridge.is_made_to_wait());
-        history = bridge.into_history(false, true);
-    }
-    Err("the message was never set aside".into())
 }
 
 #[test]
@@ -136,7 +120,7 @@ fn link_asks_for_refusals_only_on_request_and_when_another_tenant_waits_behind_a
         answer_ping(&mut bridge)?;
         bridge.spare_other_tenants(&[of_tenant(2, "acme/b")?])?;
         assert_eq!(bridge.spare_other_tenants(&[of_tenant(3, "bolt/a")?]).is_err(), asks);
-        assert_eq!(bridge.into_history(false, false).asks_for_refusals(), asks);
+        assert_eq!(bridge.into_history(false).asks_for_refusals(), asks);
     }
     Ok(())
 }

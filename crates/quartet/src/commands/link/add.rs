@@ -73,6 +73,11 @@ pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyh
     if let Some(warning) = link.last_error.as_ref().filter(|_| link.state() == LinkState::Running) {
         warn(warning);
     }
+    if let Some(shortfall) = &link.shortfall {
+        warn(shortfall);
+    }
+    let terms =
+        link.terms.as_ref().map(|terms| format!("\nthe other broker grants: {terms}")).unwrap_or_default();
     let state = match link.state() {
         LinkState::Running => format!("and runs on {}", link.node()),
         LinkState::Failing => format!("and keeps its messages while it tries again:\n{}", link.last_error()),
@@ -82,5 +87,5 @@ pub(super) async fn first_attempt(named: &NamedLink, reply: ChangedLink) -> anyh
         }
     };
     let done = if reply.added { "is added" } else { "has this definition" };
-    Ok(named.text(&link, format!("the link {} {done}, {state}", link.name)))
+    Ok(named.text(&link, format!("the link {} {done}, {state}{terms}", link.name)))
 }

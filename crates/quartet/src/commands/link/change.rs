@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::ensure;
 use clap::Args;
 use quartet_admin::links::PatchLink;
-use quartet_link::{LinkDefinition, List, TargetUrl};
+use quartet_link::options::OPTIONS;
+use quartet_link::{List, TargetUrl};
 use serde_json::{Value, json};
 
 use super::NamedLink;
@@ -83,10 +84,9 @@ fn by_list<'a>(
     Ok(lists)
 }
 
-/// An option that may be repeated is a list with a plural name.
-fn field_of(option: &str) -> String {
-    let field = option.trim_start_matches('-').replace('-', "_");
-    Some(format!("{field}s"))
-        .filter(|list| json!(LinkDefinition::default())[list].is_array())
-        .unwrap_or(field)
+/// The key of an option that is named by its flag or by its key.
+fn field_of(name: &str) -> String {
+    let name = name.trim_start_matches('-');
+    let option = OPTIONS.iter().find(|option| option.flag == Some(&name.replace('_', "-")));
+    option.map_or_else(|| name.replace('-', "_"), |option| option.key.to_owned())
 }

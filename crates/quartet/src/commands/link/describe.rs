@@ -91,6 +91,8 @@ pub(super) fn details(link: &Link) -> String {
         ("last error", last_error(link).unwrap_or_else(|| "-".to_owned())),
     ];
     text.extend(facts.iter().map(|(name, fact)| line(name, fact)));
+    text.extend(link.terms.as_ref().map(|terms| line("terms", terms)));
+    text.extend(link.shortfall.as_ref().map(|shortfall| line("shortfall", shortfall)));
     text.extend(link.side_queues.iter().map(|side| line("side queue", &side_queue(side))));
     text.extend(loss(link).map(|loss| line("lost", &loss)));
     text.extend(link.stands_at.as_ref().map(|at| {

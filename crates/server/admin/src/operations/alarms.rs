@@ -149,6 +149,7 @@ pub enum AlarmKind {
     QueueFull = 47,
     ClientsClosed = 48,
     DeadLetters = 55,
+    LinkTerms = 56,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -203,6 +204,7 @@ impl AlarmKind {
             Self::FileRefused => "a file cannot be used",
             Self::LinkFails => "a link fails",
             Self::LinkLoss => "the target or source of a link has lost data",
+            Self::LinkTerms => "a link's messages get less than their guarantee",
             Self::LinkStuck => "a link is stuck",
             Self::StatesDiffer => "the states of the nodes differ",
             Self::BacklogRoom => "the room for waiting messages runs out",

@@ -149,6 +149,14 @@ pub struct Link {
     #[prost(message, repeated, tag = 23)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub side_queues: Vec<SideQueue>,
+    /// For a link to another broker: what that broker has granted, in words
+    #[prost(string, optional, tag = 24)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terms: Option<String>,
+    /// Where that gives messages less than the link's definition asks for
+    #[prost(string, optional, tag = 25)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortfall: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]

@@ -2,12 +2,16 @@
 //! results in a mailbox.
 
 use std::collections::VecDeque;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::{AccessState, LINK_WINDOW_BYTES, LinkDelivery, LinkTenants, QueuedAhead, SessionSlot};
+use quartet_broker::{
+    AccessState, Capability, IdMask, LINK_WINDOW_BYTES, LinkDelivery, LinkTenants, QueuedAhead, SessionSlot,
+    TenantId,
+};
 use quartet_broker::{
     Ack, Acknowledge, AwaitRoom, Broker, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
     MAX_COPIES_PER_ENTRY, Message, MessageHandle, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
@@ -19,7 +23,7 @@ use quartet_host::thread::{BlockingWork, spawn_blocking};
 use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::{BridgeCommand, HeldAccount};
 use quartet_link::sparkplug::Scope;
-use quartet_link::{LinkPlan, OlderRecords, Record, SessionEvent, TargetPlan, side_queue};
+use quartet_link::{LinkPlan, OlderRecords, Record, SessionEvent, TargetPlan, retry_mark, side_queue};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
 use quartet_replica::{Replica, Urgency};
@@ -137,7 +141,7 @@ impl TakenLink {
         Ok(())
     }
 
-    /// Gives each record its tenant, and its first position if it has moved.
+    /// Gives each record its tenant, and its first position if it has moved or is retried.
     fn complete<'a>(&self, records: impl Iterator<Item = &'a mut Record>) {
         if !self.finds_tenants
             && !self.isolates_tenants
@@ -146,6 +150,7 @@ impl TakenLink {
         {
             return;
         }
+        let seal = self.retry_seal();
         self.context.replica.read(|broker| {
             let link = self.moved_from.unwrap_or(self.link.slot);
             let has_tenants = !broker.registry().tenants().is_empty();
@@ -154,6 +159,7 @@ impl TakenLink {
                 if self.moved_from.is_some() {
                     side_queue::restore(record);
                 }
+                retry_mark::restore(record, seal);
                 if self.spares_successors && has_tenants {
                     record.has_successor =
                         broker.is_for_removed_tenant(link, &record.message.topic, record.delivery.time);
@@ -231,6 +237,8 @@ fn record(replica: &Replica, delivery: LinkDelivery, mut message: Arc<Message>) 
         has_successor: false,
         id_mask: None,
         moved_from: None,
+        retry_mark: None,
+        is_written: false,
     }
 }
 
@@ -415,6 +423,18 @@ impl LinkSession for TakenLink {
 
     fn certificate(&self, birth: &str) -> Option<MessageHandle> {
         self.context.replica.read(|broker| super::sparkplug::certificate(broker, birth))
+    }
+
+    fn retained_to_send(&self, topic: &Topic) -> Option<MessageHandle> {
+        self.context.replica.read(|broker| broker.inspect().retained_of_others(self.link.slot, topic))
+    }
+
+    fn retry_seal(&self) -> IdMask {
+        self.context.replica.read(|broker| broker.id_mask(TenantId(NonZeroU32::MAX)))
+    }
+
+    fn has(&self, capability: Capability) -> bool {
+        capability.is_in(self.context.replica.cluster_version())
     }
 
     fn payload(&self, handle: MessageHandle) -> BoxFuture<'static, Option<Bytes>> {

@@ -34,7 +34,7 @@ function control([key, label, input, , example], kind, value) {
   }
   if (input === "text" || input === "number") {
     const isUrl = key === "to" || key === "from";
-    return field(label, key, { type: input, value, required: isUrl, placeholder: isUrl ? KINDS[kind].example : example });
+    return field(label, key, { type: input, value, required: isUrl, placeholder: isUrl ? KINDS[kind].example : (example ?? "") });
   }
   const area = input === "lines" ? textArea(`${label}, one in each line`, key, 2, value?.join("\n")) : textArea(label, key, 1, value);
   area.lastChild.placeholder = example ?? "";
@@ -47,7 +47,7 @@ const section = (title, isOpen, controls) => h("details.wide", { open: isOpen },
 /** @type {(kind: Kind, definition: Definition) => Node[]} */
 const controls = (kind, definition) =>
   Object.entries(SECTIONS).flatMap(([title, all]) => {
-    const fields = all.filter(([, , , kinds]) => kinds.includes(kind));
+    const fields = all.filter(([key, , , kinds]) => kinds.includes(kind) && !(key === "to" && kind === "local"));
     const shown = fields.map((described) => control(described, kind, definition[described[0]]));
     return nodes(title && shown.length ? section(title, fields.some(([key]) => key in definition), shown) : shown);
   });

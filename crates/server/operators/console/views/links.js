@@ -41,11 +41,13 @@ export function describe(link) {
       "Dropped, refused": `${number(link.dropped)}, ${number(link.refused)}`,
       "Filtered out": number(link.filtered),
       "Dead letters": link.set_aside && linkTo("link", { name: link.name }, count(link.set_aside, "message")),
+      Terms: link.terms,
       Lost: link.lost && count(link.lost, "message"),
     }),
     (link.side_queues ?? []).map((side) =>
       h("p.bad", `${count(side.waiting_messages, "message")} of the tenant ${side.tenant} wait in a side queue. ${escaped(side.last_error ?? "")}`),
     ),
+    h("p.bad", link.shortfall && escaped(link.shortfall)),
     h("p.bad", link.last_loss && `Last loss: ${escaped(link.last_loss)}`),
     h(link.state === "failing" ? "p.bad" : "p.faint", link.last_error && `Last error, ${ago} ago: ${escaped(link.last_error)}`),
     operator.mayChange && actions(link),

@@ -146,6 +146,8 @@ fn list(handle: &Handle) -> Vec<Link> {
             dead_letters: view.dead_letters,
             expired: view.expired,
             filtered: progress.filtered,
+            terms: progress.terms,
+            shortfall: progress.shortfall,
             last_error,
             last_error_milliseconds_ago: at.map(|at| milliseconds(at.elapsed())),
             side_queues: side_queues.into_iter().map(side_queue).collect(),

@@ -81,13 +81,21 @@ pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Ala
         let remedy = "see to that server, and to authentication.jwt.authority";
         alarms.push(Alarm::new(AlarmKind::LoginServerDown, "authentication.jwt.jwks_url", cause, remedy));
     }
-    alarms.extend(
-        handle.links.reports(&handle.replica).iter().filter_map(|link| of_failing_link(handle, link)),
-    );
+    for link in handle.links.reports(&handle.replica) {
+        alarms.extend(of_failing_link(handle, &link));
+        alarms.extend(of_lower_terms(&link));
+    }
     if handle.life.is_leaving() {
         alarms.push(Alarm::new(AlarmKind::Stopping, "", "it was asked to stop", "start it again afterwards"));
     }
     alarms
+}
+
+fn of_lower_terms(link: &LinkReport) -> Option<Alarm> {
+    let shortfall = link.progress.as_ref()?.shortfall.as_ref().filter(|_| !link.view.link.paused)?;
+    let name = link.view.name.as_str();
+    let remedy = format!("change the other broker, or the link with quartet link change {name}");
+    Some(Alarm::new(AlarmKind::LinkTerms, name, format!("the link {name}: {shortfall}"), remedy))
 }
 
 /// A side queue that waits for room in its tenant does not count: the alarms and notices of that limit report it.

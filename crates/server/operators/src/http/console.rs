@@ -2,6 +2,8 @@
 
 use hyper::header::{ACCEPT, LOCATION};
 use hyper::{Request, StatusCode};
+use quartet_link::options::{Input, LinkOption, OPTIONS, SECTIONS};
+use serde_json::{Value, json};
 
 use super::answer::{Answer, reads};
 
@@ -42,6 +44,40 @@ fn compact(text: &str) -> String {
     served
 }
 
+fn served(name: &str, text: &str) -> String {
+    let text = compact(text);
+    if name == "views/link_fields.js" {
+        return text.replacen(
+            "SECTIONS = {}",
+            &format!("SECTIONS = Object.fromEntries({})", link_sections()),
+            1,
+        );
+    }
+    text
+}
+
+/// The form of a link: pairs of a section's title and its fields, as `link_fields.js` describes them.
+fn link_sections() -> Value {
+    let field = |option: &LinkOption| {
+        let input = match option.input {
+            Input::Switch => json!("flag"),
+            Input::Text | Input::Signed | Input::Milliseconds | Input::Seconds => json!("text"),
+            Input::Code => json!("code"),
+            Input::Choice(words) => json!(words),
+            Input::List => json!("lines"),
+            Input::Number(_) => json!("number"),
+        };
+        Some(json!([option.key, option.label, input, option.kinds, option.example, option.flag?]))
+    };
+    let section = |title| {
+        json!([
+            title,
+            Vec::from_iter(OPTIONS.iter().filter(|option| option.section == title).filter_map(field))
+        ])
+    };
+    SECTIONS.into_iter().map(section).collect()
+}
+
 /// Serves a file of the web console, or redirects to it. `None` if the request is not for the console.
 pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
     let path = request.uri().path();
@@ -60,7 +96,7 @@ pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
         _ => "text/javascript; charset=utf-8",
     };
     Some(if reads(request.method()) {
-        Answer::new(StatusCode::OK, content, compact(text))
+        Answer::new(StatusCode::OK, content, served(name, text))
     } else {
         Answer::only_reads(path)
     })
@@ -88,6 +124,8 @@ mod tests {
 
     #[test]
     fn served_console_files_total_less_than_175_kb() {
-        assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 175_000);
+        assert!(
+            super::FILES.iter().map(|(name, text)| super::served(name, text).len()).sum::<usize>() < 175_000
+        );
     }
 }

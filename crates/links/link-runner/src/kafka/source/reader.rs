@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quartet_broker::{Partition, Timestamp};
-use quartet_kafka_ffi::{Event, Fetched, Polled, TopicDescription, describe_topics, poll};
+use quartet_kafka_ffi::{Event, Fetched, Polled, TopicDescription, describe_topics, poll, set_leader_epoch};
 use quartet_link::Record;
 use quartet_link::kafka::{OffsetRange, message_of};
 use quartet_packet::Topic;
@@ -27,6 +27,9 @@ const EVENT_BYTES: usize = 256;
 /// The maximum record timestamp, in milliseconds since 1970. Times after the year 9999 cannot be formatted.
 const LATEST: i64 = 253_402_300_799_000;
 
+/// The next offset of each partition, with the leader epoch of the record before it.
+pub(super) type Places = BTreeMap<Partition, (u64, Option<i32>)>;
+
 pub(super) struct Reader {
     consumer: BaseConsumer<BrokerErrors>,
     /// A second client, which asks for ids and offsets. On the consumer's connections a request would wait behind an idle fetch.
@@ -37,8 +40,8 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn start(mut settings: ClientConfig) -> Result<Self, Failure> {
         let broker_errors = BrokerErrors::default();
-        // `check.crcs` is not set here: our build of librdkafka decides it (see scripts/librdkafka.mk).
         settings
+            .set("check.crcs", "true")
             .set("isolation.level", "read_committed")
             .set("enable.auto.commit", "false")
             .set("enable.auto.offset.store", "false")
@@ -119,8 +122,8 @@ impl Reader {
     }
 
     /// Polls the next events of the `wanted` partitions. A partition that the previous call did not include starts at its offset in
-    /// `wanted`.
-    pub(super) fn read(&mut self, wanted: BTreeMap<Partition, u64>) -> Result<Vec<Polled>, Failure> {
+    /// `wanted`, whose log is checked against the leader epoch beside it.
+    pub(super) fn read(&mut self, wanted: Places) -> Result<Vec<Polled>, Failure> {
         self.assign(wanted).map_err(|error| self.failed("choosing partitions", &error))?;
         let (mut events, mut bytes) = (Vec::new(), 0);
         while bytes < READ_BYTES
@@ -141,16 +144,17 @@ impl Reader {
         Ok(events)
     }
 
-    fn assign(&mut self, wanted: BTreeMap<Partition, u64>) -> KafkaResult<()> {
+    fn assign(&mut self, wanted: Places) -> KafkaResult<()> {
         let gone = list(
             self.assigned.iter().filter(|old| !wanted.contains_key(old)).map(|old| (old, Offset::Invalid)),
         )?;
-        let new = list(
-            wanted
-                .iter()
-                .filter(|(new, _)| !self.assigned.contains(new))
-                .map(|(new, next)| (new, Offset::Offset(next.cast_signed()))),
-        )?;
+        let places = Vec::from_iter(wanted.iter().filter(|(new, _)| !self.assigned.contains(new)));
+        let mut new = list(places.iter().map(|(new, (next, _))| (*new, Offset::Offset(next.cast_signed()))))?;
+        for (Partition { topic, number }, (_, epoch)) in places {
+            if let Some(epoch) = epoch {
+                set_leader_epoch(&mut new, topic.as_str(), number.cast_signed(), *epoch);
+            }
+        }
         self.assigned = wanted.into_keys().collect();
         if gone.count() > 0 {
             self.consumer.incremental_unassign(&gone)?;
@@ -159,14 +163,17 @@ impl Reader {
     }
 
     /// The record at an offset, if Kafka still has it.
-    pub(super) fn fetch(&self, partition: &Partition, offset: u64) -> Option<Record> {
+    pub(super) fn fetch(&self, partition: &Partition, offset: u64, epoch: Option<i32>) -> Option<Record> {
         self.asker.assign(&list([(partition, Offset::Offset(offset.cast_signed()))]).ok()?).ok()?;
         let began = Instant::now();
         let mut events = std::iter::from_fn(|| poll(&self.asker, CALL_TIMEOUT.checked_sub(began.elapsed())?));
         let first = events.find(|polled| !polled.topic.is_empty());
         self.asker.unassign().ok()?;
         match first? {
-            Polled { offset: found, event: Event::Record(fetched), .. } if found == offset.cast_signed() => {
+            Polled { offset: found, event: Event::Record(fetched), .. }
+                if found == offset.cast_signed()
+                    && epoch.is_none_or(|epoch| fetched.leader_epoch == Some(epoch)) =>
+            {
                 record(partition, offset, &fetched).ok()
             }
             Polled { event: Event::Record(_) | Event::End | Event::Error(..), .. } => None,

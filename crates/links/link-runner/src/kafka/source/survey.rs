@@ -70,13 +70,11 @@ impl Source<'_> {
             id.as_deref().unwrap_or("unknown")
         );
         let loss = Loss { count: self.flows.unread(name, &marks.offsets), what };
-        let starts = marks
-            .offsets
-            .keys()
-            .filter(|known| known.topic.as_str() == name)
-            .map(|known| RelaySource::Offset(known.clone(), 0));
+        let partitions = marks.offsets.keys().filter(|known| known.topic.as_str() == name);
+        let mut changes = Vec::from_iter(partitions.flat_map(|known| self.epochs.jump(known, 0)));
         let no_skip = LinkNote { key: OffsetRange::SKIPPED.to_owned(), value: bytes::Bytes::new() };
-        self.commit(name, Some(loss), starts.chain([RelaySource::Note(no_skip)]).collect()).await
+        changes.push(RelaySource::Note(no_skip));
+        self.commit(name, Some(loss), changes).await
     }
 
     /// Finds the new partitions of a topic, its lag, and what Kafka has deleted.
@@ -117,7 +115,8 @@ impl Source<'_> {
             if std::mem::take(&mut flow.is_out_of_range)
                 && let Some(loss) = range.loss_for(next)
             {
-                self.commit(name, Some(loss), vec![RelaySource::Offset(partition, range.first)]).await?;
+                let changes = self.epochs.jump(&partition, range.first);
+                self.commit(name, Some(loss), changes).await?;
             }
         }
         if marks.offsets.len() + new.len() > MAX_PARTITIONS {

@@ -4,6 +4,7 @@ use quartet_admin::links::{ChangeLink, LinkAction};
 use quartet_broker::{Broker, LinkChange, LinkView, MAX_LINKS, STARTS, Start, StreamRequest, link_client_id};
 use quartet_clients::links::sparkplug::{Newcomers, subscriptions, subscriptions_with_certificates};
 use quartet_connection::read_start;
+use quartet_link::options::OPTIONS;
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_packet::TopicFilter;
 use quartet_replica::Replica;
@@ -25,6 +26,16 @@ pub(in crate::admin) fn checked_plan(
             .map_err(|why| why.to_string())
     };
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
+    let (fields, cluster_version) = (plan.definition.fields(), replica.cluster_version());
+    if let Some(new) =
+        OPTIONS.iter().find(|option| option.since > cluster_version && fields.contains_key(option.key))
+    {
+        return Err(refused(format!(
+            "--{} needs behaviour {}, and the cluster has {cluster_version}; finish the upgrade first",
+            new.flag.unwrap_or(new.key),
+            new.since
+        )));
+    }
     let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
     plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());
     // Parse the definition again: `retire` added the old remote filters, which may have made it too long for the link's runner to read.

@@ -108,6 +108,7 @@ fn write_new_cluster_from_backup(config: &Config, backup: impl Read) -> Result<R
     let own = new_cluster::free_id(&applier);
     let left_out = members_left_out(config, &applier);
     let closed = new_cluster::members(&applier);
+    applier.broker.note_links_of(contents.cluster_id);
     applier.broker.restore(wall_clock(), closed);
     applier.broker.record_restore("backup restore", &config.name, wall_clock());
     let others: Vec<&Seed> = config.seeds.iter().filter(|seed| seed.name != config.name).collect();

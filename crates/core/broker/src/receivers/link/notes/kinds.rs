@@ -27,6 +27,7 @@ use quartet_packet::Utf8String;
 use crate::receivers::link::epoch::LinkEpoch;
 use crate::receivers::link::isolation::{Direction, Isolation};
 use crate::receivers::link::notes::LinkNote;
+use crate::receivers::link::restored::Restored;
 use crate::receivers::link::spans::Spans;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
@@ -39,6 +40,8 @@ pub const DEFINED_NOTE: NoteKey<Timestamp> = NoteKey::new("defined");
 pub const VERSION_NOTE: NoteKey<u16> = NoteKey::new("version");
 /// The last position that a link has given to a message which is still queued.
 pub const RESERVED_NOTE: NoteKey<u64> = NoteKey::new("reserved");
+/// How a link stood when its state became that of a new cluster.
+pub const RESTORED_NOTE: NoteKey<Restored> = NoteKey::new("restored");
 /// When a side queue began for a target that is only slow. Its runner deletes the note when the target fails.
 pub const SLOW_NOTE: NoteKey<Timestamp> = NoteKey::new("slow");
 /// The name that a renamed link was added with.
@@ -77,7 +80,7 @@ pub(crate) fn is_readable(LinkNote { key, value }: &LinkNote) -> bool {
         };
     }
     kinds!(
-        ADDED_NOTE DEFINED_NOTE VERSION_NOTE RESERVED_NOTE SLOW_NOTE FIRST_NAME_NOTE ISOLATION_NOTE TENANT_NOTE TOTAL_NOTE;
+        ADDED_NOTE DEFINED_NOTE VERSION_NOTE RESERVED_NOTE RESTORED_NOTE SLOW_NOTE FIRST_NAME_NOTE ISOLATION_NOTE TENANT_NOTE TOTAL_NOTE;
         REMOVAL_NOTES EPOCH_NOTES TALLY_NOTES DROP_NOTES
     )
 }
@@ -252,6 +255,23 @@ impl NoteValue for Spans {
 
     fn bytes(&self) -> Bytes {
         self.0.iter().flatten().copied().flat_map(u64::to_be_bytes).collect()
+    }
+}
+
+impl NoteValue for Restored {
+    fn read(bytes: &[u8]) -> Option<Self> {
+        let (numbers, []) = bytes.as_chunks::<8>() else { return None };
+        let [cluster, first_message, last_position, dropped_unsent, date] =
+            <[_; 5]>::try_from(numbers).ok()?.map(u64::from_be_bytes);
+        Some(Self { cluster, first_message, last_position, dropped_unsent, date: Timestamp(date) })
+    }
+
+    fn bytes(&self) -> Bytes {
+        let Self { cluster, first_message, last_position, dropped_unsent, date } = *self;
+        [cluster, first_message, last_position, dropped_unsent, date.0]
+            .into_iter()
+            .flat_map(u64::to_be_bytes)
+            .collect()
     }
 }
 
