@@ -66,6 +66,7 @@ fn messages_behind_one_that_waits_count_as_unwritten_for_the_next_runner() {
             record.delivery.dup = is_second;
             bridge.session_event(SessionEvent::Record(record));
         }
+        bridge.publish_waiting();
         while let Some(until) = bridge.wanted_reservation() {
             reserved = until;
             bridge.note_reservation(until);
