@@ -40,6 +40,8 @@ class Library:
 # Each crate that links native code must have an entry.
 BUNDLED = {
     "aws-lc-rs": [],
+    # It compiles one file of the librdkafka that rdkafka-sys lists.
+    "quartet-kafka-ffi": [],
     "aws-lc-sys": [
         Library("aws/aws-lc", "Apache-2.0 AND ISC AND MIT AND BSD-3-Clause", "aws-lc/include/openssl/base.h",
                 r'#define AWSLC_VERSION_NUMBER_STRING "(\d+)\.(\d+)\.(\d+)"', ["aws-lc/LICENSE", "aws-lc/third_party/fiat/LICENSE"]),
