@@ -76,7 +76,7 @@ impl Terms {
             .is_ok_and(|size| self.packet_size.is_none_or(|most| size <= most as usize))
     }
 
-    /// What the broker lacks for this filter. Sent all the same, it would end the connection [MQTT-3.2.2.3.11].
+    /// What the broker lacks for this filter. Sent all the same, it would end the connection (MQTT 5.0, 3.2.2.3.11).
     pub(super) fn lack_for(&self, filter: &TopicFilter) -> Option<&'static str> {
         if !self.has_shares && filter.as_str().starts_with("$share/") {
             Some("it has no shared subscriptions; change --remote-filter")
