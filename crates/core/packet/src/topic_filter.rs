@@ -171,9 +171,10 @@ fn check_pattern(pattern: &str) -> Result<(), FilterProblem> {
     Ok(())
 }
 
-/// Whether some topic may match both filters. The rule for topics that begin with `$` is left out, so `#` overlaps every filter.
-pub fn overlap(one: &TopicFilter, other: &TopicFilter) -> bool {
-    let (mut one, mut other) = (one.pattern().split('/'), other.pattern().split('/'));
+/// Whether some topic may match both [patterns](TopicFilter::pattern). The rule for topics that begin with `$` is left out, so `#`
+/// overlaps every pattern.
+pub fn overlap(one: &str, other: &str) -> bool {
+    let (mut one, mut other) = (one.split('/'), other.split('/'));
     loop {
         match (one.next(), other.next()) {
             (Some("#"), _) | (_, Some("#")) | (None, None) => return true,

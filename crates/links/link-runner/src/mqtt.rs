@@ -12,11 +12,10 @@ mod packets;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use bytes::Bytes;
-use quartet_broker::{Capability, LinkNote, RelaySource};
+use quartet_broker::{Capability, RelaySource};
 use quartet_link::error::BridgeError;
 use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, Meeting, MqttPlan, Terms, Unkept};
-use quartet_link::{note, read_note};
+use quartet_link::{note, note_deletion, read_note};
 use quartet_packet::Packet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
@@ -289,8 +288,8 @@ impl Connected<'_> {
         }
         encoded?;
         if output.has_acknowledged && std::mem::take(&mut self.has_unkept) {
-            let deletion = LinkNote { key: Unkept::NOTE.to_owned(), value: Bytes::new() };
-            losses::commit(self.runner, session, None, vec![RelaySource::Note(deletion)]).await?;
+            losses::commit(self.runner, session, None, vec![RelaySource::Note(note_deletion(Unkept::NOTE))])
+                .await?;
         }
         if !output.dead_letters.is_empty() {
             relay::dead_letter(session, progress, &output.dead_letters).await?;

@@ -60,9 +60,8 @@ pub struct MqttPlan {
     pub asks_for_ids: bool,
     /// A topic at the other broker whose payload is `1` while the link is connected, and `0` otherwise.
     pub state_topic: Option<Topic>,
-    /// Whether the messages of a tenant for which the other broker stays full become dead letters.
-    pub(crate) isolates_tenants: bool,
-    /// Whether that also holds at a broker which makes the link wait. An operator has to ask for it, since those messages are good.
+    /// Whether the messages of a tenant for which the other broker stays full become dead letters. An operator has to ask for it, since
+    /// those messages are good.
     pub(crate) spares_other_tenants: bool,
 }
 
@@ -107,7 +106,6 @@ impl MqttPlan {
             local_prefix: prefix(&definition.local_prefix)?,
             remote_prefix: prefix(&definition.remote_prefix)?,
             remote_filters,
-            isolates_tenants: false,
             spares_other_tenants: definition.order.as_deref() == Some("tenant"),
         })
     }

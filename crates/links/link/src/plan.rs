@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quartet_broker::{Capability, Direction, Isolation, LogIndex};
 use quartet_link_options::OPTIONS;
-use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
+use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter, overlap};
 
 use crate::content::keys::{Derive, Keys};
 use crate::content::{Deletions, Expression};
@@ -157,7 +157,6 @@ impl LinkPlan {
             plan.escapes_forbidden = Capability::SafeDefaults.is_in(cluster_version);
         }
         if let TargetPlan::Mqtt(plan) = &mut self.target {
-            plan.isolates_tenants = self.isolates_tenants;
             plan.keeps_guarantees = Capability::SafeDefaults.is_in(cluster_version);
             if cluster_version >= ISOLATES_AND_DERIVES_KEYS {
                 self.shape.keys.derive = Derive::ForBroker;
@@ -443,16 +442,8 @@ pub(crate) fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<Topi
 }
 
 fn is_two_way(filters: &[TopicFilter], plan: &MqttPlan) -> bool {
-    let overlap = |here: &TopicFilter, there: &TopicFilter| {
-        let mut here = here.as_str().strip_prefix(&plan.local_prefix).unwrap_or_default().split('/');
-        let mut there = there.as_str().strip_prefix(&plan.remote_prefix).unwrap_or_default().split('/');
-        loop {
-            match (here.next(), there.next()) {
-                (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
-                (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
-                _ => return false,
-            }
-        }
-    };
-    filters.iter().any(|here| plan.remote_filters.iter().any(|there| overlap(here, there)))
+    let mut own = filters.iter().filter_map(|filter| filter.as_str().strip_prefix(&plan.local_prefix));
+    let others =
+        plan.remote_filters.iter().filter_map(|filter| filter.as_str().strip_prefix(&plan.remote_prefix));
+    own.any(|here| others.clone().any(|there| overlap(here, there)))
 }

@@ -1,9 +1,8 @@
 //! The I/O of a [`Meeting`]: its note, and the dead letters of the retained values that lose.
 
-use bytes::Bytes;
-use quartet_broker::{Capability, LinkNote, PublishVerdict, RelaySink, RelaySource, RelayStep};
+use quartet_broker::{Capability, PublishVerdict, RelaySink, RelaySource, RelayStep};
 use quartet_link::mqtt::{BridgeCommand, Meeting};
-use quartet_link::note;
+use quartet_link::{note, note_deletion};
 use quartet_packet::{ConnAck, matches};
 
 use crate::relay::relay_all;
@@ -31,8 +30,7 @@ pub(super) async fn begin(
 }
 
 pub(super) async fn end(runner: &Runner, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
-    let deletion = LinkNote { key: Meeting::NOTE.to_owned(), value: Bytes::new() };
-    losses::commit(runner, session, None, vec![RelaySource::Note(deletion)]).await
+    losses::commit(runner, session, None, vec![RelaySource::Note(note_deletion(Meeting::NOTE))]).await
 }
 
 /// Makes dead letters of the incoming retained messages whose topic has another value here.

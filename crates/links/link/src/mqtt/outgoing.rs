@@ -379,7 +379,7 @@ impl Outgoing {
                 return output.packets.push(Packet::PubRel(PubRel::new(packet_id)));
             }
             Verdict::SlowDown
-                if self.plan.isolates_tenants && self.history.note_full_and_check_hold(&sent.record) =>
+                if self.plan.spares_other_tenants && self.history.note_full_and_check_hold(&sent.record) =>
             {
                 self.history.pace.lift_limit();
                 Hint::Open

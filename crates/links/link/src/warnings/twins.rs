@@ -122,6 +122,9 @@ fn shares_messages(one: &NamedPlan, other: &NamedPlan) -> bool {
 fn have_common_topics(some: &[TopicFilter], others: &[TopicFilter]) -> bool {
     // A wildcard in the first level does not match topics that begin with `$` [MQTT-4.7.2-1].
     let is_dollar = |filter: &TopicFilter| filter.as_str().starts_with('$');
-    some.iter()
-        .any(|one| others.iter().any(|other| overlap(one, other) && is_dollar(one) == is_dollar(other)))
+    some.iter().any(|one| {
+        others
+            .iter()
+            .any(|other| overlap(one.pattern(), other.pattern()) && is_dollar(one) == is_dollar(other))
+    })
 }

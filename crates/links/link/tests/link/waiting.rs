@@ -93,28 +93,56 @@ fn unanswered_bytes_are_bounded_but_one_large_message_always_goes() -> Outcome {
     Ok(())
 }
 
+fn of_tenant(position: u16, topic: &str) -> Outcome<Record> {
+    let plain = record(position, "x");
+    let message = Message { topic: topic.try_into()?, ..Message::clone(&plain.message) };
+    Ok(Record { message: message.into(), tenant_since: Some(Timestamp(0)), ..plain })
+}
+
+fn shared_by_tenants(order: Option<&str>) -> Outcome<Bridge> {
+    let mut link = plan("mqtt://a", json!({ "order": order, "maximum_qos": 1 }))?;
+    link.added_as("test", LogIndex(1), 9);
+    let LinkPlan { target: TargetPlan::Mqtt(plan), shape, .. } = link else { panic!("MQTT") };
+    let history = BridgeHistory::default();
+    Ok(Bridge::new(
+        plan,
+        shape,
+        resumed(),
+        Vec::new(),
+        id(100),
+        Default::default(),
+        history,
+        &ample_account(),
+    ))
+}
+
+#[test]
+fn tenant_for_which_the_broker_stays_full_gets_dead_letters_only_on_request() -> Outcome {
+    for (order, gives_up) in [(Some("tenant"), true), (Some("link"), false), (None, false)] {
+        let mut bridge = shared_by_tenants(order)?;
+        bridge.session_event(SessionEvent::Record(of_tenant(1, "acme/a")?));
+        let mut has_given_up = false;
+        for second in 2..60 {
+            bridge.session_event(SessionEvent::Record(of_tenant(second, "bolt/a")?));
+            bridge.set_time(Duration::from_secs(second.into()));
+            bridge.publish_waiting();
+            let output = bridge.take_output();
+            has_given_up |= !output.dead_letters.is_empty();
+            for packet in output.packets {
+                let Packet::Publish(Publish { packet_id: Some(packet_id), .. }) = packet else { continue };
+                let code = if packet_id == id(1) { ReasonCode::QuotaExceeded } else { ReasonCode::Success };
+                bridge.packet(Packet::PubAck(PubAck::with_reason(packet_id, code)))?;
+            }
+        }
+        assert_eq!(has_given_up, gives_up, "{order:?}");
+    }
+    Ok(())
+}
+
 #[test]
 fn link_asks_for_refusals_only_on_request_and_when_another_tenant_waits_behind_a_full_one() -> Outcome {
-    let of_tenant = |position, topic: &str| -> Outcome<Record> {
-        let plain = record(position, "x");
-        let message = Message { topic: topic.try_into()?, ..Message::clone(&plain.message) };
-        Ok(Record { message: message.into(), tenant_since: Some(Timestamp(0)), ..plain })
-    };
     for (order, asks) in [(Some("tenant"), true), (Some("link"), false), (None, false)] {
-        let mut link = plan("mqtt://a", json!({ "order": order }))?;
-        link.added_as("test", LogIndex(1), 9);
-        let LinkPlan { target: TargetPlan::Mqtt(plan), shape, .. } = link else { panic!("MQTT") };
-        let history = BridgeHistory::default();
-        let mut bridge = Bridge::new(
-            plan,
-            shape,
-            resumed(),
-            Vec::new(),
-            id(100),
-            Default::default(),
-            history,
-            &ample_account(),
-        );
+        let mut bridge = shared_by_tenants(order)?;
         bridge.session_event(SessionEvent::Record(of_tenant(1, "acme/a")?));
         assert_eq!(output(&mut bridge), "PUBLISH");
         answer_ping(&mut bridge)?;

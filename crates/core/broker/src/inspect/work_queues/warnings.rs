@@ -80,7 +80,7 @@ impl Receivers {
         let overlapping = shares
             .take_while(|share| share.as_str().starts_with(&prefix))
             .take(MAX_EXAMINED)
-            .filter(|share| !replaced.contains(*share) && overlap(share, &rules.filter));
+            .filter(|share| !replaced.contains(*share) && overlap(share.pattern(), rules.filter.pattern()));
         let members = replaced.iter().filter_map(|share| Some(self.sessions.consumers().of(share)?.counts()));
         let at_qos0 = members.map(|(all, keeping)| all - keeping).sum();
         let varies = |number| {

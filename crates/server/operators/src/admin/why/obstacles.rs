@@ -85,7 +85,8 @@ fn full_window(session: &SessionState, maximum_inflight: u16) -> Option<Finding>
 fn outside_stream(broker: &Broker, reader: &StreamRequest<'_>) -> Option<Finding> {
     let (kept, wanted) =
         (&broker.receivers().stream(reader.name)?.rules.filters, TopicFilter::try_from(reader.filter).ok()?);
-    let example = kept.first().filter(|_| !kept.iter().any(|filter| overlap(filter, &wanted)))?;
+    let example =
+        kept.first().filter(|_| !kept.iter().any(|filter| overlap(filter.pattern(), wanted.pattern())))?;
     let text = format!(
         "Its filter {:?} matches no topic that the stream {:?} takes, such as {:?}. Write the whole topic after the stream's name.",
         reader.filter,
