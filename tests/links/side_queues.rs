@@ -22,11 +22,11 @@ pub(super) fn numbers(range: Range<u32>) -> Vec<String> {
     range.map(|number| number.to_string()).collect()
 }
 
-fn waits_aside(link: &Value, count: u64) -> bool {
+pub(super) fn waits_aside(link: &Value, count: u64) -> bool {
     link["side_queues"][0]["tenant"] == "acme" && link["side_queues"][0]["waiting_messages"] == count
 }
 
-async fn add_tenants(stage: &Stage) -> Result<()> {
+pub(super) async fn add_tenants(stage: &Stage) -> Result<()> {
     let_own_clients_reach_tenants(stage).await?;
     stage.run("tenant add acme --stored-bytes 100KiB").await?;
     stage.run("tenant add bolt").await.map(drop)

@@ -55,6 +55,14 @@ const IDLE: Duration = Duration::from_millis(500);
 const PROBES: u16 = 4096;
 const GLANCE: u16 = 128;
 
+/// What a target stores of a stream.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Reach {
+    pub(crate) position: u64,
+    /// No message after this position has gone to a side queue. `None` if the link has not said.
+    pub(crate) moved: Option<u64>,
+}
+
 /// An open connection to an external system to which a link writes batches of records.
 pub(crate) trait BatchTarget: Send {
     /// Whether the link can go on for other tenants while a call of [`stage`](Self::stage) is open.
@@ -63,10 +71,13 @@ pub(crate) trait BatchTarget: Send {
     /// Returns the position (sequence number) up to which the target has this link's records. `None` if the target stores no position.
     fn position(&self) -> Option<u64>;
 
-    /// The position of another stream, if the target has all messages up to it. Those up to `known` need not be there.
-    async fn position_of(&mut self, _stream: &str, _known: u64) -> Result<Option<u64>, Failure> {
+    /// How far another stream has come, unless the target lacks one of its refused messages after `known`.
+    async fn reach_of(&mut self, _stream: &str, _known: u64) -> Result<Option<Reach>, Failure> {
         Ok(None)
     }
+
+    /// Lets the following commits raise [`Reach::moved`] to `until`. Where that is not stored yet, it begins at the present position.
+    fn note_moved(&mut self, _until: u64) {}
 
     /// Whether the target forgets its stored position when the link is idle for long.
     fn may_forget(&self) -> bool {
@@ -160,6 +171,9 @@ pub(crate) async fn carry(
         let (view, window) =
             (session.view()?, runner.window(session, runner.plan.window(), history.wants_later_messages())?);
         session.take(window).await?;
+        // An earlier runner may have moved any message that the target's position has not passed yet.
+        let is_in_doubt = !session.side_queues().is_empty() && target.position() < Some(view.last_position);
+        restored::note_moved(runner, session, &mut target, if is_in_doubt { view.last_position } else { 0 });
         if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
             runner.progress.carried(0);
         }
@@ -229,6 +243,8 @@ impl Carrier<'_> {
                     if self.await_returns().await {
                         continue;
                     }
+                    let last = records.iter().map(Record::position).max().unwrap_or(0);
+                    restored::note_moved(self.runner, self.session, target, last);
                     let steps = records.iter().map(|record| self.step_aside(record)).collect();
                     relay::relay_all(self.session, progress, steps).await?;
                     self.batches.note_move_committed();
@@ -352,7 +368,7 @@ impl Carrier<'_> {
     async fn add(&mut self, events: Vec<SessionEvent>) -> Result<(), Failure> {
         let mut records = self.intake.records(self.session, events).await?;
         if let Some(written) = &self.written_before {
-            restored::mark_written(self.runner, self.session, written, &mut records)?;
+            restored::mark_written(self.session, written, &mut records)?;
         }
         if records.iter().any(|record| record.tenant_since.is_some()) {
             self.batches.set_side_queues(self.session.side_queues(), self.runner.plan.most_side_queues());

@@ -14,7 +14,7 @@ use quartet_link::{Answer, Disposition, Record, Refusal};
 use serde_json::json;
 
 use crate::Runner;
-use crate::batches::{BatchTarget, Shaped};
+use crate::batches::{BatchTarget, Reach, Shaped};
 use crate::error::Failure;
 use crate::output_room::OUTPUT_ROOM;
 use crate::timeouts::{WRITE_TIMEOUT, within};
@@ -28,6 +28,8 @@ pub(crate) struct KafkaTarget<'a> {
     plan: &'a KafkaPlan,
     producer: Blocking<Producer>,
     position: u64,
+    /// What `note_moved` has been told.
+    moved: Option<u64>,
     notes: NotesAtOnce,
     /// If not, the messages for a tenant's missing topic are rejected one by one, which holds up nobody.
     tenants_can_wait: bool,
@@ -47,8 +49,8 @@ impl<'a> KafkaTarget<'a> {
             Blocking::start(move || Producer::start(&settings, stream, topic, compression)),
         )
         .await?;
-        let position = producer.call(|producer| Ok(producer.position)).await?;
-        Ok(Self { runner, plan, producer, position, notes, tenants_can_wait: false })
+        let position = producer.call(|producer| Ok(producer.stored.reach.position)).await?;
+        Ok(Self { runner, plan, producer, position, moved: None, notes, tenants_can_wait: false })
     }
 }
 
@@ -65,11 +67,15 @@ impl BatchTarget for KafkaTarget<'_> {
         true
     }
 
-    async fn position_of(&mut self, stream: &str, known: u64) -> Result<Option<u64>, Failure> {
+    async fn reach_of(&mut self, stream: &str, known: u64) -> Result<Option<Reach>, Failure> {
         let (settings, stream) = (settings(self.runner, self.plan.sasl)?, stream.to_owned());
         let stored = self.producer.call(move |producer| producer.stored_by(&settings, &stream)).await?;
         // Kafka has no copy of a refused message, and its dead letter is gone with the old cluster.
-        Ok(stored.filter(|stored| stored.last_refused <= known).map(|stored| stored.position))
+        Ok(stored.filter(|stored| stored.last_refused <= known).map(|stored| stored.reach))
+    }
+
+    fn note_moved(&mut self, until: u64) {
+        self.moved = self.moved.max(Some(until));
     }
 
     fn set_tenants_can_wait(&mut self, can_wait: bool) {
@@ -103,7 +109,9 @@ impl BatchTarget for KafkaTarget<'_> {
     }
 
     async fn reopen(&mut self) -> Result<(), Failure> {
-        Self::open(self.runner, self.plan, self.notes.clone()).await.map(|new| *self = new)
+        Self::open(self.runner, self.plan, self.notes.clone())
+            .await
+            .map(|new| *self = Self { moved: self.moved, ..new })
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
@@ -114,8 +122,9 @@ impl BatchTarget for KafkaTarget<'_> {
         let notes: Vec<_> =
             refused.iter().map(|(record, refusal)| note(&self.runner.stream, record, refusal)).collect();
         let at_once = self.notes.clone();
+        let reach = Reach { position: until, moved: self.moved };
         self.producer
-            .call(move |producer| producer.commit(until, &notes, &at_once))
+            .call(move |producer| producer.commit(reach, &notes, &at_once))
             .await
             .inspect(|()| self.position = until)
     }

@@ -20,7 +20,7 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Error, SimpleQueryMessage};
 
 use crate::Runner;
-use crate::batches::BatchTarget;
+use crate::batches::{BatchTarget, Reach};
 use crate::error::{Failure, PostgresError, TrialRefusal};
 use crate::hosts::first_open;
 use crate::output_room::OUTPUT_ROOM;
@@ -45,6 +45,8 @@ pub(crate) struct PostgresTarget<'a> {
     /// The fencing token: the log index at which this runner took the link. Later runners have higher numbers.
     number: i64,
     position: i64,
+    /// What `note_moved` has been told since the last commit. It goes into a second row, which needs no column of its own.
+    moved: Option<i64>,
     careful_batches: u32,
     deaths: Deaths,
 }
@@ -86,6 +88,7 @@ impl<'a> PostgresTarget<'a> {
             layout,
             number,
             position,
+            moved: None,
             careful_batches: 0,
             deaths: Deaths::default(),
         })
@@ -129,10 +132,17 @@ impl BatchTarget for PostgresTarget<'_> {
     }
 
     /// The table of refused messages has those that became dead letters.
-    async fn position_of(&mut self, stream: &str, _: u64) -> Result<Option<u64>, Failure> {
-        let query = format!("SELECT position FROM {} WHERE stream = $1", self.tables.positions);
+    async fn reach_of(&mut self, stream: &str, _: u64) -> Result<Option<Reach>, Failure> {
+        let query = statements::read_reach(&self.tables);
         let rows = self.connection.client.query_typed(&query, &[(&stream, Type::TEXT)]).await?;
-        Ok(rows.first().map(|row| row.try_get(0)).transpose()?.map(i64::cast_unsigned))
+        let Some(row) = rows.first() else { return Ok(None) };
+        let position: i64 = row.try_get(0)?;
+        let moved: Option<i64> = row.try_get(1)?;
+        Ok(Some(Reach { position: position.cast_unsigned(), moved: moved.map(i64::cast_unsigned) }))
+    }
+
+    fn note_moved(&mut self, until: u64) {
+        self.moved = self.moved.max(Some(until.cast_signed()));
     }
 
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
@@ -195,7 +205,7 @@ impl BatchTarget for PostgresTarget<'_> {
     async fn reopen(&mut self) -> Result<(), Failure> {
         Self::open(self.runner, self.tables.plan, self.number)
             .await
-            .map(|new| *self = Self { deaths: std::mem::take(&mut self.deaths), ..new })
+            .map(|new| *self = Self { deaths: std::mem::take(&mut self.deaths), moved: self.moved, ..new })
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
@@ -208,6 +218,11 @@ impl BatchTarget for PostgresTarget<'_> {
     async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<(), Failure> {
         self.connection.begin().await?;
         self.deaths.mark(&self.connection.client, &self.tables, self.layout.deaths, until).await?;
+        if let Some(moved) = self.moved {
+            let parameters: [(&(dyn ToSql + Sync), _); 2] =
+                [(&self.runner.stream, Type::TEXT), (&moved, Type::INT8)];
+            self.connection.client.query_typed(&statements::raise_moved(&self.tables), &parameters).await?;
+        }
         let (until, notes) = (until.cast_signed(), Rows::of_refused(refused, self.connection.has_utf8));
         let mut parameters = if refused.is_empty() { Vec::new() } else { notes.parameters() };
         let statement = statements::finish(&self.tables, parameters.len());
@@ -229,7 +244,7 @@ impl BatchTarget for PostgresTarget<'_> {
             }
         })?;
         committed?;
-        (self.position, self.connection.is_open) = (until, false);
+        (self.position, self.moved, self.connection.is_open) = (until, None, false);
         Ok(())
     }
 }

@@ -14,6 +14,8 @@ pub struct WrittenBefore {
     pub restored: Restored,
     /// The old cluster's last position at the target.
     pub position: u64,
+    /// Whether that position may have passed messages of tenants which had gone to side queues.
+    pub may_lack_tenants: bool,
 }
 
 impl WrittenBefore {
@@ -21,13 +23,22 @@ impl WrittenBefore {
     #[must_use]
     pub fn has(&self, record: &Record, dropped_unsent: u64) -> bool {
         let Restored { first_message, last_position, dropped_unsent: dropped_before, .. } = self.restored;
+        if self.may_lack_tenants && record.tenant().is_some() {
+            return false;
+        }
         let highest = record.position() + dropped_unsent.saturating_sub(dropped_before);
         record.delivery.handle.number() < first_message && highest.min(last_position) <= self.position
     }
 }
 
-/// The name of a link's positions in the cluster with this upper half of an id, given their name in any cluster.
+/// The name under which a target stores the position of `link`, in the cluster with this upper half of an id.
+#[must_use]
+pub fn stream_name(cluster: u64, link: &str) -> String {
+    format!("quartet-{cluster:016x}-{link}")
+}
+
+/// The [`stream_name`] of the same link in another cluster.
 #[must_use]
 pub fn stream_in_cluster(stream: &str, cluster: u64) -> String {
-    format!("quartet-{cluster:016x}-{}", stream.splitn(3, '-').last().unwrap_or_default())
+    stream_name(cluster, stream.splitn(3, '-').last().unwrap_or_default())
 }

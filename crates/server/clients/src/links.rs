@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{LinkView, Origin, Timestamp, side_queue_name};
-use quartet_link::{LinkDefinition, LinkPlan, Losses};
+use quartet_link::{LinkDefinition, LinkPlan, Losses, restored};
 use quartet_link_runner::{LinkProgress, Proxies, Runner, Secrets as _};
 use quartet_replica::Replica;
 
@@ -136,12 +136,8 @@ pub fn side_queues(replica: &Replica, link: &str) -> Vec<(String, LinkView)> {
 /// Returns the name under which the target system stores a link's position. It includes the cluster id and the log index at which the link
 /// was added, so that a restored cluster or a re-added link does not resume from an old position.
 pub fn stream_name(cluster_id: Option<u128>, view: &LinkView) -> String {
-    format!(
-        "quartet-{:016x}-{}-{}",
-        cluster_id.unwrap_or(0) >> 64,
-        view.first_name.as_str(),
-        view.link.added_at.0
-    )
+    let link = format!("{}-{}", view.first_name.as_str(), view.link.added_at.0);
+    restored::stream_name((cluster_id.unwrap_or(0) >> 64) as u64, &link)
 }
 
 /// Reads the record of messages that a link's external target or source has lost.

@@ -22,6 +22,7 @@ use rdkafka::{ClientConfig, ClientContext, Message as _, Offset, TopicPartitionL
 
 use super::client::{BrokerErrors, CALL_TIMEOUT, drop_elsewhere};
 use super::topics::Topics;
+use crate::batches::Reach;
 use crate::error::{Failure, KafkaFailure};
 use crate::timeouts::WRITE_TIMEOUT;
 
@@ -92,15 +93,14 @@ pub(super) struct Producer {
     topics: Topics,
     is_open: bool,
     committed_at: Instant,
-    /// The link's position, as stored in Kafka.
-    pub(super) position: u64,
-    last_refused: u64,
+    pub(super) stored: Stored,
 }
 
-/// What Kafka stores for a link.
+/// What Kafka stores for a link. The position is an offset, whose metadata has the rest: `LAST_REFUSED` or `LAST_REFUSED MOVED`.
+#[derive(Default)]
 pub(super) struct Stored {
-    pub(super) position: u64,
-    /// No message after this position was refused. It is the metadata of the offset.
+    pub(super) reach: Reach,
+    /// No message after this position was refused.
     pub(super) last_refused: u64,
 }
 
@@ -166,10 +166,9 @@ impl Producer {
             topics: Topics::default(),
             is_open: false,
             committed_at: Instant::now(),
-            position: 0,
-            last_refused: 0,
+            stored: Stored::default(),
         };
-        Stored { position: started.position, last_refused: started.last_refused } = started.take_over()?;
+        started.stored = started.take_over()?;
         Ok(started)
     }
 
@@ -367,7 +366,7 @@ impl Producer {
         // This explicit abort may fail: it only saves the new client a wait.
         old.abort_transaction(FIRST_CONTACT).ok();
         drop_elsewhere(old);
-        match self.take_over()?.position == self.position {
+        match self.take_over()?.reach.position == self.stored.reach.position {
             true => Ok(()),
             false => Err(KafkaFailure::Fenced.into()),
         }
@@ -375,7 +374,7 @@ impl Producer {
 
     pub(super) fn commit(
         &mut self,
-        position: u64,
+        Reach { position, moved }: Reach,
         notes: &[KafkaRecord],
         at_once: &NotesAtOnce,
     ) -> Result<(), Failure> {
@@ -392,13 +391,14 @@ impl Producer {
             }
         }
         at_once.lock().take_if(|most| *most == 0);
-        if !notes.is_empty() {
-            self.last_refused = position;
-        }
+        let Stored { reach: before, last_refused } = self.stored;
+        let last_refused = if notes.is_empty() { last_refused } else { position };
+        let moved = moved.map(|moved| moved.max(before.moved.unwrap_or(before.position)));
+        let metadata = moved.map_or(last_refused.to_string(), |moved| format!("{last_refused} {moved}"));
         let offsets = position_list(Offset::Offset(position.cast_signed()));
         let stored = offsets.and_then(|offsets| {
             for mut offset in offsets.elements() {
-                offset.set_metadata(self.last_refused.to_string());
+                offset.set_metadata(&metadata);
             }
             self.producer.send_offsets_to_transaction(&offsets, &self.group, CALL_TIMEOUT)
         });
@@ -409,7 +409,8 @@ impl Producer {
         while self.producer.in_flight_count() > 0 {
             self.producer.poll(POLL);
         }
-        (self.is_open, self.position) = (false, position);
+        self.is_open = false;
+        self.stored = Stored { reach: Reach { position, moved }, last_refused };
         // librdkafka advises against a time-out here, after which its state may be wrong. The transaction's own time-out bounds the call.
         self.producer
             .commit_transaction(Timeout::Never)
@@ -454,7 +455,6 @@ fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()
     Ok(())
 }
 
-/// Reads the link's stored position, or 0 if Kafka has none. Waits for any open transaction that changes the position.
 fn position_reader(common: &ClientConfig, stream: &str) -> KafkaResult<BaseConsumer<BrokerErrors>> {
     let mut settings = common.clone();
     settings
@@ -464,6 +464,7 @@ fn position_reader(common: &ClientConfig, stream: &str) -> KafkaResult<BaseConsu
     settings.create_with_context(BrokerErrors::default())
 }
 
+/// Reads the link's stored position, or 0 if Kafka has none. Waits for any open transaction that changes the position.
 fn read_position(consumer: &BaseConsumer<BrokerErrors>) -> KafkaResult<Stored> {
     while consumer.poll(Duration::ZERO).is_some() {}
     let found = consumer.committed_offsets(position_list(Offset::Invalid)?, CALL_TIMEOUT)?;
@@ -472,7 +473,9 @@ fn read_position(consumer: &BaseConsumer<BrokerErrors>) -> KafkaResult<Stored> {
         .ok_or(KafkaError::OffsetFetch(RDKafkaErrorCode::UnknownPartition))?;
     stored.error()?;
     let position = if let Offset::Offset(position) = stored.offset() { position.cast_unsigned() } else { 0 };
-    Ok(Stored { position, last_refused: stored.metadata().parse().unwrap_or(position) })
+    let mut numbers = stored.metadata().split(' ').map_while(|number| number.parse().ok());
+    let last_refused = numbers.next().unwrap_or(position);
+    Ok(Stored { reach: Reach { position, moved: numbers.next() }, last_refused })
 }
 
 fn new_client(

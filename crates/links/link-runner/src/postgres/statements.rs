@@ -184,6 +184,24 @@ pub(super) fn claim(tables: &Tables<'_>) -> String {
     )
 }
 
+/// Selects the position of the stream `$1`, and that of its row of moves.
+pub(super) fn read_reach(tables: &Tables<'_>) -> String {
+    format!(
+        "SELECT position, (SELECT position FROM {0} WHERE stream = $1 || ' moved') FROM {0} WHERE stream = $1",
+        tables.positions
+    )
+}
+
+/// Raises the row of moves of the stream `$1` to `$2`. A new row begins at the stream's position at least.
+pub(super) fn raise_moved(tables: &Tables<'_>) -> String {
+    format!(
+        "INSERT INTO {0} AS stored (stream, link, position, runner)
+         SELECT stream || ' moved', link || ' moved', greatest(position, $2), runner FROM {0} WHERE stream = $1
+         ON CONFLICT (stream) DO UPDATE SET position = greatest(stored.position, $2)",
+        tables.positions
+    )
+}
+
 /// Returns the last statement of a batch, which advances the stored position. The first `arrays` parameters, if any, are refused rows to
 /// insert. The next four are the stream, the runner, and the old and new position. If the stored runner or position differs, a division by
 /// zero fails the transaction, because COMMIT is sent without waiting for the answer.

@@ -20,7 +20,7 @@ fn no_message_is_passed_over_that_the_old_cluster_has_not_dealt_with() {
             dropped_unsent: 7,
             date: Timestamp(0),
         };
-        let (written, mut dropped) = (WrittenBefore { restored, position }, 0);
+        let (written, mut dropped) = (WrittenBefore { restored, position, may_lack_tenants: false }, 0);
         for number in 0..waiting + 10 {
             if dice.below(10) < drops {
                 dropped += 1;
