@@ -46,6 +46,37 @@ fn adding_disabling_and_removing_a_user_take_effect_on_all_nodes_at_once() -> Re
 }
 
 #[test]
+fn plan_names_the_clients_that_it_locks_out_and_a_missing_user_says_what_works() -> Result<()> {
+    story(LIMIT, async {
+        let plant = Plant::start().await?;
+        let old = plant.run("user add fleet").await?;
+        let new = plant.run("user passwd fleet --keep-old 7d").await?;
+        let _early = plant.connect(0, &login("early", "fleet", &old)).await?;
+        let _late = plant.connect(0, &login("late", "fleet", &new)).await?;
+        drop(plant.connect(0, &login("asleep", "fleet", &old)).await?);
+        plant.cluster.until_left("asleep").await?;
+        for (command, expected) in [
+            (
+                "user passwd fleet --end-old",
+                r#"ends the secret of 2 clients: "early" (connected), "asleep" (offline)"#,
+            ),
+            ("user disable fleet", "locks out 3 clients: "),
+            ("ban add --client-id late", r#"locks out 1 client: "late" (connected)"#),
+            ("ban add --ip 127.0.0.0/8", "locks out 3 clients: "),
+        ] {
+            let plan = plant.run(&format!("{command} --dry-run")).await?;
+            ensure!(plan.contains(expected), "{command}: {plan}");
+        }
+        ensure!(!plant.run("user change fleet --group g --dry-run").await?.contains("client"));
+
+        plant.run("user remove fleet").await?;
+        let refusal = plant.tries("user disable fleet").await?.expect_code(1)?.stderr;
+        ensure!(refusal.contains(" session") && refusal.contains("quartet ban add --user"), "{refusal}");
+        Ok(())
+    })
+}
+
+#[test]
 fn old_secret_works_until_it_is_ended_and_an_expired_user_is_disconnected() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;

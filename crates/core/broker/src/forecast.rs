@@ -11,6 +11,7 @@
 //! Each part reads only whom the change touches. The state is read in short steps, and traffic goes on between them. So a count
 //! describes the moment of the forecast. The state does not say where clients publish, so each node runs `publishers` for its own.
 
+pub(crate) mod closings;
 mod delayed;
 mod first_tenant;
 pub(crate) mod intent;

@@ -100,6 +100,7 @@ pub use commands::subscribe::{FilterRequest, Subscribe};
 pub use commands::unsubscribe::Unsubscribe;
 pub use commands::waiting::AwaitRoom;
 pub use commands::{ClusterCommand, Command, ConnectionCommand};
+pub use forecast::closings::{ClosedClients, Closing};
 pub use forecast::intent::Intent;
 pub use forecast::loss::{Cause, Loser, MessageLoss};
 pub use forecast::source::{ForecastSource, Unread};

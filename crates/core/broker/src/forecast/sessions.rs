@@ -1,6 +1,6 @@
 //! What clients lose when their sessions end or their rights shrink, and what that means for their shared subscriptions.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cell::Cell;
@@ -9,6 +9,7 @@ use quartet_acl::Decision;
 use quartet_packet::TopicFilter;
 
 use crate::broker::Broker;
+use crate::forecast::closings::{Closing, Closings};
 use crate::forecast::loss::{Cause, MessageLoss};
 use crate::forecast::rights::{Client, NewRights};
 use crate::forecast::source::{ForecastSource, each_session};
@@ -20,10 +21,8 @@ use crate::receivers::reading::is_notice;
 use crate::receivers::session::Session;
 use crate::stores::acl::client_rights::queue_named_by;
 use crate::stores::acl::stored_rights::StoredRights;
-use crate::stores::registry::ban::BanTarget;
 use crate::values::message::Message;
 use crate::values::receiver::{QUEUE_PREFIX, QueueName, ReceiverKind, SessionSlot, worker_filter};
-use crate::values::tenant::TenantId;
 use crate::values::tenant::namespace::Namespace;
 
 /// What the change does to the members of one shared subscription, or to the workers of one queue.
@@ -44,7 +43,7 @@ struct Members {
 
 struct Scan<'a> {
     rights: &'a NewRights<'a>,
-    disabled_tenants: BTreeSet<TenantId>,
+    closings: Closings<'a>,
     bars_characters: bool,
 }
 
@@ -185,28 +184,17 @@ fn decide_delivery(rights: StoredRights<'_>, place: &Place, message: &Message) -
 impl<'a> Scan<'a> {
     fn new(rights: &'a NewRights<'a>, broker: &Broker) -> Self {
         let intent = rights.intent;
-        let disabled = intent.tenants.iter().filter(|edit| edit.is_disabled == Some(true));
-        let disabled_tenants = BTreeSet::from_iter(
-            disabled.filter_map(|edit| Some(broker.registry.tenants.named(&edit.name)?.id)),
-        );
         let bars_characters = broker.settings().control_characters_in_properties
             && intent.settings.as_ref().is_some_and(|settings| !settings.control_characters_in_properties);
-        Self { rights, disabled_tenants, bars_characters }
+        Self { rights, closings: Closings::new(intent, broker), bars_characters }
     }
 
     fn touched(&self) -> Touched<'a> {
         let intent = self.rights.intent;
         let mut touched = self.rights.touched();
         touched.is_everybody |= self.bars_characters;
-        touched.tenants.extend(&self.disabled_tenants);
+        self.closings.add_to(&mut touched);
         touched.client_ids.extend(intent.ended_sessions.iter().chain(&intent.kicked).map(|id| id.as_str()));
-        for ban in intent.bans.after(None) {
-            match &ban.target {
-                BanTarget::ClientId(id) => touched.client_ids.push(id),
-                BanTarget::User(name) if !name.is_empty() => _ = touched.users.insert(name),
-                BanTarget::User(_) | BanTarget::Address(_) => touched.is_everybody = true,
-            }
-        }
         touched
     }
 
@@ -277,33 +265,16 @@ impl<'a> Scan<'a> {
         if session.connection.is_none() || session.session_expiry > 0 {
             return None;
         }
-        let is_disabled =
-            intent.disables(name) || login.tenant.is_some_and(|id| self.disabled_tenants.contains(&id));
-        let is_revoked = after.is_some_and(|after| {
-            after.as_ref().is_none_or(|user| {
-                user.revocation(broker.date()).is_some() || !user.may_use(login.seen_id(id))
-            })
-        });
-        let is_closed = is_disabled
-            || is_revoked
-            || intent.kicked.as_deref() == Some(id)
-            || intent.bans.of(id, name, login.address, broker.date()).is_some();
-        if is_closed {
-            return Some(Ending { cause: Cause::Disconnected, is_lock_out: is_disabled, is_certain: true });
-        }
-        let lacks_secret = after.and_then(Option::as_ref).is_some_and(|user| match login.secret {
-            Some(used) => user.secrets(broker.date()).all(|secret| secret.id() != used),
-            None => before.is_some_and(|before| user.lacks_a_secret_of(before)),
-        });
-        if !lacks_secret {
-            return None;
-        }
-        // Like any lock-out, a new secret is never held up. So no refusal tells whether it equals the present one.
-        Some(Ending {
-            cause: Cause::Disconnected,
-            is_lock_out: true,
-            is_certain: !intent.has_unchecked_secrets,
-        })
+        let is_kicked = intent.kicked.as_deref() == Some(id);
+        let (is_lock_out, is_certain) = match self.closings.of(broker, session) {
+            Some(Closing::Disabled) => (true, true),
+            Some(Closing::Refused | Closing::UserGone) => (false, true),
+            _ if is_kicked => (false, true),
+            // Like any lock-out, a new secret is never held up. So no refusal tells whether it equals the present one.
+            Some(Closing::SecretEnds | Closing::OtherSecretEnds) => (true, !intent.has_unchecked_secrets),
+            None => return None,
+        };
+        Some(Ending { cause: Cause::Disconnected, is_lock_out, is_certain })
     }
 }
 

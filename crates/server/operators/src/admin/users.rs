@@ -241,7 +241,7 @@ impl Prepare<RemoveUser> for Service {
         let (lines, asked) =
             (self.user(&name).map(|_| format!("- user {name:?}")).into_iter().collect(), name.clone());
         let explain = move |Unchanged { why, .. }| {
-            if why == RejectReason::OutOfScope { out_of_scope(&asked) } else { missing(&asked) }
+            if why == RejectReason::OutOfScope { out_of_scope(&asked) } else { self.missing_user(&asked) }
         };
         let draft =
             self.draft_registry(lines, ("user remove", name.clone()), change, Reach::Withdraws, explain);
@@ -392,8 +392,10 @@ impl Service {
         let lines = shortened_list(
             edits.iter().flat_map(|edit| self.replica().read(|broker| differences_of(broker, edit))),
         );
-        let explain =
-            move |Unchanged { why, edit }| rejection(names.get(edit as usize).map_or("", |name| name), why);
+        let explain = move |Unchanged { why, edit }| {
+            let name = names.get(edit as usize).map_or("", |name| name);
+            if why == RejectReason::Missing { self.missing_user(name) } else { rejection(name, why) }
+        };
         let replaced = self.replica().read(|broker| declared_secrets::replaced_by(broker, &edits));
         let change = match scope {
             Some(scope) => RegistryChange::EditUsersInScope(scope.tenant, edits),
@@ -408,6 +410,26 @@ impl Service {
             }
             commit.await
         }))
+    }
+
+    /// Clients can have a name that is no user, and whoever wants to lock them out has to learn what works.
+    fn missing_user(&self, name: &str) -> Status {
+        // A token with a scope may learn nothing of other names.
+        if scope::Scope::now().is_some() {
+            return rejection(name, RejectReason::Missing);
+        }
+        let (sessions, _) = self.replica().read(|broker| broker.inspect().sessions_of(name));
+        let others = match sessions {
+            0 => "see quartet user list. If that name comes from a certificate, a JWT or a password file,"
+                .to_owned(),
+            _ => format!(
+                "that name has {}. If it comes from a certificate, a JWT or a password file,",
+                words::count(sessions, "session")
+            ),
+        };
+        Status::not_found(format!(
+            "there is no user {name:?}; {others} quartet ban add --user keeps it out, and quartet cert revoke ends a certificate"
+        ))
     }
 
     /// Returns a warning if the cluster's first user is being added. Until then, listeners that allow anonymous clients ignore user names.
@@ -447,7 +469,9 @@ const LONGEST_NAMED_ID: usize = 60;
 /// Says why the log refuses the edit of this user.
 fn rejection(name: &str, why: RejectReason) -> Status {
     match why {
-        RejectReason::Missing => missing(name),
+        RejectReason::Missing => {
+            Status::not_found(format!("there is no user {name:?}; see quartet user list"))
+        }
         RejectReason::OutOfScope => out_of_scope(name),
         RejectReason::Exists => {
             refused(format!("there is a user {name:?}; quartet user passwd gives it a new secret"))
@@ -511,8 +535,4 @@ fn generate(fields: &mut UserFields) -> Option<String> {
     }
     (fields.secret, fields.scram) = (Some(secret::generate()), true);
     fields.secret.clone()
-}
-
-fn missing(name: &str) -> Status {
-    Status::not_found(format!("there is no user {name:?}; see quartet user list"))
 }

@@ -1,13 +1,14 @@
 //! The warnings of a plan. They depend only on the state before the change and on its intent, so a command, a route, the console and
 //! `quartet apply` get the same ones.
 //!
-//! `find_warnings` collects them. Each other function looks at one subject: links, streams, work queues, users or settings.
+//! `find_warnings` collects them. Each other function looks at one subject: links, streams, work queues, users, clients or settings.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use quartet_broker::{
-    Broker, ChangedQueues, Collector, CollectorRules, Intent, LinkChange, Owner, Receiver, ReceiverKind,
-    Settings,
+    Broker, ChangedQueues, ClosedClients, Closing, Collector, CollectorRules, Intent, LinkChange, Owner,
+    Receiver, ReceiverKind, Settings,
 };
 use quartet_clients::links::stream_name;
 use quartet_host::thread::spawn_blocking;
@@ -16,10 +17,12 @@ use quartet_replica::Replica;
 use quartet_units::words;
 use tonic::Status;
 
+use super::source::NodeSource;
 use crate::admin::links::definition::stored_plan;
 use crate::admin::tenants::new_names;
 use crate::admin::work_queues::in_words;
 use crate::backlog::owner_in_words;
+use crate::stalls::cut;
 
 /// How many users a plan names. An import can change thousands alike, and a refusal has to fit into a header of gRPC.
 const NAMED_USERS: usize = 10;
@@ -35,12 +38,35 @@ pub(super) async fn find_warnings(replica: Replica, intent: Intent) -> Result<Ve
         all.extend(warnings_for_work_queues(&replica, &intent));
         all.extend(new_names::planned_warnings(&replica, &intent));
         all.extend(replica.read(|broker| warnings_for_users(broker, &intent)));
+        let closed = intent.closed_clients(&NodeSource { replica: replica.clone(), until: Instant::now() });
+        all.extend(
+            closed.iter().map(|(closing, clients)| warning_for_closed_clients(*closing, clients, &intent)),
+        );
         if let Some(after) = &intent.settings {
             all.extend(replica.read(|broker| warning_for_newly_full_receiver(broker, after)));
         }
         all
     };
     spawn_blocking(find).await.map_err(|error| Status::internal(error.to_string()))
+}
+
+fn warning_for_closed_clients(closing: Closing, clients: &ClosedClients, intent: &Intent) -> String {
+    let mut named = Vec::from_iter(clients.named.iter().map(|(id, is_connected)| {
+        format!("{:?} ({})", cut(id.as_str()), if *is_connected { "connected" } else { "offline" })
+    }));
+    if let more @ 1.. = clients.count - named.len() as u64 {
+        named.push(format!("{more} more"));
+    }
+    let count = words::count(clients.count, "client");
+    let what = match closing {
+        Closing::Disabled | Closing::Refused => format!("locks out {count}"),
+        Closing::SecretEnds if intent.has_unchecked_secrets => {
+            format!("ends the secret of {count}, unless the new one is the same")
+        }
+        Closing::SecretEnds => format!("ends the secret of {count}"),
+        Closing::UserGone | Closing::OtherSecretEnds => format!("closes {count} that can log in again"),
+    };
+    format!("the change {what}: {}", named.join(", "))
 }
 
 fn warning_for_newly_full_receiver(broker: &Broker, after: &Settings) -> Option<String> {

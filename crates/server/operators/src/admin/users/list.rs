@@ -8,7 +8,6 @@ use quartet_admin::users::{GetUser, ListUsers, Secret, User, Users};
 use quartet_broker::{self as state, Broker, Page, SecretHash, Timestamp};
 use tonic::Status;
 
-use super::missing;
 use super::scope::Scope;
 use crate::admin::clock::{Clock, rfc3339};
 use crate::admin::service::Service;
@@ -64,7 +63,7 @@ impl Perform<GetUser> for Service {
             self.replica()
                 .read(|broker| broker.registry().users().get(&name).is_some_and(|user| scope.manages(user)))
         });
-        self.user(&name).filter(|_| is_seen).ok_or_else(|| missing(&name))
+        self.user(&name).filter(|_| is_seen).ok_or_else(|| self.missing_user(&name))
     }
 }
 
