@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use quartet_tests::{
     Authority, Client, Cluster, ClusterOptions, Connect, LIMIT, Packet, SOON, Tunnel, TunnelOptions, Version,
-    story, unique,
+    http, story, unique, until,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -132,6 +132,41 @@ fn connections_without_a_trusted_header_are_closed() -> Result<()> {
         timeout(SOON, known.read_exact(&mut first)).await.context("no CONNACK")??;
         ensure!(first == [0x20], "{first:02x?} in place of CONNACK");
         Ok(())
+    })
+}
+
+#[test]
+fn listener_that_turns_its_balancer_away_says_so_until_it_has_a_client() -> Result<()> {
+    story(LIMIT, async {
+        let Balanced { cluster, .. } = Balanced::start().await?;
+        let plain = at(&cluster, PLAIN);
+        let header = b"PROXY TCP4 203.0.113.7 10.0.0.1 4660 1883\r\n";
+        let turn_away = async || {
+            for _ in 0..5 {
+                let balancer = TcpSocket::new_v4()?;
+                balancer.bind("127.0.0.2:0".parse()?)?;
+                ended(balancer.connect(plain).await?, header).await?;
+            }
+            anyhow::Ok(())
+        };
+        turn_away().await?;
+        let cause = "has closed 5 connections in a row, the last from 127.0.0.2";
+        cluster.logs(0, &["WARN", cause, "trusted_proxies"]).await?;
+        cluster.command(&["status"]).await?.expect_code(1)?.says(&[cause])?;
+        until("Prometheus can page", || async {
+            let metrics = http::get(cluster.http_address(0), "/metrics").await?.body;
+            Ok(metrics
+                .contains(r#"quartet_alarm{kind="clients-refused",severity="critical",node="node-1"} 1"#))
+        })
+        .await?;
+
+        let connect = Connect::clean(Version::V5, unique("balanced"));
+        let mut client = Client::open(plain, Version::V5, &connect.client_id).await?;
+        client.send(&[&header[..], &connect.bytes()].concat()).await?;
+        client.receive().await?;
+        turn_away().await?;
+        cluster.command(&["status"]).await?.expect_code(0)?.says(&[cause])?;
+        client.ping().await
     })
 }
 

@@ -478,7 +478,7 @@ spec:
     - record: job:quartet_last_backup_timestamp_seconds:max
       expr: max by (job) (quartet_last_backup_timestamp_seconds > 0 or last_over_time(job:quartet_last_backup_timestamp_seconds:max[3d]))
     - alert: QuartetNoLeader
-      expr: max by (job) (quartet_raft_is_leader) == 0 or ( time() - job:quartet_last_seen_timestamp_seconds:max < 7 * 86400 or job:quartet_last_seen_timestamp_seconds:max
+      expr: max by (job) (quartet_raft_has_leader) == 0 or ( time() - job:quartet_last_seen_timestamp_seconds:max < 7 * 86400 or job:quartet_last_seen_timestamp_seconds:max
         and on (job) up == 0 ) unless on (job) quartet_raft_is_leader
       for: 30s
       labels:
@@ -487,38 +487,36 @@ spec:
         summary: Nobody leads the cluster {{ $labels.job }}, and nothing is acknowledged.
         description: Bring back nodes until a majority of the voters runs and reaches each other. `quartet cluster status` says who is missing.
     - alert: QuartetMemberMissing
-      expr: count by (job) (quartet_raft_term) < max by (job) (quartet_raft_members)
+      expr: max by (job, node) (quartet_alarm{kind="node-down"})
       for: 2m
-      labels:
-        severity: warning
-      annotations:
-        summary: A member of the cluster {{ $labels.job }} does not answer.
-        description: Start it again; if its disk is lost, replace it (`quartet cluster replace`). `quartet cluster status` says which it is.
-    - alert: QuartetNoFailureTolerated
-      expr: sum by (job) (quartet_serving unless quartet_raft_is_voter == 0) <= floor(max by (job) (quartet_raft_voters) / 2) + 1 and max by (job)
-        (quartet_raft_voters) > 2
-      for: 15m
       labels:
         severity: critical
       annotations:
-        summary: One more failure, and the cluster {{ $labels.job }} acknowledges nothing.
-        description: Bring the missing nodes back, or replace them, before anything is restarted or updated.
+        summary: '{{ $labels.node }} of the cluster {{ $labels.job }} does not answer.'
+        description: Start it again; if its disk is lost, replace it (`quartet cluster replace`). Restart no other node until then.
     - alert: QuartetNodeNotServing
-      expr: quartet_serving == 0 unless quartet_standby == 1
+      expr: max by (job, node) (quartet_alarm{kind="not-serving"})
+      for: 2m
+      labels:
+        severity: critical
+      annotations:
+        summary: '{{ $labels.node }} of the cluster {{ $labels.job }} takes no clients.'
+        description: Its `/readyz?verbose` says why.
+    - alert: QuartetCriticalAlarm
+      expr: max by (job, kind, node) (max_over_time(quartet_alarm{severity="critical", kind!~"node-down|not-serving"}[5m]))
+      labels:
+        severity: critical
+      annotations:
+        summary: The cluster {{ $labels.job }} has the alarm {{ $labels.kind }}.
+        description: '`quartet status --history` has its cause, and what to do.'
+    - alert: QuartetAlarm
+      expr: max by (job, kind, node) (quartet_alarm{severity="warning", kind!="stopping"})
       for: 2m
       labels:
         severity: warning
       annotations:
-        summary: '{{ $labels.instance }} takes no clients.'
-        description: Its `/readyz?verbose` says why.
-    - alert: QuartetStandbyBehind
-      expr: max by (job, peer) (quartet_standby_lag_seconds) > 10
-      for: 1m
-      labels:
-        severity: warning
-      annotations:
-        summary: The standby {{ $labels.peer }} of the cluster {{ $labels.job }} is behind.
-        description: What it lacks would be lost with the main site. Check its process, its disk and the network to it.
+        summary: The cluster {{ $labels.job }} has the alarm {{ $labels.kind }}.
+        description: '`quartet status --history` has its cause, and what to do.'
     - alert: QuartetElectionsRepeat
       expr: delta(max by (job) (quartet_raft_term)[15m:30s]) > 5
       labels:
@@ -558,14 +556,6 @@ spec:
       annotations:
         summary: A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
         description: Put a renewed one in its place (`quartet cert renew`, cert-manager); the node takes it up by itself.
-    - alert: QuartetFilesRefused
-      expr: quartet_files_refused > 0
-      for: 5m
-      labels:
-        severity: warning
-      annotations:
-        summary: '{{ $labels.instance }} cannot use a changed file, and could not start with it.'
-        description: Repair the file before the node restarts. `quartet cluster status` names it.
     - alert: QuartetBackupOld
       expr: time() - job:quartet_last_backup_timestamp_seconds:max > 36 * 3600 unless time() - job:quartet_last_seen_timestamp_seconds:max > 7
         * 86400
@@ -582,52 +572,8 @@ spec:
       annotations:
         summary: The room for waiting messages in the cluster {{ $labels.job }} lasts {{ $value | humanizeDuration }} at the present rate.
         description: Then publishers wait, or messages are dropped. `quartet backlog show` says whose queues use it.
-    - alert: QuartetWorkQueueStalled
-      expr: min by (job, work_queue) (quartet_work_queue_stalled_jobs) > 0
-      for: 2m
-      labels:
-        severity: warning
-      annotations:
-        summary: The work queue {{ $labels.work_queue }} of the cluster {{ $labels.job }} makes no progress.
-        description: '`quartet queue show {{ $labels.work_queue }}` names the key and the worker that holds it.'
-    - alert: QuartetPublishersWait
-      expr: max by (job) (quartet_held_longest_seconds or quartet_waiting_line_seconds) > 60
-      labels:
-        severity: critical
-      annotations:
-        summary: A publisher in the cluster {{ $labels.job }} has waited {{ $value | humanizeDuration }} for room.
-        description: '`quartet status` says who waits for whom. Let that receiver catch up, or give it more room.'
-    - alert: QuartetPublishersGiveUp
-      expr: sum by (job) (increase(quartet_waits_given_up_total[10m])) > 0
-      labels:
-        severity: warning
-      annotations:
-        summary: Publishers in the cluster {{ $labels.job }} disconnect while their messages wait for room.
-        description: The log of their node names them, and `quartet backlog show` has the full queues.
-    - alert: QuartetPublishersRefused
-      expr: increase(max by (job) (quartet_messages_refused_total)[10m:30s]) > 0
-      labels:
-        severity: warning
-      annotations:
-        summary: The cluster {{ $labels.job }} refuses messages for lack of room.
-        description: Their publishers do not wait, or they can never fit. `quartet backlog show` has the full queues.
-    - alert: QuartetBacklogDamaged
-      expr: quartet_backlog_damaged_files > 0
-      for: 1m
-      labels:
-        severity: critical
-      annotations:
-        summary: '{{ $labels.instance }} has a damaged file of waiting messages, and no peer has given it a good copy.'
-        description: Its receivers wait. Bring back the nodes that are missing, and check this disk.
-    - alert: QuartetMessagesNotQueued
-      expr: increase(max by (job) (quartet_messages_undelivered_total{reason="queue_full"})[10m:30s]) > 0
-      labels:
-        severity: warning
-      annotations:
-        summary: Queues in the cluster {{ $labels.job }} are full, and drop messages.
-        description: Find the clients that stay offline or do not keep up, or give them more room (`quartet backlog show`).
     - alert: QuartetMessagesUndelivered
-      expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|no_member|refused_by_receiver|publisher_denied|control_characters|short_of_disk|deleted_from_stream|dead_letter"})[10m:30s])
+      expr: increase(max by (job, reason) (quartet_messages_undelivered_total{reason=~"session_expired|clean_start|too_large|refused_by_receiver|publisher_denied|control_characters|dead_letter"})[10m:30s])
         > 0
       labels:
         severity: warning
@@ -641,13 +587,6 @@ spec:
       annotations:
         summary: The cluster {{ $labels.job }} has acknowledged messages that their publishers may not publish.
         description: See `quartet dead-letters list`. If the denial is a mistake, correct it and run `quartet dead-letters retry`.
-    - alert: QuartetChangeDropsMessages
-      expr: increase(quartet_stored_messages_denied_total[10m]) > 0 or increase(quartet_stored_messages_filtered_total[10m]) > 0
-      labels:
-        severity: warning
-      annotations:
-        summary: The cluster {{ $labels.job }} drops stored messages, since an ACL, a group, a token or a link has changed.
-        description: Find the change with `quartet audit`. Undoing it saves the messages that still wait.
     - alert: QuartetMemoryAtMark
       expr: quartet_memory_used_bytes > 7 / 8 * quartet_memory_mark_bytes
       for: 5m
@@ -659,17 +598,10 @@ spec:
     - alert: QuartetStateDiffers
       expr: max by (job) (increase(quartet_digests_differing_total[1h])) > 0
       labels:
-        severity: critical
+        severity: warning
       annotations:
         summary: The state of a node of the cluster {{ $labels.job }} differed from the majority's.
         description: It has stopped. Start it again, and it is rebuilt from its peers; report it with the logs and the state that it has kept.
-    - alert: QuartetCommandSkipped
-      expr: max by (job) (increase(quartet_commands_poisoned_total[1h])) > 0
-      labels:
-        severity: critical
-      annotations:
-        summary: A command was skipped in the cluster {{ $labels.job }}, since applying it panicked.
-        description: One client was disconnected. Report it, with the logs.
     - alert: QuartetAccountWrong
       expr: max by (job, kind) (increase(quartet_faults_total[1h])) > 0
       labels:
@@ -692,13 +624,6 @@ spec:
       annotations:
         summary: Messages have not reached the target of the link {{ $labels.link }} of the cluster {{ $labels.job }}.
         description: Its queue was full, or the target refused them. See quartet link show.
-    - alert: QuartetLinkHasLosses
-      expr: max by (job, link) (quartet_link_lost_messages) > 0
-      labels:
-        severity: warning
-      annotations:
-        summary: The target or source of the link {{ $labels.link }} of the cluster {{ $labels.job }} has lost messages.
-        description: quartet link show says which, and quartet link dismiss ends this alert.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

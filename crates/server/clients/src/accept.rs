@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use crate::connection_task;
 use crate::context::ClientContext;
+use quartet_edge::listener::refusals::RefusedAt;
 use quartet_edge::listener::{Network, OpenListener};
 use quartet_edge::transport::ClientSocket;
 use quartet_metrics::ProxyRefused;
@@ -23,6 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Accepts client connections on one listener until the future is dropped.
 pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, context: Arc<ClientContext>) {
     let connections = &context.places.free;
+    context.rejections.watch_listener(&entrance);
     acceptor.set_keepalive(context.limits.tcp_keepalive);
     loop {
         let permit = match Arc::clone(connections).try_acquire_owned() {
@@ -37,6 +39,7 @@ pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, cont
         match acceptor.accept(&context.replica).await {
             Ok((_, peer)) if !may_connect(entrance.listener.proxies.as_deref(), peer) => {
                 context.metrics.edge.proxy_refused(ProxyRefused::Untrusted);
+                entrance.note_refusal(RefusedAt::Address, peer);
                 tracing::debug!(%peer, "closed: the peer is not in the trusted_proxies of this listener");
             }
             Ok((socket, peer)) => {

@@ -1,8 +1,11 @@
 //! Counts the clients that this node rejects through no fault of their own, such as at a shared limit.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
+use quartet_edge::listener::OpenListener;
 use quartet_packet::ReasonCode;
 
 use crate::context::ClientContext;
@@ -64,6 +67,7 @@ pub struct Rejections {
     counts: [AtomicU64; Obstacle::ALL.len()],
     /// Number of listeners that have stopped accepting because the connection limit is reached.
     full_listeners: AtomicUsize,
+    listeners: Mutex<Vec<Weak<OpenListener>>>,
 }
 
 impl Rejections {
@@ -72,6 +76,15 @@ impl Rejections {
         if let Some(obstacle) = disconnect_reason.and_then(Obstacle::of) {
             self.counts[obstacle as usize].fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    pub(super) fn watch_listener(&self, listener: &Arc<OpenListener>) {
+        self.listeners.lock().push(Arc::downgrade(listener));
+    }
+
+    /// The node's listeners, which count what they refuse before CONNECT.
+    pub fn listeners(&self) -> Vec<Arc<OpenListener>> {
+        self.listeners.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Awaits a free connection slot, counting the listener as full in the meantime.

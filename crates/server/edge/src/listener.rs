@@ -1,6 +1,7 @@
 //! Listeners for clients, and the protocols that they speak.
 
 pub mod proxy_header;
+pub mod refusals;
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,6 +13,7 @@ use quartet_websocket::Origins;
 use crate::tls::{self, TlsIdentity};
 pub use quartet_broker::Network;
 use quartet_metrics::ProtocolLabel;
+use refusals::{RefusalRun, Refusals, RefusedAt};
 
 /// An address cannot be bound.
 #[derive(Debug, thiserror::Error)]
@@ -96,6 +98,28 @@ pub struct OpenListener {
     pub listener: Listener,
     /// The listener's TLS identity, which is reloaded when its files change.
     pub identity: Option<Arc<TlsIdentity>>,
+    /// The connections that it has closed before their CONNECT.
+    pub refusals: Refusals,
+}
+
+impl OpenListener {
+    /// Counts a connection that is closed at this step, and logs a run of them.
+    pub fn note_refusal(&self, step: RefusedAt, peer: SocketAddr) {
+        if let Some(run) = self.refusals.note_refusal(step, peer.ip().to_canonical()) {
+            let [_, remedy] = step.words();
+            tracing::warn!("{}; {remedy}", self.describe(&run));
+        }
+    }
+
+    /// Says what the listener has refused.
+    #[must_use]
+    pub fn describe(&self, run: &RefusalRun) -> String {
+        let [cause, _] = run.step.words();
+        format!(
+            "the listener {} has closed {} connections in a row, the last from {}: {cause}",
+            self.listener.address, run.count, run.peer
+        )
+    }
 }
 
 /// What the transport knows about a client: its address, and the name in its TLS certificate.

@@ -141,7 +141,10 @@ pub async fn run(
         let socket = TcpAcceptor::bind(address);
         let socket = socket.map_err(|source| ListenError { what, address, source })?;
         let identity = listener.tls.as_ref().map(|tls| certificates.load(tls.config.clone())).transpose()?;
-        listeners.push((socket, Arc::new(OpenListener { listener: listener.clone(), identity })));
+        listeners.push((
+            socket,
+            Arc::new(OpenListener { listener: listener.clone(), identity, refusals: Default::default() }),
+        ));
     }
     let life = Arc::new(Life::default());
     let probes = Arc::new(Probes::new(Arc::clone(&life)));

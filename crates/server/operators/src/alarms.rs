@@ -8,10 +8,12 @@
 //! that clients asked for, such as message expiry. Alarms affect neither health probes nor CLI commands that wait for the cluster.
 
 mod abandoned;
+mod active;
 mod conditions;
 mod dead_letters;
 pub(crate) mod files;
 mod history;
+mod listeners;
 mod notices;
 mod open_tenants;
 mod quotas;
@@ -35,6 +37,7 @@ use quartet_host::thread::spawn_blocking;
 use quartet_replica::{Status, tick, wall_clock};
 
 use crate::handle::Handle;
+use active::Active;
 use history::History;
 use recent::{Reading, Recent};
 
@@ -45,6 +48,7 @@ const LOOK: Duration = Duration::from_secs(1);
 pub struct Alarms {
     node: String,
     recent: Mutex<Recent>,
+    pub(crate) active: Mutex<Active>,
     /// The alarms of the last days.
     pub(crate) history: Mutex<History>,
     /// The `[settings]` section of the configuration that this node was started with.
@@ -66,6 +70,7 @@ impl Alarms {
     /// Creates the alarm state of the node named `node`. `configured` is its `[settings]` section.
     pub fn new(node: String, configured: Settings) -> Self {
         Self {
+            active: Mutex::new(Active::new(node.clone())),
             node,
             configured,
             access_file: Arc::default(),
@@ -89,6 +94,7 @@ impl Alarms {
             abandoned::of(handle, &queues, backlog.budget_bytes),
             waiting::of_lines(handle, &self.node),
             open_tenants::of(handle, &self.node),
+            listeners::of(handle, &self.node),
         ] {
             alarms.extend(urgent);
             notices.extend(other);

@@ -1,5 +1,6 @@
 //! All metrics of this node as text: its counters, and the figures that each scrape reads from the replicated state.
 
+mod alarms;
 mod backlog;
 mod collectors;
 mod links;
@@ -14,7 +15,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use quartet_replica::Status;
 
-use crate::alarms;
+use crate::alarms::files;
 use crate::handle::Handle;
 use collectors::CollectorReport;
 use tenants::TenantReport;
@@ -28,9 +29,10 @@ impl Handle {
         let uptime = ConstGauge::new(self.started.elapsed().as_secs_f64());
         registry.register("uptime_seconds", "Time since this process began to serve", uptime);
 
-        let refused = alarms::files::refused(self).len();
+        let refused = files::refused(self).len();
         self.metrics.edge.files_refused.set(refused.try_into().unwrap_or(i64::MAX));
         self.metrics.register(&mut registry);
+        alarms::register(&mut registry, &self.alarms);
         replica::register(&mut registry, status);
         let queues = self.backlog.report(&self.replica, &status.members, backlog::RANKED);
         backlog::register(&mut registry, &queues, &self.replica.backlog_files());

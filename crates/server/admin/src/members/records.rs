@@ -3,34 +3,8 @@
 use super::advice::remedy;
 use super::alarms::{alarms, notices};
 use super::{Health, Member};
-use crate::alarms::{Alarm, AlarmKind, AlarmRecord, Severity};
+use crate::alarms::{Alarm, AlarmRecord, NODE_DOWN, NOT_SERVING, Severity};
 use crate::name_of;
-
-/// The kind of record for a member that does not answer.
-pub const NODE_DOWN: &str = "node-down";
-/// The kind of record for a member that answers, and serves no clients.
-pub const NOT_SERVING: &str = "not-serving";
-/// The kind of record for a node whose process has started again.
-pub const RESTARTED: &str = "restarted";
-
-/// The alarms that mean that messages or clients are lost, refused or stopped right now.
-const CRITICAL: [AlarmKind; 15] = [
-    AlarmKind::ShortOfDisk,
-    AlarmKind::DiskHangs,
-    AlarmKind::MessagesRefused,
-    AlarmKind::MessagesDropped,
-    AlarmKind::PublishersWait,
-    AlarmKind::MemoryMark,
-    AlarmKind::ConnectionLimit,
-    AlarmKind::ClientsRefused,
-    AlarmKind::LoginServerDown,
-    AlarmKind::CertificateExpired,
-    AlarmKind::StatesDiffer,
-    AlarmKind::BacklogDamaged,
-    AlarmKind::LinkLoss,
-    AlarmKind::OtherCluster,
-    AlarmKind::EntriesMissing,
-];
 
 /// What is wrong with the cluster at the time `now`. Members that do not serve come first.
 pub fn of_cluster(members: &[Member], health: &Health, now: u64) -> Vec<AlarmRecord> {
@@ -58,9 +32,7 @@ pub fn of_node(kind: &str, name: &str, cause: String, now: u64) -> AlarmRecord {
 
 /// The records of alarms and notices that hold at the time `now`.
 pub fn of_alarms(alarms: Vec<Alarm>, notices: Vec<Alarm>, now: u64) -> Vec<AlarmRecord> {
-    let alarms = alarms.into_iter().map(|alarm| {
-        (if CRITICAL.contains(&alarm.kind()) { Severity::Critical } else { Severity::Warning }, alarm)
-    });
+    let alarms = alarms.into_iter().map(|alarm| (alarm.kind().severity(), alarm));
     let record = |(severity, alarm): (Severity, Alarm)| AlarmRecord {
         kind: name_of(alarm.kind()),
         severity,
@@ -97,6 +69,7 @@ pub fn without_echoes(records: &[AlarmRecord]) -> Vec<AlarmRecord> {
 mod tests {
     use super::super::tests::{down, three};
     use super::*;
+    use crate::alarms::AlarmKind;
 
     #[test]
     fn one_event_has_one_record() {

@@ -1,9 +1,12 @@
 //! Alarms: conditions that degrade a cluster's health even though its nodes serve clients. The status of a node and of the cluster includes
 //! them.
 
+mod kinds;
+
 use bytes::Bytes;
 
 use super::prelude::*;
+pub use kinds::{NODE_DOWN, NOT_SERVING, RESTARTED};
 
 operations! {
     ListAlarms => AlarmList: route(GET, "/alarms", Reads).within(ALL_TIMEOUT);
@@ -181,63 +184,5 @@ impl Alarm {
     /// Two reports with the same key describe the same alarm.
     pub fn key(&self) -> (i32, Option<String>, String) {
         (self.kind, self.node.clone(), self.subject.clone())
-    }
-}
-
-impl AlarmKind {
-    /// The phrase for this kind in the cluster's health summary. It has no numbers, so that the summary rarely changes.
-    pub fn summary(self) -> &'static str {
-        match self {
-            Self::Unknown => "an alarm that only a newer release knows",
-            Self::ShortOfDisk => "messages wait and new sessions are refused for lack of disk",
-            Self::DiskHangs => "the disk hangs",
-            Self::MessagesRefused => "messages are refused",
-            Self::MessagesDropped => "messages are dropped",
-            Self::MemoryMark => "no memory for new clients",
-            Self::ConnectionLimit => "no connection is left for new clients",
-            Self::ClientsRefused => "clients are refused",
-            Self::LoginsBusy => "too many logins at once",
-            Self::LoginServerDown => "the login server is down",
-            Self::CertificateExpired => "a certificate has expired",
-            Self::LoginFilesDiffer => "the files of users or keys differ between the nodes",
-            Self::LoginFileRefused => "a changed file of users or keys is not in force",
-            Self::FileRefused => "a file cannot be used",
-            Self::LinkFails => "a link fails",
-            Self::LinkLoss => "the target or source of a link has lost data",
-            Self::LinkTerms => "a link's messages get less than their guarantee",
-            Self::LinkStuck => "a link is stuck",
-            Self::StatesDiffer => "the states of the nodes differ",
-            Self::BacklogRoom => "the room for waiting messages runs out",
-            Self::DiskBelowBudget => "the disk cannot hold the budget for waiting messages",
-            Self::BacklogDamaged => "waiting messages are damaged",
-            Self::PublishersSlowed => "publishers are slowed for lack of memory",
-            Self::QueueStalled => "a work queue makes no progress",
-            Self::ClientStuck => "a client gets no messages",
-            Self::JobsFailed => "jobs have failed",
-            Self::CertificateEnds => "a certificate is about to expire",
-            Self::AccessFileDiffers => "the ACL in force is not that of the file",
-            Self::SettingsDiffer => "the settings in force are not those of the file",
-            Self::StandbyBehind => "a standby site is behind",
-            Self::SiteHasMajority => "the cluster depends on one site",
-            Self::SwitchOverUnfinished => "a switch-over is not finished",
-            Self::VotesMissing => "fewer nodes vote than the layout has",
-            Self::LinkPaused => "a link is paused",
-            Self::SecretMissing => "a link's secret is missing",
-            Self::OtherCluster => "another cluster calls its member",
-            Self::SeedsTooFew => "the seeds lack members",
-            Self::SessionAbandoned => "an offline session stops its publishers, or soon will",
-            Self::PublishersWait => "publishers wait for room",
-            Self::QueueFull => "a queue is full",
-            Self::ClientsClosed => "clients are closed",
-            Self::DeadLetters => "the cluster has dead letters",
-            Self::NoAcl => "users may use all topics",
-            Self::MembersLeftOut => "a restore has left out members",
-            Self::PeerUnreachable => "calls to a peer fail",
-            Self::EntriesMissing => "committed entries are missing",
-            Self::TenantQuota => "a tenant has reached a quota",
-            Self::TenantIsolation => "one tenant can disturb another",
-            Self::WrongClock => "a wrong clock",
-            Self::Stopping => "a stop has begun",
-        }
     }
 }

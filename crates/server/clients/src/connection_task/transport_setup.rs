@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::event_loop::evicted;
 use super::unanswered_connect::UnansweredConnect;
 use super::{LINGER, Task};
-use quartet_edge::listener::{Listener, ListenerTls, OpenListener, Protocol, proxy_header};
+use quartet_edge::listener::refusals::RefusedAt;
+use quartet_edge::listener::{ListenerTls, OpenListener, Protocol, proxy_header};
 use quartet_edge::tls::{SerialId, TlsIdentity};
 use quartet_edge::transport::{ClientSocket, HandshakeError, Plain, Stream, TlsSocket, WebSocket};
 use quartet_metrics::{ProxyRefused, TlsHandshakeFailure, TlsHandshakeKind};
@@ -42,30 +43,35 @@ impl Task {
         entrance: Arc<OpenListener>,
     ) -> Option<UnansweredConnect> {
         let listener = &entrance.listener;
-        if listener.proxies.is_some() && !Box::pin(self.read_proxy_header(&mut socket)).await {
+        if listener.proxies.is_some() && !Box::pin(self.read_proxy_header(&mut socket, &entrance)).await {
             return None;
         }
         match (&entrance.identity, &listener.tls) {
             (Some(identity), Some(secured)) => {
-                let tls = Box::pin(self.tls_handshake(socket, identity, secured)).await?;
-                self.speak(tls, listener).await
+                let tls = Box::pin(self.tls_handshake(socket, identity, secured, &entrance)).await?;
+                self.speak(tls, &entrance).await
             }
-            _ => self.speak(socket, listener).await,
+            _ => self.speak(socket, &entrance).await,
         }
     }
 
     async fn speak(
         mut self: Box<Self>,
         mut stream: impl Stream,
-        listener: &Listener,
+        entrance: &OpenListener,
     ) -> Option<UnansweredConnect> {
+        let listener = &entrance.listener;
         // Box each branch, so that a connection's future is only as large as its own transport needs.
         match &listener.protocol {
-            Protocol::Mqtt => Box::pin(self.run(Plain::new(stream))).await,
+            Protocol::Mqtt => {
+                let _open = entrance.refusals.admit();
+                Box::pin(self.run(Plain::new(stream))).await
+            }
             Protocol::WebSocket(door) => {
-                if !Box::pin(self.upgrade(&mut stream, door, listener)).await {
+                if !Box::pin(self.upgrade(&mut stream, door, entrance)).await {
                     return None;
                 }
+                let _open = entrance.refusals.admit();
                 let most = self.reloadable.connection(listener).maximum_packet_size;
                 Box::pin(self.run(WebSocket::new(stream, most))).await
             }
@@ -100,7 +106,7 @@ impl Task {
     }
 
     /// Reads the PROXY header and returns whether it is valid. From then on, limits and logs use the address of the client.
-    async fn read_proxy_header(&mut self, socket: &mut ClientSocket) -> bool {
+    async fn read_proxy_header(&mut self, socket: &mut ClientSocket, entrance: &OpenListener) -> bool {
         let proxy = self.arrival.peer.address;
         let why = match self.before_connect(proxy_header::read(&mut socket.tcp)).await {
             Ok(Ok(client)) => {
@@ -121,6 +127,10 @@ impl Task {
             Err(Interrupted::Stopping | Interrupted::CrowdedOut) => return false,
         };
         self.context.metrics.edge.proxy_refused(why);
+        // A balancer's check of the port only connects and closes.
+        if why != ProxyRefused::Closed {
+            entrance.note_refusal(RefusedAt::ProxyHeader, proxy);
+        }
         false
     }
 
@@ -130,6 +140,7 @@ impl Task {
         socket: ClientSocket,
         identity: &Arc<TlsIdentity>,
         secured: &ListenerTls,
+        entrance: &OpenListener,
     ) -> Option<TlsSocket> {
         let client = self.arrival.peer.address;
         let mut tls = match TlsSocket::new(socket, identity.server()) {
@@ -178,6 +189,9 @@ impl Task {
             Err(Interrupted::Stopping | Interrupted::CrowdedOut) => return None,
         };
         self.context.metrics.edge.handshake_failed(failed);
+        if failed != TlsHandshakeFailure::Closed {
+            entrance.note_refusal(RefusedAt::Tls, client);
+        }
         // Give the client time to receive the TLS alert that explains the failure.
         timeout(LINGER, tls.leave()).await.ok();
         None

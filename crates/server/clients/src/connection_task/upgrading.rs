@@ -12,7 +12,8 @@ use tokio::time::timeout;
 use super::reading::SMALLEST_READ;
 use super::transport_setup::Interrupted;
 use super::{LAST_WRITE_TIMEOUT, LINGER, Task};
-use quartet_edge::listener::{Listener, WebSocketRules};
+use quartet_edge::listener::refusals::RefusedAt;
+use quartet_edge::listener::{OpenListener, WebSocketRules};
 use quartet_edge::transport::{ReadOutcome, Stream, shut_and_read_out};
 
 impl Task {
@@ -21,8 +22,9 @@ impl Task {
         &mut self,
         stream: &mut impl Stream,
         door: &WebSocketRules,
-        listener: &Listener,
+        entrance: &OpenListener,
     ) -> bool {
+        let listener = &entrance.listener;
         // A client on this machine may use the loopback address or any other address of the listener.
         let local = self.arrival.peer.address.ip().to_canonical().is_loopback();
         let rules = UpgradeRules {
@@ -46,6 +48,7 @@ impl Task {
             Some(Err(refusal)) => {
                 let (status, _) = refusal.status();
                 self.context.metrics.upgrade_refused(status);
+                entrance.note_refusal(RefusedAt::WebSocket, self.arrival.peer.address);
                 tracing::debug!(status, client = %self.arrival.peer.address, "no websocket: {refusal}");
                 refuse(stream, &refusal).await;
                 false

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_admin::Perform;
-use quartet_admin::alarms::{AlarmList, AlarmRecord, AlarmsHere, KeptAlarms, ListAlarms, Severity};
-use quartet_admin::members::records::{self, NODE_DOWN, NOT_SERVING, RESTARTED, without_echoes};
+use quartet_admin::alarms::{
+    AlarmList, AlarmRecord, AlarmsHere, KeptAlarms, ListAlarms, NODE_DOWN, NOT_SERVING, RESTARTED, Severity,
+};
+use quartet_admin::members::records::{self, without_echoes};
 use quartet_admin::members::{self, Health, further_advice};
 use quartet_replica::{Serving, tick, wall_clock};
 use tonic::Status;
@@ -64,6 +66,7 @@ impl Service {
             tokio::join!(members::ask(&own), self.ask_all(AlarmsHere { after_milliseconds }));
         let (health, now) = (Health::of(&members), wall_clock().0);
         let active = records::of_cluster(&members, &health, now);
+        self.handle.alarms.active.lock().note_survey(&active);
         let mut history = self.handle.alarms.history.lock();
         for kept in histories?.into_iter().filter_map(|(_, kept)| kept) {
             history.copy(kept, now);
@@ -80,6 +83,7 @@ impl Service {
             let cause = format!("{} does not serve ({})", status.name, status.not_serving_reason);
             all.push(records::of_node(NOT_SERVING, &status.name, cause, now));
         }
+        self.handle.alarms.active.lock().note_own(all.clone());
         self.handle.alarms.history.lock().add(all, now);
     }
 

@@ -119,7 +119,8 @@ fn is_near(one: &AlarmRecord, other: &AlarmRecord) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quartet_admin::members::records::{NODE_DOWN, of_node};
+    use quartet_admin::alarms::NODE_DOWN;
+    use quartet_admin::members::records::of_node;
 
     use super::*;
 
