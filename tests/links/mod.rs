@@ -3,6 +3,7 @@
 mod api;
 mod faults;
 mod incoming;
+mod interruptions;
 mod jq;
 mod kafka;
 mod kafka_names;

@@ -11,7 +11,7 @@ use crate::links::mqtt::mosquitto;
 use crate::links::network::Network;
 use crate::links::stage::{Stage, on_stage};
 
-async fn reader(stage: &Stage, filter: &str) -> Result<Client> {
+pub(super) async fn reader(stage: &Stage, filter: &str) -> Result<Client> {
     let mut there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "there")).await?;
     there.subscribe(1, &[(filter, 1)]).await.map(|_| there)
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use quartet_broker::RelaySource;
+use quartet_broker::{LinkNote, RelaySource};
 use quartet_link::{Gap, Loss, Losses, TargetHistory, TargetName, note};
 
 use crate::batches::BatchTarget;
@@ -77,6 +77,17 @@ pub(crate) async fn compare_positions(
     Ok(commit(runner, session, None, then).await?)
 }
 
+fn subscriber(runner: &Runner) -> Option<LinkNote> {
+    let plan = &runner.plan;
+    (!plan.definition.remote_filters.is_empty())
+        .then(|| note(SUBSCRIBER_NOTE, &(plan.client_id(&runner.stream), plan.url.host_list())))
+}
+
+/// Whether the link has subscribed at this broker before, under the same client id.
+pub(crate) fn has_subscribed_before(runner: &Runner, session: &dyn LinkSession) -> bool {
+    subscriber(runner).is_some_and(|own| own.value == session.note(SUBSCRIBER_NOTE))
+}
+
 /// Reports that the other broker has lost the link's session, if messages can have been in it. `open` counts the open handshakes.
 pub(crate) async fn check_session(
     runner: &Runner,
@@ -84,10 +95,7 @@ pub(crate) async fn check_session(
     is_present: bool,
     open: u64,
 ) -> Result<(), LinkLost> {
-    let (definition, position) = (&runner.plan.definition, session.view()?.first_open);
-    let client_id = runner.plan.client_id(&runner.stream);
-    let subscriber = (!definition.remote_filters.is_empty())
-        .then(|| note(SUBSCRIBER_NOTE, &(client_id, runner.plan.url.host_list())));
+    let position = session.view()?.first_open;
     let what = if is_present {
         None
     } else if open > 0 {
@@ -98,7 +106,7 @@ pub(crate) async fn check_session(
         let now = humantime::format_rfc3339_seconds(
             SystemTime::UNIX_EPOCH + Duration::from_millis(session.date().0),
         );
-        subscriber.as_ref().filter(|own| own.value == session.note(SUBSCRIBER_NOTE)).map(|_| {
+        has_subscribed_before(runner, session).then(|| {
 format!("the other broker has lost the link's session before {now}: what was published there while the link was offline has not come")
 })
     };
@@ -106,7 +114,7 @@ format!("the other broker has lost the link's session before {now}: what was pub
         runner,
         session,
         what.map(|what| Loss { count: open, what }),
-        Vec::from_iter(subscriber.map(RelaySource::Note)),
+        Vec::from_iter(subscriber(runner).map(RelaySource::Note)),
     )
     .await
 }

@@ -5,17 +5,19 @@
 
 mod freeing;
 mod incoming;
+mod last_write;
 mod login;
 mod meeting;
 mod packets;
+mod transit;
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quartet_broker::{Capability, RelaySource};
+use quartet_broker::RelaySource;
 use quartet_link::error::BridgeError;
-use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, Meeting, MqttPlan, Terms, Unkept};
-use quartet_link::{note, note_deletion, read_note};
+use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan, Terms, Unkept};
+use quartet_link::{SessionEvent, note, note_deletion, read_note};
 use quartet_packet::Packet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
@@ -25,12 +27,15 @@ use crate::output_room::{LOOK, OUTPUT_ROOM, SMALL};
 use crate::room::REPORT_AFTER;
 use crate::timeouts::within;
 use crate::{LinkSession, Runner, losses, relay};
+pub(crate) use last_write::LastWrite;
 pub(crate) use login::try_out;
+use meeting::Retained;
 use packets::{PacketReader, PacketWriter};
+use transit::Transit;
 
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// The connection is closed if, for this long, the broker neither sends anything nor accepts bytes of a pending write, or leaves a packet
-/// unanswered. A PUBLISH may stay unanswered for as long as pings are answered.
+/// unanswered. A PUBLISH may stay unanswered for as long as pings are answered. `transit.rs` adds time for a slow line.
 const SILENCE: Duration = Duration::from_secs(15);
 /// Refused filters are tried again at every so many pings.
 const PINGS_PER_SUBSCRIBE: u32 = 6;
@@ -58,7 +63,9 @@ struct Connected<'a> {
     /// The session's window, and what it is while no good message is searched for.
     window: u16,
     usual_window: u16,
-    meeting: Option<Meeting>,
+    retained: Retained,
+    last_write: &'a mut LastWrite,
+    transit: Transit,
     pings: u32,
     /// When operators were last given the terms.
     reported_at: Option<Instant>,
@@ -88,6 +95,7 @@ pub(crate) async fn carry(
     plan: &MqttPlan,
     session: &mut dyn LinkSession,
     history: &mut BridgeHistory,
+    last_write: &mut LastWrite,
 ) -> Result<Infallible, Failure> {
     let connect = login::connect(runner, plan, history.asks_for_refusals())?;
     let (mut reader, mut writer, mut connack) = login::login(runner, connect.clone()).await?;
@@ -95,13 +103,12 @@ pub(crate) async fn carry(
         drop((reader, writer));
         (reader, writer, connack) = login::login(runner, connect).await?;
     }
+    last_write.take_over(runner, session, history).await?;
     let before = session.view()?;
-    let reserved = read_note(&session.note(BridgeHistory::RESERVATION_NOTE)).unwrap_or(before.last_position);
-    history.inherit(before.last_position, session.has(Capability::SafeDefaults).then_some(reserved));
     let terms = Terms::new(plan.version, &connack);
     let usual_window = terms.session_window().min(runner.plan.window());
     let window = runner.window(session, usual_window, history.wants_later_messages())?;
-    let meeting = meeting::begin(runner, session, &connack).await?;
+    let retained = Retained::begin(runner, session, &connack).await?;
     let unreleased = session.take(window).await?;
     // The packet identifier for SUBSCRIBE comes from the earlier view: it must not belong to a message that was already in flight.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
@@ -112,9 +119,8 @@ pub(crate) async fn carry(
         history.open_handshakes(before.inflight, &terms) + unreleased.len() as u64,
     )
     .await?;
-    // A broker that has lost the session has probably lost its retained messages too, so send them again.
-    if !connack.session_present && before.position() > 0 && plan.retains {
-        session.relay(vec![RelaySource::Retained.into()]).await?;
+    if retained.ends_at().is_none() {
+        meeting::end_new_session(runner, session).await?;
     }
     let asked = connack.server_keep_alive.filter(|seconds| *seconds > 0);
     let ping_interval =
@@ -133,7 +139,9 @@ pub(crate) async fn carry(
     if let Some(unkept) = unkept {
         bridge.skip(unkept);
     }
-    bridge.hold_retained(meeting.is_some());
+    if retained.ends_at().is_some() {
+        bridge.hold_retained();
+    }
     let (awaited, doubt, answers_unwritten, has_closed) = Default::default();
     let mut connected = Connected {
         runner,
@@ -141,7 +149,9 @@ pub(crate) async fn carry(
         writer,
         window,
         usual_window,
-        meeting,
+        retained,
+        last_write,
+        transit: Transit::default(),
         pings: 0,
         reported_at: None,
         bridge,
@@ -193,8 +203,7 @@ impl Connected<'_> {
                 return Err(why.into());
             }
             self.watch_doubt();
-            let meeting_end = self.meeting.as_ref().map(Meeting::ends_at);
-            let due = self.bridge.paced_until().into_iter().chain(meeting_end).min();
+            let due = self.bridge.paced_until().into_iter().chain(self.retained.ends_at()).min();
             let pause = due.map(|at| at.saturating_sub(self.runner.progress.age()));
             let reads = self.bridge.unanswered() < UNANSWERED.into()
                 && self.answers_unwritten < UNWRITTEN
@@ -209,10 +218,16 @@ impl Connected<'_> {
                 () = sleep(LOOK), if self.held_back_at.is_some() => {}
                 events = from_session => {
                     self.bridge.set_time(self.runner.progress.age());
-                    events?.into_iter().for_each(|event| self.bridge.session_event(event));
+                    for mut event in events? {
+                        if let SessionEvent::Record(record) = &mut event {
+                            self.retained.note_record(session, record);
+                        }
+                        self.bridge.session_event(event);
+                    }
                 }
                 read = self.reader.read(), if reads => {
-                    read.inspect_err(|_| self.has_closed = true)?;
+                    let bytes = read.inspect_err(|_| self.has_closed = true)?;
+                    self.transit.note_read(bytes);
                     self.heard_at = Instant::now();
                 }
                 written = self.writer.write(), if self.writer.is_due => {
@@ -231,6 +246,7 @@ impl Connected<'_> {
                         self.bridge.retry_filters(session.view()?.free_packet_id);
                     }
                     self.reported_at = None;
+                    self.transit.note_ping();
                     self.bridge.ping();
                 }
             }
@@ -241,6 +257,9 @@ impl Connected<'_> {
     fn decode(&mut self, session: &dyn LinkSession) -> Result<(), Failure> {
         while let Some(packet) = self.reader.decode()? {
             self.answers_unwritten += 1;
+            if matches!(packet, Packet::PingResp(_)) {
+                self.transit.note_ping_answered();
+            }
             match packet {
                 Packet::Publish(publish) => {
                     let mut findings = std::mem::take(&mut self.reader.findings);
@@ -259,20 +278,25 @@ impl Connected<'_> {
     /// Performs the bridge's output: packets, log commands and dead letters. Returns whether the bridge may have more output immediately.
     async fn perform(&mut self, session: &mut dyn LinkSession, is_idle: bool) -> Result<bool, Failure> {
         self.check_memory();
-        self.end_meeting_if_over(session).await?;
+        let is_reading_retained = self.reader.has_part_of_retained();
+        self.retained
+            .end_meeting_if_over(self.runner, session, &mut self.bridge, is_reading_retained)
+            .await?;
         let progress = &*self.runner.progress;
         if self.writer.output.len() < UNWRITTEN && !self.has_closed {
             self.answers_unwritten = 0;
             if self.held_back_at.is_none() {
                 self.bridge.publish_waiting();
+                self.last_write.note(self.bridge.history());
             }
         }
         let mut output = self.bridge.take_output();
         // Before anything is awaited, so that the next link sees the room that these take.
-        let encoded = output.packets.drain(..).try_for_each(|packet| self.writer.put(&packet));
-        if let Some(meeting) = &mut self.meeting {
-            meeting::overrule(self.runner, session, meeting, &mut output.commands).await?;
-        }
+        let encoded = output.packets.drain(..).try_for_each(|packet| {
+            let before = self.writer.output.len();
+            self.writer.put(&packet).map(|()| self.transit.note_written(self.writer.output.len() - before))
+        });
+        self.retained.overrule(self.runner, session, &self.bridge, &mut output.commands).await?;
         session.propose(output.commands).await;
         if self.bridge.is_subscribed() && self.reported_at.is_none_or(|at| at.elapsed() >= TERMS_INTERVAL) {
             self.reported_at = Some(Instant::now());
@@ -303,23 +327,6 @@ impl Connected<'_> {
             self.bridge.note_reservation(until);
         }
         Ok(!output.dead_letters.is_empty() || reservation.is_some())
-    }
-
-    async fn end_meeting_if_over(&mut self, session: &mut dyn LinkSession) -> Result<(), Failure> {
-        let Some(meeting) = &mut self.meeting else { return Ok(()) };
-        let now = self.runner.progress.age();
-        if !self.bridge.is_subscribed()
-            || self.bridge.unanswered() > 0
-            || self.bridge.incoming_wait().is_some()
-        {
-            meeting.note_busy(now);
-        }
-        if meeting.ends_at() <= now {
-            meeting::end(self.runner, session).await?;
-            self.meeting = None;
-            self.bridge.hold_retained(false);
-        }
-        Ok(())
     }
 
     /// Holds the next message back if it may be large, while other links have all the room for that.
@@ -404,14 +411,15 @@ impl Connected<'_> {
     }
 
     fn check_silence(&mut self) -> Result<(), Failure> {
-        let seconds = SILENCE.as_secs();
+        let silence = SILENCE + self.transit.time_to_send();
+        let patience = SILENCE + self.transit.time_to_answer();
         // The link itself does not read. A dead connection then shows when a ping cannot be written.
         if self.bridge.is_line_full() {
             self.heard_at = Instant::now();
             self.awaited = None;
         }
-        if self.heard_at.elapsed() > SILENCE {
-            return Err(MqttError::Silent { seconds }.into());
+        if self.heard_at.elapsed() > silence {
+            return Err(MqttError::Silent { seconds: silence.as_secs() }.into());
         }
         self.is_made_to_wait = false;
         match (self.bridge.awaited(), &self.awaited) {
@@ -420,9 +428,9 @@ impl Connected<'_> {
                 self.bridge.resend_if_overdue()?;
             }
             (Some(what), Some((before, since)))
-                if what == *before && since.elapsed() >= SILENCE - PING_INTERVAL / 2 =>
+                if what == *before && since.elapsed() >= patience - PING_INTERVAL / 2 =>
             {
-                return Err(MqttError::Unanswered { seconds, what }.into());
+                return Err(MqttError::Unanswered { seconds: patience.as_secs(), what }.into());
             }
             (Some(what), Some((before, _))) if what == *before => {}
             (what, _) => self.awaited = what.map(|what| (what, Instant::now())),

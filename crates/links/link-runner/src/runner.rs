@@ -71,6 +71,7 @@ pub struct Runner {
 struct History {
     batches: BatchHistory,
     bridge: BridgeHistory,
+    last_write: mqtt::LastWrite,
     requests: TakenRequests,
     notes: NotesAtOnce,
 }
@@ -194,7 +195,9 @@ impl Runner {
                 )
                 .await
             }
-            TargetPlan::Mqtt(plan) => mqtt::carry(self, plan, session, &mut history.bridge).await,
+            TargetPlan::Mqtt(plan) => {
+                mqtt::carry(self, plan, session, &mut history.bridge, &mut history.last_write).await
+            }
             TargetPlan::Local(plan) => local::carry(self, plan, session).await,
             TargetPlan::FromKafka(plan) => kafka::source::carry(self, plan, session).await,
         }

@@ -27,7 +27,7 @@ pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
 pub use history::BridgeHistory;
 pub use incoming::{Findings, Unkept};
 pub use line::Incoming;
-pub use meeting::Meeting;
+pub use meeting::{Meeting, NewSession};
 pub use quartet_connection::HeldAccount;
 use remote_filters::disjoint;
 pub use terms::Terms;

@@ -62,7 +62,7 @@ async fn release(
             Some(packet) => open -= usize::from(matches!(packet, Packet::PubComp(_))),
             None => tokio::select! {
                 written = writer.write(), if writer.is_due => written?,
-                read = reader.read() => read?,
+                read = reader.read() => read.map(drop)?,
             },
         }
     }

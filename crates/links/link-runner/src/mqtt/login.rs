@@ -1,8 +1,10 @@
 //! Connects to another broker, up to its CONNACK.
 
 use std::num::NonZeroU16;
+use std::time::Duration;
 
 use quartet_broker::MESSAGE_ID;
+use quartet_egress::socket::set_user_timeout;
 use quartet_egress::websocket;
 use quartet_link::Host;
 use quartet_link::mqtt::{MqttPlan, Reply, Terms};
@@ -22,6 +24,9 @@ use crate::timeouts::{CONNECT_TIMEOUT, step};
 /// Keep Alive in seconds. Some hosted brokers accept no less.
 const KEEP_ALIVE: u16 = 30;
 
+/// The system ends a connection on which TCP gets no byte through for this long. The link itself waits longer for a large message.
+const UNACKNOWLEDGED: Duration = Duration::from_secs(60);
+
 /// Maximum size in bytes of a WebSocket message, which is read as a whole. It is above the packet sizes that brokers allow by default.
 const LARGEST_MESSAGE: usize = 64 << 20;
 
@@ -32,6 +37,11 @@ pub(super) async fn login(
     let (dialer, connect) = (&Dialer::new(runner)?, &connect);
     first_open(runner, |host, address| async move {
         let socket = dialer.connect(host, address).await?;
+        let tcp = match &socket {
+            Either::Left(tcp) => tcp,
+            Either::Right(tls) => tls.get_ref().0,
+        };
+        set_user_timeout(tcp, UNACKNOWLEDGED).map_err(|error| explained(&error))?;
         step("logging in", CONNECT_TIMEOUT, greet(runner, host, socket, connect.clone())).await
     })
     .await

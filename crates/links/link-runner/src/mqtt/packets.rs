@@ -73,14 +73,19 @@ pub(super) struct PacketReader {
 }
 
 impl PacketReader {
-    /// Reads more bytes from the socket. Cancelling the call loses nothing.
-    pub(super) async fn read(&mut self) -> Result<(), Failure> {
+    /// Reads more bytes from the socket, and returns their number. Cancelling the call loses nothing.
+    pub(super) async fn read(&mut self) -> Result<usize, Failure> {
         self.input.reserve(READ_SIZE);
         match (&mut self.socket).take(READ_SIZE as u64).read_buf(&mut self.input).await {
             Ok(0) => Err(MqttError::Closed.into()),
-            Ok(_) => Ok(()),
+            Ok(bytes) => Ok(bytes),
             Err(error) => Err(explained(&error)),
         }
+    }
+
+    /// Whether the packet that has begun to arrive is a PUBLISH with RETAIN.
+    pub(super) fn has_part_of_retained(&self) -> bool {
+        self.input.first().is_some_and(|first| first & 0xf1 == 0x31)
     }
 
     pub(super) fn decode(&mut self) -> Result<Option<Packet>, Failure> {

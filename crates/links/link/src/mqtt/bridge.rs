@@ -119,6 +119,7 @@ pub struct Bridge {
     line: Line,
     /// The number of the other broker's PUBRELs and QoS 0 messages that the link's session has not answered yet.
     unanswered: usize,
+    answers: u64,
     /// Set when this cluster has refused a message, which the broker resends only on a new connection. No new handshake begins, and the
     /// open ones are completed, so that their messages are not resent too.
     full: Option<BridgeError>,
@@ -156,6 +157,7 @@ impl Bridge {
             skipped: None,
             line: Line::new(account),
             unanswered: 0,
+            answers: 0,
             full: None,
             output: BridgeOutput::default(),
         };
@@ -187,6 +189,12 @@ impl Bridge {
     #[must_use]
     pub fn unanswered(&self) -> usize {
         self.unanswered + self.line.on_their_way()
+    }
+
+    /// The number of the broker's packets that have passed the log.
+    #[must_use]
+    pub fn answers(&self) -> u64 {
+        self.answers
     }
 
     /// Sets the time since the runner's start.
@@ -373,6 +381,12 @@ impl Bridge {
     #[must_use]
     pub fn describe_terms(&self) -> String {
         match self.outgoing.history.pace.rate() {
+            _ if self.outgoing.holds_retained => {
+                format!(
+                    "{}; the link reads the retained messages there before it sends its own",
+                    self.outgoing.terms
+                )
+            }
             Some(rate) => {
                 format!("{}; the link has slowed down to {rate:.1} messages a second", self.outgoing.terms)
             }
@@ -436,9 +450,15 @@ impl Bridge {
         }
     }
 
-    /// Says whether retained messages wait for the end of a [`Meeting`](super::Meeting).
-    pub fn hold_retained(&mut self, holds: bool) {
-        self.outgoing.holds_retained = holds;
+    /// Lets retained messages, and all behind them, wait for the end of a [`Meeting`](super::Meeting).
+    pub fn hold_retained(&mut self) {
+        self.outgoing.holds_retained = true;
+    }
+
+    /// Ends that wait. `revise` may change the RETAIN flag of each record.
+    pub fn release_retained(&mut self, revise: impl FnMut(&mut Record)) {
+        self.outgoing.holds_retained = false;
+        self.outgoing.waiting.iter_mut().for_each(revise);
     }
 
     fn note_answer(&mut self, packet: (AckKind, PacketId), reason: (ReasonCode, Option<&Utf8String>)) {
@@ -594,6 +614,7 @@ impl Bridge {
         } else {
             self.unanswered -= 1;
         }
+        self.answers += 1;
         self.output.carried += u64::from(has_arrived);
         self.output.packets.extend(packet);
     }

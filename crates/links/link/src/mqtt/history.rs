@@ -65,6 +65,12 @@ impl BridgeHistory {
         self.written.inherit(last_position, reserved);
     }
 
+    /// The last position that this runner, or one before it, can have written.
+    #[must_use]
+    pub fn written_until(&self) -> u64 {
+        self.written.used()
+    }
+
     /// How many of the session's `inflight` messages can have an open handshake at a broker with these terms.
     #[must_use]
     pub fn open_handshakes(&self, inflight: u64, terms: &Terms) -> u64 {

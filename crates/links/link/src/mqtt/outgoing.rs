@@ -71,7 +71,7 @@ pub(super) struct Outgoing {
     pub(super) terms: Terms,
     marks: Arc<LinkMarks>,
     /// Records that wait for a free slot in the other broker's window. The session's window bounds both this queue and `suspects`.
-    waiting: VecDeque<Record>,
+    pub(super) waiting: VecDeque<Record>,
     pub(super) waiting_bytes: usize,
     suspects: BTreeMap<u64, Record>,
     open: BTreeMap<PacketId, Handshake>,

@@ -14,7 +14,7 @@ const HIGHEST_RATE: f64 = 1e6;
 const SLACK: Duration = Duration::from_millis(5);
 
 /// The seconds of answered sending in which the rate doubles: after a refusal; after silence, which takes long to notice; and at a
-/// broker that was only full.
+/// broker that was only full or halted.
 const DOUBLING_AFTER_REFUSAL: f64 = 10.0;
 const DOUBLING_AFTER_SILENCE: f64 = 60.0;
 const DOUBLING_AFTER_FULL: f64 = 1.0;
@@ -24,6 +24,8 @@ const DOUBLING_AFTER_FULL: f64 = 1.0;
 pub(super) enum Objection {
     Refusal,
     Silence,
+    /// Silence towards all messages, while the link had no more to send. That is more likely a pause of the broker than a limit.
+    Standstill,
 }
 
 /// All times are measured from the runner's start.
@@ -108,6 +110,7 @@ impl Pace {
                 doubling: match objection {
                     Objection::Refusal => DOUBLING_AFTER_REFUSAL,
                     Objection::Silence => DOUBLING_AFTER_SILENCE,
+                    Objection::Standstill => DOUBLING_AFTER_FULL,
                 },
                 earned: 0.0,
             },

@@ -133,7 +133,9 @@ impl fmt::Display for Terms {
         terms.extend(self.qos_in.map(|qos| format!("QoS {} for the link's subscriptions", qos.value())));
         terms.extend((!self.retains).then(|| "without RETAIN".to_owned()));
         terms.extend(self.session_expiry.map(|seconds| format!("a session for {seconds} s")));
-        terms.extend((self.window < u16::MAX).then(|| format!("{} messages in flight", self.window)));
+        let assumed = if self.version.is_v5() { "" } else { " (assumed)" };
+        terms
+            .extend((self.window < u16::MAX).then(|| format!("{} messages in flight{assumed}", self.window)));
         terms.extend(self.packet_size.map(|bytes| format!("packets of {bytes} bytes")));
         f.write_str(&terms.join(", "))
     }

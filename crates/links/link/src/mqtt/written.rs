@@ -14,10 +14,7 @@ use crate::Record;
 const FEWEST: u64 = 16;
 const MOST: u64 = 1 << 20;
 
-/// Positions a second. A link that is faster reserves the most: its session's window bounds the doubt anyway, and each commit holds it up.
-const FAST: u64 = 512;
-
-/// A reservation is meant to last this long. A link that has become slow gives the rest back after `UNUSED`.
+/// A reservation is meant to last this long. What is left of it is given back after `UNUSED`.
 const LASTS: Duration = Duration::from_secs(1);
 const UNUSED: Duration = Duration::from_secs(5);
 
@@ -66,21 +63,14 @@ impl Written {
     ) -> Option<u64> {
         let Reservation { until, size, at } = self.reservation?;
         let used = self.used();
-        let age = now.saturating_sub(at);
-        if is_stopped {
-            return (until > used).then_some(used);
+        match next {
+            _ if is_stopped => (until > used).then_some(used),
+            Some(next) if next > until => {
+                Some(next - 1 + if now < at + LASTS { size * 2 } else { size / 2 }.clamp(FEWEST, MOST))
+            }
+            _ => Some(used.max(next.unwrap_or(0)) + FEWEST)
+                .filter(|enough| until > *enough && now > at + UNUSED),
         }
-        if let Some(next) = next.filter(|next| *next > until) {
-            let size = match age < LASTS {
-                true if size >= FAST => MOST,
-                true => size * 2,
-                false if size >= MOST => MOST,
-                false => size / 2,
-            };
-            return Some(next - 1 + size.max(FEWEST));
-        }
-        let is_slow = age > UNUSED && used.saturating_sub(until - size) < FAST * age.as_secs();
-        Some(used.max(next.unwrap_or(0)) + FEWEST).filter(|enough| is_slow && until > *enough)
     }
 
     pub(super) fn note_reservation(&mut self, until: u64, now: Duration) {
@@ -88,7 +78,7 @@ impl Written {
         self.reservation = Some(Reservation { until, size: until.saturating_sub(from), at: now });
     }
 
-    fn used(&self) -> u64 {
+    pub(super) fn used(&self) -> u64 {
         self.highest.max(self.inherited_until.unwrap_or(0))
     }
 

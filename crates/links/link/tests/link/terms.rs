@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quartet_broker::{LogIndex, Message};
-use quartet_link::mqtt::{Bridge, BridgeHistory, Meeting};
+use quartet_broker::{LogIndex, Message, MessageHandle};
+use quartet_link::mqtt::{Bridge, BridgeHistory, Meeting, NewSession};
 use quartet_link::{LinkPlan, Record, SessionEvent, TargetPlan};
 use quartet_packet::{ConnAck, Packet, PubAck, QoS, ReasonCode, SubAck};
 use serde_json::{Value, json};
@@ -132,16 +132,31 @@ fn subscribe_has_only_what_the_broker_can_take() -> Outcome {
 #[test]
 fn retained_messages_wait_while_new_topics_come_from_the_other_broker() -> Outcome {
     let mut bridge = bridge(json!({}), resumed(), &[]);
-    bridge.hold_retained(true);
+    bridge.hold_retained();
     bridge.session_event(changed(1, |_| {}));
     bridge.session_event(changed(2, |message| message.retain = true));
     assert_eq!(output(&mut bridge), "PUBLISH");
-    bridge.hold_retained(false);
+    bridge.release_retained(|_| {});
     assert_eq!(output(&mut bridge), "PUBLISH");
 
-    let (mut meeting, topic) = (Meeting::new(Duration::ZERO), "a".try_into()?);
+    let (mut meeting, topic) = (Meeting::new(NewSession::default(), true, Duration::ZERO), "a".try_into()?);
+    meeting.note_subscribed(Duration::from_millis(200));
     assert!(meeting.note_topic(&topic, Duration::from_millis(500)));
     assert!(!meeting.note_topic(&topic, Duration::from_millis(900)), "a live message");
-    assert_eq!(meeting.ends_at(), Duration::from_millis(1500));
+    assert_eq!(meeting.ends_at(), Duration::from_millis(1700));
     Ok(())
+}
+
+#[test]
+fn after_a_lost_session_only_a_value_that_still_waits_wins() {
+    for (is_first, has_backlog, waiting, winners) in [
+        (true, false, None, [true, true]),
+        (false, false, None, [false, false]),
+        (false, true, None, [true, true]),
+        (false, true, Some(5), [false, true]),
+    ] {
+        let mut meeting = Meeting::new(NewSession { is_first, resends: true }, has_backlog, Duration::ZERO);
+        waiting.into_iter().for_each(|number| meeting.note_waiting(MessageHandle(number)));
+        assert_eq!([4, 5].map(|number| meeting.is_winner(MessageHandle(number))), winners);
+    }
 }

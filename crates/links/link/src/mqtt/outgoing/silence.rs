@@ -74,7 +74,9 @@ impl Outgoing {
         late.sort_by_key(|sent| sent.record.position());
         let Some(oldest) = late.first().filter(|oldest| oldest.at + wait <= now) else { return Ok(()) };
         self.history.silences = (self.history.silences + 1).min(DOUBLINGS);
-        self.history.pace.slow_down(now, self.history.pace.round(), Objection::Silence);
+        let is_standstill = self.waiting.is_empty() && self.held().is_some();
+        let objection = if is_standstill { Objection::Standstill } else { Objection::Silence };
+        self.history.pace.slow_down(now, self.history.pace.round(), objection);
         if self.plan.version.is_v5() {
             return Err(BridgeError::Ignored { position: oldest.record.position(), seconds: wait.as_secs() });
         }
