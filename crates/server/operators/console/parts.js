@@ -113,21 +113,40 @@ export function dialog(title, content) {
     h("h2", { id }, title),
     content(() => element.close()),
   );
+  // The second click of a double click was aimed at what the dialog now covers.
+  element.addEventListener("click", ignoreRepeatedClick, { capture: true });
   document.querySelector("main").append(element);
   element.showModal();
   return element;
+}
+
+/** @param {MouseEvent} event */
+function ignoreRepeatedClick(event) {
+  if (event.detail < 2 || !(event.target instanceof HTMLButtonElement)) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+/** Returns a function that throws once the operator has closed the dialog that is open now. */
+export function watchForCancel() {
+  const asking = [...document.querySelectorAll("dialog")].findLast((one) => one.open);
+  return () => {
+    if (asking && !asking.open) throw new Error("Nothing is changed.");
+  };
 }
 
 export const tell = (title, words) => dialog(title, (close) => [h("p", words), button("Close", close)]);
 
 /** Asks before a change. The dialog stays open with the error if the change fails, and shows the text or element that `act` may return. */
 export function ask({ title, about, fields, verb, act }) {
-  dialog(title, (close) => {
+  const asking = dialog(title, (close) => {
     async function confirmed(values) {
       const result = await act(values);
+      const wasCancelled = !asking.open;
       close();
       dispatchEvent(new Event("changed"));
       if ((result && typeof result === "string") || result instanceof Node) setTimeout(() => tell("Done", result));
+      else if (wasCancelled) tell("Done", "The change had been sent before you cancelled, and is made.");
     }
     return [h("p", about), form(confirmed, fields, h("div.row.wide", button("Cancel", close), submit(verb)))];
   });

@@ -2,7 +2,7 @@
 
 import { change } from "./api.js";
 import { h } from "./dom.js";
-import { button, dialog } from "./parts.js";
+import { button, dialog, watchForCancel } from "./parts.js";
 import { count, escapedLines, number } from "./words.js";
 
 /** @typedef {{ differences: string[], losses: { text: string, messages: number, needs_force: boolean }[], warnings: string[] }} Plan */
@@ -14,8 +14,10 @@ import { count, escapedLines, number } from "./words.js";
  * @param {{ query?: object, body?: object }} [request]
  */
 export async function planned(method, path, { query, body } = {}) {
+  const stopIfCancelled = watchForCancel();
   /** @type {{ plan: Plan }} */
   const { plan } = await change(method, path, { body, query: { ...query, dry_run: true } });
+  stopIfCancelled();
   return change(method, path, { body, query: await withConsent(query, plan) });
 }
 
@@ -27,6 +29,7 @@ export async function planned(method, path, { query, body } = {}) {
  * @returns {Promise<number>} How many are deleted.
  */
 export async function plannedDeletion(path, query, noun) {
+  const stopIfCancelled = watchForCancel();
   /** @type {Plan} */
   let whole = { differences: [], losses: [], warnings: [] };
   let all = 0;
@@ -39,6 +42,7 @@ export async function plannedDeletion(path, query, noun) {
     from = next;
   }
   for (const loss of whole.losses) loss.text = loss.text.replace(/\d+ messages?/, count(all, "message"));
+  stopIfCancelled();
   const accepted = await withConsent(query, whole);
   let removed = 0;
   for (let from = ""; from != null; ) {

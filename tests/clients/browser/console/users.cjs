@@ -54,6 +54,27 @@ run({
     await (await connect(...press7(secret, 3))).endAsync();
   },
 
+  async "neither Cancel during the plan nor a double click makes the change"() {
+    const state = async () => (await (await api("users/press-7")).json()).disabled;
+    const { promise: cancelled, resolve } = Promise.withResolvers();
+    await tab.page.route(/dry_run/, (route) => cancelled.then(() => route.continue()), { times: 1 });
+    const planned = tab.page.waitForResponse(/dry_run/);
+    await tab.press("Disable");
+    await tab.button("Disable", tab.page.getByRole("dialog")).click();
+    await tab.press("Cancel");
+    resolve();
+    await planned;
+
+    await tab.press("Disable");
+    await tab.button("Disable", tab.page.getByRole("dialog")).click();
+    await tab.sees('locks out 1 client: "press-7" (offline)');
+    await tab.button("Accept and change").dispatchEvent("click", { detail: 2 });
+    await tab.press("Back");
+    await tab.sees("Nothing is changed.");
+    await tab.press("Cancel");
+    assert.deepEqual([await state(), await tab.page.locator("dialog").count()], [false, 0]);
+  },
+
   async "a change leaves alone what another operator has changed meanwhile"() {
     await tab.press("Change");
     await quartet("user change press-7 --group ovens");
