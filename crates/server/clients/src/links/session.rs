@@ -150,8 +150,8 @@ impl TakenLink {
         {
             return;
         }
-        let seal = self.retry_seal();
         self.context.replica.read(|broker| {
+            let seal = retry_seal(broker);
             let link = self.moved_from.unwrap_or(self.link.slot);
             let has_tenants = !broker.registry().tenants().is_empty();
             let finds_tenants = self.finds_tenants || (self.isolates_tenants && has_tenants);
@@ -221,6 +221,11 @@ impl TakenLink {
             reader_window: None,
         })
     }
+}
+
+/// The mask of a tenant id that is never given out.
+fn retry_seal(broker: &Broker) -> IdMask {
+    broker.id_mask(TenantId(NonZeroU32::MAX))
 }
 
 fn record(replica: &Replica, delivery: LinkDelivery, mut message: Arc<Message>) -> Record {
@@ -430,7 +435,7 @@ impl LinkSession for TakenLink {
     }
 
     fn retry_seal(&self) -> IdMask {
-        self.context.replica.read(|broker| broker.id_mask(TenantId(NonZeroU32::MAX)))
+        self.context.replica.read(retry_seal)
     }
 
     fn has(&self, capability: Capability) -> bool {
