@@ -175,3 +175,44 @@ fn new_two_way_bridge_ends_with_one_retained_value_and_keeps_the_other() -> Resu
         Ok(())
     })
 }
+
+#[test]
+fn two_way_bridge_keeps_the_retained_values_that_mosquitto_drops_at_its_subscription() -> Result<()> {
+    const VALUES: u16 = 2500;
+    on_stage(async |stage| {
+        // Mosquitto's default. With the link's Receive Maximum, it sends 2,024 values.
+        let _server = mosquitto(&stage, "max_queued_messages 1000").await?;
+        let there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "valves")).await?;
+        for (mut client, payload) in [(there, "closed"), (stage.client().await?, "open")] {
+            for id in 1..=VALUES {
+                let topic = format!("valve/{id}");
+                client
+                    .send(&frame::publish_with(Version::V5, &topic, payload, 1, Some(id), false, true, &[]))
+                    .await?;
+                client.receive_ack(AckKind::PubAck, id).await?;
+            }
+        }
+        stage
+            .add("hub", &format!("--filter valve/# --remote-filter valve/# --to mqtt://{}", stage.port(1883)))
+            .await?;
+        stage.refused("hub", VALUES.into()).await?;
+        stage.drained("hub").await?;
+        let last = format!("valve/{VALUES}");
+        ensure!(reader(&stage, &last).await?.take().await?.payload == b"open");
+
+        // No lookup is left over, so a live message comes once.
+        let mut here = stage.client().await?;
+        here.subscribe(1, &[(&last, 1)]).await?;
+        ensure!(here.take().await?.payload == b"open");
+        let mut there = Client::connect(stage.port(1883), &Connect::clean(Version::V5, "valves")).await?;
+        for (id, payload) in [(1, "first"), (2, "second")] {
+            there
+                .send(&frame::publish_with(Version::V5, &last, payload, 1, Some(id), false, false, &[]))
+                .await?;
+            there.receive_ack(AckKind::PubAck, id).await?;
+            ensure!(here.take().await?.payload == payload.as_bytes());
+        }
+        ensure!(stage.set_aside("hub").await?.len() == usize::from(VALUES));
+        Ok(())
+    })
+}

@@ -28,6 +28,12 @@ impl<'a> PublishHead<'a> {
         Some(Self { flags: *flags, topic_start: 1 + digits + length.len(), topic, packet_id })
     }
 
+    /// Whether the PUBLISH has RETAIN.
+    #[must_use]
+    pub fn is_retained(&self) -> bool {
+        self.flags & 1 != 0
+    }
+
     /// Whether the topic has more than [`MAX_LEVELS`] levels.
     #[must_use]
     pub fn has_too_many_levels(&self) -> bool {

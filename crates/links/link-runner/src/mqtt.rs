@@ -9,15 +9,14 @@ mod last_write;
 mod login;
 mod meeting;
 mod packets;
-mod transit;
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quartet_broker::RelaySource;
+use quartet_broker::{LinkNote, RelaySource};
 use quartet_link::error::BridgeError;
 use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan, Terms, Unkept};
-use quartet_link::{SessionEvent, note, note_deletion, read_note};
+use quartet_link::{SessionEvent, note, read_note};
 use quartet_packet::Packet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
@@ -31,11 +30,10 @@ pub(crate) use last_write::LastWrite;
 pub(crate) use login::try_out;
 use meeting::Retained;
 use packets::{PacketReader, PacketWriter};
-use transit::Transit;
 
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// The connection is closed if, for this long, the broker neither sends anything nor accepts bytes of a pending write, or leaves a packet
-/// unanswered. A PUBLISH may stay unanswered for as long as pings are answered. `transit.rs` adds time for a slow line.
+/// unanswered. A PUBLISH may stay unanswered for as long as pings are answered. `Transit` adds time for a slow line.
 const SILENCE: Duration = Duration::from_secs(15);
 /// Refused filters are tried again at every so many pings.
 const PINGS_PER_SUBSCRIBE: u32 = 6;
@@ -65,7 +63,6 @@ struct Connected<'a> {
     usual_window: u16,
     retained: Retained,
     last_write: &'a mut LastWrite,
-    transit: Transit,
     pings: u32,
     /// When operators were last given the terms.
     reported_at: Option<Instant>,
@@ -108,7 +105,7 @@ pub(crate) async fn carry(
     let terms = Terms::new(plan.version, &connack);
     let usual_window = terms.session_window().min(runner.plan.window());
     let window = runner.window(session, usual_window, history.wants_later_messages())?;
-    let retained = Retained::begin(runner, session, &connack).await?;
+    let retained = Retained::begin(runner, session, &connack, &terms).await?;
     let unreleased = session.take(window).await?;
     // The packet identifier for SUBSCRIBE comes from the earlier view: it must not belong to a message that was already in flight.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
@@ -151,7 +148,6 @@ pub(crate) async fn carry(
         usual_window,
         retained,
         last_write,
-        transit: Transit::default(),
         pings: 0,
         reported_at: None,
         bridge,
@@ -227,7 +223,7 @@ impl Connected<'_> {
                 }
                 read = self.reader.read(), if reads => {
                     let bytes = read.inspect_err(|_| self.has_closed = true)?;
-                    self.transit.note_read(bytes);
+                    self.bridge.transit().note_read(bytes);
                     self.heard_at = Instant::now();
                 }
                 written = self.writer.write(), if self.writer.is_due => {
@@ -246,7 +242,6 @@ impl Connected<'_> {
                         self.bridge.retry_filters(session.view()?.free_packet_id);
                     }
                     self.reported_at = None;
-                    self.transit.note_ping();
                     self.bridge.ping();
                 }
             }
@@ -257,9 +252,6 @@ impl Connected<'_> {
     fn decode(&mut self, session: &dyn LinkSession) -> Result<(), Failure> {
         while let Some(packet) = self.reader.decode()? {
             self.answers_unwritten += 1;
-            if matches!(packet, Packet::PingResp(_)) {
-                self.transit.note_ping_answered();
-            }
             match packet {
                 Packet::Publish(publish) => {
                     let mut findings = std::mem::take(&mut self.reader.findings);
@@ -294,7 +286,8 @@ impl Connected<'_> {
         // Before anything is awaited, so that the next link sees the room that these take.
         let encoded = output.packets.drain(..).try_for_each(|packet| {
             let before = self.writer.output.len();
-            self.writer.put(&packet).map(|()| self.transit.note_written(self.writer.output.len() - before))
+            let put = self.writer.put(&packet);
+            put.map(|()| self.bridge.transit().note_written(self.writer.output.len() - before))
         });
         self.retained.overrule(self.runner, session, &self.bridge, &mut output.commands).await?;
         session.propose(output.commands).await;
@@ -312,8 +305,8 @@ impl Connected<'_> {
         }
         encoded?;
         if output.has_acknowledged && std::mem::take(&mut self.has_unkept) {
-            losses::commit(self.runner, session, None, vec![RelaySource::Note(note_deletion(Unkept::NOTE))])
-                .await?;
+            let deletion = RelaySource::Note(LinkNote::deletion(Unkept::NOTE));
+            losses::commit(self.runner, session, None, vec![deletion]).await?;
         }
         if !output.dead_letters.is_empty() {
             relay::dead_letter(session, progress, &output.dead_letters).await?;
@@ -411,8 +404,8 @@ impl Connected<'_> {
     }
 
     fn check_silence(&mut self) -> Result<(), Failure> {
-        let silence = SILENCE + self.transit.time_to_send();
-        let patience = SILENCE + self.transit.time_to_answer();
+        let silence = SILENCE + self.bridge.transit().time_to_send();
+        let patience = SILENCE + self.bridge.transit().time_to_answer();
         // The link itself does not read. A dead connection then shows when a ping cannot be written.
         if self.bridge.is_line_full() {
             self.heard_at = Instant::now();

@@ -81,6 +81,12 @@ pub trait LinkSession: Send {
     /// The retained message on this topic, unless it has come through this link, which then does not send it.
     fn retained_to_send(&self, topic: &Topic) -> Option<MessageHandle>;
 
+    /// Whether the retained message on this topic has come through this link.
+    fn has_brought_retained(&self, topic: &Topic) -> bool;
+
+    /// Up to `most` topics that have a retained message, in order, from `from` on.
+    fn retained_topics(&self, from: &str, most: usize) -> Vec<String>;
+
     /// The key that seals the marks of retried dead letters.
     fn retry_seal(&self) -> IdMask;
 

@@ -45,7 +45,7 @@ pub use dead_letter::{DeadLetter, Refusal, RefusalReason, one_line};
 pub use definition::{LinkDefinition, check_name};
 pub use fault::{Hint, Rejection};
 pub use lists::List;
-pub use notes::{Loss, Losses, note, note_deletion, read_note};
+pub use notes::{Loss, Losses, note, read_note};
 pub use plan::{LinkPlan, TargetPlan};
 pub use quartet_link_options as options;
 pub use record::{Record, SessionEvent};

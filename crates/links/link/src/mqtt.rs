@@ -7,30 +7,34 @@ pub(crate) mod incoming;
 mod line;
 mod meeting;
 mod outgoing;
+mod output;
 mod pace;
 mod publish;
 mod remote_filters;
 mod subscribing;
 mod terms;
+mod transit;
 mod verdict;
 mod written;
 
 use quartet_broker::Message;
-use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
+use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version, matches};
 
 use crate::error::{ContentError, DefinitionError, UrlError};
 use crate::local::{maximum_qos, with_body};
 use crate::plan::filters;
 use crate::{LinkDefinition, Record, Shape, TargetUrl};
 pub use awaited::Awaited;
-pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
+pub use bridge::Bridge;
 pub use history::BridgeHistory;
 pub use incoming::{Findings, Unkept};
 pub use line::Incoming;
-pub use meeting::{Meeting, NewSession};
+pub use meeting::{Lookup, Meeting, NewSession};
+pub use output::{BridgeCommand, BridgeOutput};
 pub use quartet_connection::HeldAccount;
 use remote_filters::disjoint;
 pub use terms::Terms;
+pub use transit::Transit;
 pub use verdict::{Reply, Verdict, verdict};
 
 /// The validated settings of a link to another MQTT broker.
@@ -63,6 +67,8 @@ pub struct MqttPlan {
     /// Whether the messages of a tenant for which the other broker stays full become dead letters. An operator has to ask for it, since
     /// those messages are good.
     pub(crate) spares_other_tenants: bool,
+    /// Whether some topic goes both ways.
+    pub(crate) is_two_way: bool,
 }
 
 impl MqttPlan {
@@ -106,8 +112,20 @@ impl MqttPlan {
             local_prefix: prefix(&definition.local_prefix)?,
             remote_prefix: prefix(&definition.remote_prefix)?,
             remote_filters,
+            is_two_way: false,
             spares_other_tenants: definition.order.as_deref() == Some("tenant"),
         })
+    }
+
+    /// The filter that asks the other broker for its retained message on this topic of the cluster. `None` if the link does not take that
+    /// topic, or has subscribed to just that filter.
+    #[must_use]
+    pub fn lookup_filter(&self, topic: &Topic) -> Option<TopicFilter> {
+        let remote = with_prefix(topic.as_str(), &self.local_prefix, &self.remote_prefix)?;
+        let filter = TopicFilter::try_from(remote.as_str()).ok()?;
+        let is_taken = self.remote_filters.iter().any(|taken| matches(taken, &remote));
+        let is_subscribed = self.subscriptions.contains(&filter) || self.retired.contains(&filter);
+        (is_taken && !is_subscribed).then_some(filter)
     }
 
     /// The message that a record becomes at the other broker; `None` if it is filtered.

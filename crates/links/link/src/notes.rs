@@ -1,7 +1,6 @@
 //! Reads and writes a link's notes (its replicated key-value entries) as JSON, including the record of data that its target or source has
 //! lost.
 
-use bytes::Bytes;
 use quartet_broker::LinkNote;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -16,12 +15,6 @@ const DISMISSED: &str = "dismissed";
 /// Builds a note that stores `value` as JSON under `key`.
 pub fn note(key: &str, value: &impl Serialize) -> LinkNote {
     LinkNote { key: key.to_owned(), value: serde_json::to_vec(value).unwrap_or_default().into() }
-}
-
-/// Builds the note that deletes `key`.
-#[must_use]
-pub fn note_deletion(key: &str) -> LinkNote {
-    LinkNote { key: key.to_owned(), value: Bytes::new() }
 }
 
 /// The inverse of [`note`]. `None` if there is no note.

@@ -95,7 +95,7 @@ impl LinkPlan {
             (Some(_), _) => return Err(DefinitionError::MisusedFrom),
         };
         check_options(&definition, kind)?;
-        let (target, usual_batch) = match kind {
+        let (mut target, usual_batch) = match kind {
             "postgresql" => {
                 (TargetPlan::Postgres(PostgresPlan::new(name, &definition, &url)?), POSTGRESQL_BATCH)
             }
@@ -115,6 +115,9 @@ impl LinkPlan {
             return Err(DefinitionError::BatchSize { max: LARGEST_BATCH });
         }
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
+        if let TargetPlan::Mqtt(plan) = &mut target {
+            plan.is_two_way = is_two_way(&filters, plan);
+        }
         let mut shape = Shape::new(&definition)?;
         shape.keys = Keys { derive: derive(&definition, &target)?, link: name.to_owned() };
         shape.deletions = match kind {
@@ -212,8 +215,7 @@ impl LinkPlan {
         let definition = &self.definition;
         let sends_all =
             definition.condition.is_none() && definition.body.is_none() && definition.from_stream.is_none();
-        sends_all
-            && matches!(&self.target, TargetPlan::Mqtt(plan) if plan.retains && is_two_way(&self.filters, plan))
+        sends_all && matches!(&self.target, TargetPlan::Mqtt(plan) if plan.retains && plan.is_two_way)
     }
 
     /// Extra checks for a new definition: rejects a jq expression or a URL that would not behave as written. Links that an earlier release

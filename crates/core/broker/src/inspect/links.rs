@@ -79,10 +79,18 @@ impl Inspector<'_> {
     /// The retained message on this topic, unless the session `link` has published it.
     #[must_use]
     pub fn retained_of_others(self, link: SessionSlot, topic: &Topic) -> Option<MessageHandle> {
-        let client_id = &self.receivers.sessions.get(link)?.client_id;
         let retained = self.store.retained.get(topic)?;
-        let is_own = retained.is_published_by(self.cluster.seed, client_id.as_str());
-        (!is_own && !retained.expired(self.cluster.time)).then_some(retained.handle)
+        (!self.has_retained_from(link, topic) && !retained.expired(self.cluster.time))
+            .then_some(retained.handle)
+    }
+
+    /// Whether the session `link` has published the retained message on this topic.
+    #[must_use]
+    pub fn has_retained_from(self, link: SessionSlot, topic: &Topic) -> bool {
+        let found = self.receivers.sessions.get(link).zip(self.store.retained.get(topic));
+        found.is_some_and(|(link, retained)| {
+            retained.is_published_by(self.cluster.seed, link.client_id.as_str())
+        })
     }
 
     /// The link with this name.

@@ -85,7 +85,7 @@ impl PacketReader {
 
     /// Whether the packet that has begun to arrive is a PUBLISH with RETAIN.
     pub(super) fn has_part_of_retained(&self) -> bool {
-        self.input.first().is_some_and(|first| first & 0xf1 == 0x31)
+        PublishHead::of(&self.input).is_some_and(|head| head.is_retained())
     }
 
     pub(super) fn decode(&mut self) -> Result<Option<Packet>, Failure> {

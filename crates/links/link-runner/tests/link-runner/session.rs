@@ -77,6 +77,14 @@ impl LinkSession for Session {
         None
     }
 
+    fn has_brought_retained(&self, _: &Topic) -> bool {
+        false
+    }
+
+    fn retained_topics(&self, _: &str, _: usize) -> Vec<String> {
+        Vec::new()
+    }
+
     fn retry_seal(&self) -> IdMask {
         Broker::new(0, Default::default()).id_mask(TenantId(NonZeroU32::MAX))
     }

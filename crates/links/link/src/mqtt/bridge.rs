@@ -7,99 +7,30 @@
 //! ```
 //! A side without room leaves the PUBLISH unanswered, and the connection stays. `line.rs` holds what this cluster has no room for.
 
+mod receiving;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use quartet_broker::{
-    Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, MESSAGE_ID, Message, MessageOutline, PublishMarks,
-    PublishVerdict, ServerPacket, Undelivered,
-};
+use quartet_broker::{AckKind, LinkMarks, ServerPacket, Undelivered};
 use quartet_packet::{
-    ConnAck, Packet, PacketId, PacketType, PingReq, PubAck, PubComp, PubRec, Publish, PublishProperties,
-    PublishProperty, QoS, ReasonCode, Topic, Utf8String, matches,
+    ConnAck, Packet, PacketId, PacketType, PingReq, Publish, ReasonCode, Topic, TopicFilter, Utf8String,
 };
 
-use super::incoming::{Findings, UNWANTED, Unkept, refusal_of};
-use super::line::{Incoming, Line};
+use super::incoming::{Findings, Unkept};
+use super::line::Line;
 use super::outgoing::Outgoing;
 use super::subscribing::Subscribing;
 use super::terms::Terms;
 use super::verdict::Reply;
-use super::{Awaited, BridgeHistory, HeldAccount, MqttPlan};
+use super::{Awaited, BridgeHistory, BridgeOutput, HeldAccount, MqttPlan, Transit};
 use crate::error::{BridgeError, Stall};
-use crate::{Record, Refusal, SessionEvent, Shape};
-
-/// No further PUBLISH is prepared while this many payload bytes wait for the socket.
-const OUTPUT_BYTES: usize = 256 << 10;
+use crate::{Record, SessionEvent, Shape};
 
 /// The bridge asks for more records while fewer than this many bytes wait to be sent. That keeps the network busy until the next records
 /// are read.
 const WAITING_BYTES: usize = 4 << 20;
-
-/// A command for the link's session.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BridgeCommand {
-    /// Acknowledgements of the other broker.
-    Acknowledge(Vec<Ack>),
-    /// A message of the other broker.
-    Publish(Incoming),
-    /// The link waits in line for room in this cluster. The session answers with [`ServerPacket::Room`].
-    AwaitRoom {
-        /// The first waiting message. `None` if no more wait.
-        next: Option<MessageOutline>,
-        /// Whether the link acknowledges nothing until this message is published.
-        is_stalled: bool,
-    },
-}
-
-/// The I/O that the bridge asks its caller, the link's runner, to perform.
-#[derive(Debug, Default)]
-pub struct BridgeOutput {
-    /// Packets to send to the other broker, in order.
-    pub packets: Vec<Packet>,
-    /// Commands to propose for the link's session, in order.
-    pub commands: Vec<BridgeCommand>,
-    /// The number of messages delivered, in either direction.
-    pub carried: u64,
-    /// The number of messages that `--where` has left out.
-    pub filtered: u64,
-    /// One error text for each incoming message that is not published here.
-    pub refused: Vec<String>,
-    /// Whether an incoming message was acknowledged. The note of an [`Unkept`] message is then outdated.
-    pub has_acknowledged: bool,
-    /// Records for the link's dead letters. Report each to [`Bridge::dead_letter`] once the log has it.
-    pub dead_letters: Vec<(Record, Refusal)>,
-    bytes: usize,
-}
-
-impl BridgeOutput {
-    pub(super) fn send(&mut self, packet: Packet) {
-        if let Packet::Publish(publish) = &packet {
-            self.bytes += publish.payload.len();
-        }
-        self.packets.push(packet);
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.bytes >= OUTPUT_BYTES
-    }
-
-    pub(super) fn acknowledge(&mut self, kind: AckKind, packet_id: PacketId) {
-        self.propose(Ack { kind, packet_id, reason: ReasonCode::Success });
-    }
-
-    pub(super) fn propose(&mut self, ack: Ack) {
-        match self.commands.last_mut() {
-            Some(BridgeCommand::Acknowledge(acks)) if acks.len() < usize::from(u16::MAX) => acks.push(ack),
-            Some(
-                BridgeCommand::Acknowledge(_) | BridgeCommand::Publish(_) | BridgeCommand::AwaitRoom { .. },
-            )
-            | None => self.commands.push(BridgeCommand::Acknowledge(vec![ack])),
-        }
-    }
-}
 
 /// The state machine of one connection to another broker. It does no I/O.
 #[derive(Debug)]
@@ -219,6 +150,11 @@ impl Bridge {
     pub fn ping(&mut self) {
         self.outgoing.note_ping();
         self.output.packets.push(Packet::PingReq(PingReq));
+    }
+
+    /// What is on its way to the broker and back.
+    pub fn transit(&mut self) -> &mut Transit {
+        &mut self.outgoing.transit
     }
 
     /// Whether the broker makes the link wait: it has answered a ping that followed the [awaited](Self::awaited) PUBLISH, and no later
@@ -450,6 +386,12 @@ impl Bridge {
         }
     }
 
+    /// Asks the broker for its retained messages on these topics. Call it only while the bridge [is subscribed](Self::is_subscribed).
+    pub fn look_up_retained(&mut self, topics: Vec<TopicFilter>, free: PacketId) {
+        self.subscribing.add_lookups(topics);
+        self.change_subscriptions(free);
+    }
+
     /// Lets retained messages, and all behind them, wait for the end of a [`Meeting`](super::Meeting).
     pub fn hold_retained(&mut self) {
         self.outgoing.holds_retained = true;
@@ -465,173 +407,8 @@ impl Bridge {
         self.outgoing.note_answer(packet, reason, &mut self.output);
     }
 
-    /// Handles a PUBLISH from the other broker. What cannot be published here becomes a dead letter.
-    ///
-    /// # Errors
-    /// Why the connection must end.
-    pub fn receive(&mut self, publish: Publish, findings: Findings) -> Result<(), BridgeError> {
-        let Publish { topic, packet_id, dup, qos, retain, message_expiry, properties, payload, .. } = publish;
-        let remote = topic.ok_or(BridgeError::TopicAlias)?;
-        if self.full.is_some() {
-            return Ok(());
-        }
-        // Before MQTT 5.0, some brokers resend on a timer. The answer to the original is also the answer to the resend.
-        let bytes = findings.unread_bytes.unwrap_or(payload.len());
-        if packet_id.is_some_and(|packet_id| self.received.insert(packet_id, bytes).is_some()) && dup {
-            return Ok(());
-        }
-        let (properties, key) = self.take_key(properties, packet_id.filter(|_| qos == QoS::AtLeastOnce));
-        let message = Message {
-            topic: remote,
-            qos,
-            retain,
-            message_expiry,
-            properties,
-            payload,
-            published_by: None,
-            id: None,
-        };
-        let Some((message, verdict)) = self.judge(message, packet_id, bytes, findings) else { return Ok(()) };
-        let incoming = Incoming { packet_id, dup, message, verdict, key, marks: PublishMarks::default() };
-        if let Some(packet_id) = packet_id {
-            if !self.line.propose_or_hold(incoming, &mut self.output.commands) {
-                self.received.remove(&packet_id);
-            }
-            return Ok(());
-        }
-        if retain && verdict == PublishVerdict::Admit {
-            self.line.note_retained_qos0(&incoming.message.topic);
-        }
-        self.unanswered += 1;
-        self.output.commands.push(BridgeCommand::Publish(incoming));
-        Ok(())
-    }
-
-    /// Returns the message for the log, with its verdict. `None` if it has to stay at the other broker, which ends the connection.
-    fn judge(
-        &mut self,
-        message: Message,
-        packet_id: Option<PacketId>,
-        bytes: usize,
-        findings: Findings,
-    ) -> Option<(Message, PublishVerdict)> {
-        let plan = &self.outgoing.plan;
-        let dropped = |message| Some((Message { payload: Bytes::new(), ..message }, UNWANTED));
-        // Check the topic again: a subscription may be wider than the configured filters, or left over from an earlier definition.
-        if !plan.remote_filters.iter().any(|filter| matches(filter, &message.topic)) {
-            return dropped(message);
-        }
-        let unkept = packet_id.map(|packet_id| Unkept::new(packet_id, bytes));
-        if self.skipped.take_if(|skipped| Some(*skipped) == unkept.map(Unkept::skipped)).is_some() {
-            self.output.refused.push(format!("{:?}: an operator has skipped it", message.topic.as_str()));
-            return dropped(message);
-        }
-        if let Some(unkept) = unkept.filter(|_| findings.unread_bytes.is_some()) {
-            self.full = Some(BridgeError::TooLargeToKeep { unkept });
-            return None;
-        }
-        let (message, refused) = plan.judge(message, findings);
-        let Some((code, why)) = refused else { return Some((message, PublishVerdict::Admit)) };
-        let Some(packet_id) = packet_id else {
-            // Nobody acknowledges QoS 0, and a flood of it must not fill the dead letters.
-            self.output.refused.push(why);
-            return dropped(message);
-        };
-        self.refusals.insert(packet_id, why);
-        Some((message, PublishVerdict::Refuse(code)))
-    }
-
-    /// Returns the properties without the id that the link has asked for, and the key for a resend under `packet_id`. The packet
-    /// identifier is a part of it, because the publishers at the other broker may use equal keys.
-    fn take_key(
-        &self,
-        mut properties: PublishProperties,
-        packet_id: Option<PacketId>,
-    ) -> (PublishProperties, Option<Utf8String>) {
-        let has_ids = self.outgoing.plan.asks_for_ids && self.outgoing.terms.has_ids;
-        let key = properties
-            .last_user_property(if has_ids { MESSAGE_ID } else { IDEMPOTENCY_KEY })
-            .filter(|key| !key.is_empty());
-        if has_ids {
-            let mut all = Vec::from_iter(properties.iter());
-            all.pop_if(
-                |last| matches!(last, PublishProperty::UserProperty(name, _) if name.as_str() == MESSAGE_ID),
-            );
-            properties = PublishProperties::new(all).unwrap_or(properties);
-        }
-        (properties, packet_id.zip(key).and_then(|(id, key)| format!("{id}:{key}").try_into().ok()))
-    }
-
-    /// Handles the local session's answer to a packet of the other broker, and forwards the acknowledgement.
-    fn answer(&mut self, answer: &ServerPacket) {
-        let (packet, has_arrived) = match *answer {
-            ServerPacket::PubAck(_, ReasonCode::QuotaExceeded)
-            | ServerPacket::PubRec(_, ReasonCode::QuotaExceeded) => {
-                self.full.get_or_insert(BridgeError::ClusterFull);
-                (None, false)
-            }
-            ServerPacket::PubAck(id, ReasonCode::PacketTooLarge)
-            | ServerPacket::PubRec(id, ReasonCode::PacketTooLarge) => {
-                let unkept = Unkept::new(id, self.received.get(&id).copied().unwrap_or(0));
-                self.full.get_or_insert(BridgeError::TooLargeToKeep { unkept });
-                (None, false)
-            }
-            ServerPacket::PubAck(id, reason) => (Some(Packet::PubAck(PubAck::new(id))), !reason.is_error()),
-            ServerPacket::PubRec(id, reason) => (Some(Packet::PubRec(PubRec::new(id))), !reason.is_error()),
-            ServerPacket::PubComp(id, _) => {
-                ((!self.forgotten.remove(&id)).then(|| Packet::PubComp(PubComp::new(id))), false)
-            }
-            ServerPacket::Routed => (None, true),
-            ServerPacket::ConnAck { .. }
-            | ServerPacket::Publish { .. }
-            | ServerPacket::PubRel(..)
-            | ServerPacket::FreeId(..)
-            | ServerPacket::SubAck(..)
-            | ServerPacket::UnsubAck(..)
-            | ServerPacket::Replaying
-            | ServerPacket::AwaitsRetained(_)
-            | ServerPacket::WindowEmpty
-            | ServerPacket::Held(_)
-            | ServerPacket::Room(_)
-            | ServerPacket::Deferred { .. }
-            | ServerPacket::KeyNote(..)
-            | ServerPacket::Linked(..)
-            | ServerPacket::Published(..)
-            | ServerPacket::BatchPublished(..)
-            | ServerPacket::Retried(..)
-            | ServerPacket::SavedPublished(..)
-            | ServerPacket::Relayed(..) => return,
-        };
-        if let ServerPacket::PubAck(id, _) = answer {
-            self.received.remove(id);
-        }
-        if let ServerPacket::PubAck(id, reason) | ServerPacket::PubRec(id, reason) = *answer {
-            let denied = (reason == ReasonCode::NotAuthorized).then(|| refusal_of(reason).answer);
-            let why = self.refusals.remove(&id).or(denied);
-            self.output.refused.extend(why.filter(|_| packet.is_some()));
-            self.output.has_acknowledged |= packet.is_some();
-            self.line.note_answer();
-        } else {
-            self.unanswered -= 1;
-        }
-        self.answers += 1;
-        self.output.carried += u64::from(has_arrived);
-        self.output.packets.extend(packet);
-    }
-
     fn change_subscriptions(&mut self, packet_id: PacketId) {
         let Outgoing { plan, terms, .. } = &self.outgoing;
         self.output.packets.extend(self.subscribing.open_next(packet_id, plan, terms));
-    }
-
-    fn forget(&mut self, packet_id: PacketId) {
-        self.forgotten.insert(packet_id);
-        self.release(packet_id);
-    }
-
-    fn release(&mut self, packet_id: PacketId) {
-        self.received.remove(&packet_id);
-        self.unanswered += 1;
-        self.output.acknowledge(AckKind::PubRel, packet_id);
     }
 }

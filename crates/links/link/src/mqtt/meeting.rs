@@ -7,6 +7,9 @@
 //!
 //! MQTT does not say which retained messages come from the past, or when those end. So the link holds its own back until no further topic
 //! has come for a while. A second message on a topic is a live one, and replaces this cluster's value.
+//!
+//! A broker that has many retained messages may drop some of them, as Mosquitto does above `max_queued_messages`. So the link then looks up
+//! each topic that it is about to overwrite and has heard nothing of.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -16,6 +19,8 @@ use quartet_broker::MessageHandle;
 use quartet_packet::Topic;
 use serde::{Deserialize, Serialize};
 
+use crate::Record;
+
 /// A meeting ends after this pause, and one round trip.
 const QUIET: Duration = Duration::from_secs(1);
 
@@ -23,13 +28,39 @@ const QUIET: Duration = Duration::from_secs(1);
 const LONGEST: Duration = Duration::from_mins(5);
 const MOST_TOPICS: usize = 1 << 20;
 
+/// A broker that has sent this many retained messages may have dropped others. That is the limit of Mosquitto 1.6; later ones have 1,000.
+const MAY_DROP_FROM: usize = 100;
+
+/// The most topics in one lookup. Their messages fit into the broker's queue.
+const LOOKUP_TOPICS: usize = 64;
+
 /// What a link stores from the start of a new session until its retained messages may go.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NewSession {
     /// Whether the link has not exchanged messages with this broker before.
     pub is_first: bool,
     /// Whether all retained messages are to be queued again.
     pub resends: bool,
+    /// What is left to look up, if the broker may have dropped retained messages.
+    #[serde(default)]
+    pub lookup: Option<Lookup>,
+}
+
+/// How far the lookups have come.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Lookup {
+    /// Where this cluster's retained topics go on.
+    pub from: String,
+    /// How many connections have begun a lookup there.
+    pub tries: u32,
+}
+
+impl Lookup {
+    /// How many topics a new connection looks up at once. A broker may end the connection at too many filters, or at any further one.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        LOOKUP_TOPICS.unbounded_shr(self.tries)
+    }
 }
 
 impl NewSession {
@@ -48,13 +79,15 @@ pub struct Meeting {
     /// The number of the oldest message in the link's queue. `None` while the queue has messages that the link has not seen.
     first_waiting: Option<u64>,
     topics: HashSet<u64>,
+    /// The topics whose deletion waits in the link's queue, as far as the link has read it.
+    deleted: HashSet<u64>,
     hasher: RandomState,
 }
 
 impl Meeting {
     /// A meeting that begins or goes on now. `has_backlog` says whether the link's queue has messages.
     #[must_use]
-    pub fn new(session: NewSession, has_backlog: bool, now: Duration) -> Self {
+    pub fn new(session: &NewSession, has_backlog: bool, now: Duration) -> Self {
         Self {
             is_first: session.is_first,
             began: now,
@@ -62,6 +95,7 @@ impl Meeting {
             round_trip: None,
             first_waiting: (!has_backlog).then_some(u64::MAX),
             topics: HashSet::new(),
+            deleted: HashSet::new(),
             hasher: RandomState::new(),
         }
     }
@@ -75,9 +109,37 @@ impl Meeting {
         is_first
     }
 
+    /// Whether the other broker has sent a retained message on this topic.
+    #[must_use]
+    pub fn has_heard_of(&self, topic: &Topic) -> bool {
+        self.topics.contains(&self.hasher.hash_one(topic.as_str()))
+    }
+
+    /// Whether the other broker has sent so many retained messages that it may have dropped others.
+    #[must_use]
+    pub fn may_have_missed(&self) -> bool {
+        self.topics.len() >= MAY_DROP_FROM
+    }
+
+    /// Whether the meeting can remember no more topics.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.topics.len() >= MOST_TOPICS
+    }
+
     /// Notes a message in the link's queue.
-    pub fn note_waiting(&mut self, message: MessageHandle) {
-        self.first_waiting = Some(self.first_waiting.unwrap_or(u64::MAX).min(message.number()));
+    pub fn note_waiting(&mut self, record: &Record) {
+        let number = record.delivery.handle.number();
+        self.first_waiting = Some(self.first_waiting.unwrap_or(u64::MAX).min(number));
+        if record.message.retain && record.message.payload.is_empty() {
+            self.deleted.insert(self.hasher.hash_one(record.message.topic.as_str()));
+        }
+    }
+
+    /// Whether a deletion of this topic's value waits in the link's queue.
+    #[must_use]
+    pub fn is_deleted(&self, topic: &Topic) -> bool {
+        self.deleted.contains(&self.hasher.hash_one(topic.as_str()))
     }
 
     /// Whether this retained message of this cluster wins over another value of the other broker.
@@ -96,11 +158,17 @@ impl Meeting {
         self.busy_at = now;
     }
 
+    /// Notes that a lookup has begun. Lookups come to an end by themselves, so each has the whole time.
+    pub fn note_lookup(&mut self, now: Duration) {
+        self.began = now;
+        self.busy_at = now;
+    }
+
     /// When the meeting is over, unless more comes.
     #[must_use]
     pub fn ends_at(&self) -> Duration {
         match self.round_trip {
-            _ if self.topics.len() >= MOST_TOPICS => self.began,
+            _ if self.is_full() => self.began,
             Some(trip) => (self.busy_at.max(self.began + trip) + trip + QUIET).min(self.began + LONGEST),
             None => self.began + LONGEST,
         }

@@ -19,7 +19,7 @@ use super::pace::Objection;
 use super::publish::publish_of;
 use super::terms::{NO_RETAIN, Terms, WINDOW_BEFORE_V5};
 use super::verdict::{Reply, Verdict};
-use super::{BridgeHistory, BridgeOutput, MqttPlan};
+use super::{BridgeHistory, BridgeOutput, MqttPlan, Transit};
 use crate::error::Stall;
 use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
 
@@ -79,7 +79,7 @@ pub(super) struct Outgoing {
     /// The highest position that the broker has received on this connection. Deletions of retained values are left out, since they pass
     /// the messages that wait.
     received: u64,
-    open_pings: u32,
+    pub(super) transit: Transit,
     /// The position of the oldest unanswered message when the last ping was sent.
     pinged: u64,
     /// The same for the last ping that was answered. The broker has read that message.
@@ -130,7 +130,7 @@ impl Outgoing {
             open,
             unanswered_bytes: 0,
             received: 0,
-            open_pings: 0,
+            transit: Transit::default(),
             pinged: 0,
             read: 0,
             resends: VecDeque::new(),

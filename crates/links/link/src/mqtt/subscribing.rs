@@ -1,10 +1,13 @@
 //! The link's SUBSCRIBEs and UNSUBSCRIBEs on one connection. One is open at a time. A refused filter stops nothing else, and is tried again.
+//!
+//! A *lookup* subscribes to single topics for their retained messages, and unsubscribes at once. It overlaps the link's own subscriptions,
+//! so a live message may come twice. Subscription Identifiers tell which copy is the extra one [MQTT-3.3.4-3].
 
 use std::collections::VecDeque;
 
 use quartet_packet::{
-    Packet, PacketId, PacketType, QoS, SubAck, Subscribe, SubscriptionOptions, SubscriptionRequest,
-    TopicFilter, UnsubAck, Unsubscribe,
+    Packet, PacketId, PacketType, Publish, QoS, RetainHandling, SubAck, Subscribe, SubscriptionOptions,
+    SubscriptionRequest, TopicFilter, UnsubAck, Unsubscribe,
 };
 
 use super::MqttPlan;
@@ -15,6 +18,10 @@ use crate::plan::BRIDGED;
 /// Maximum number of filters in one SUBSCRIBE or UNSUBSCRIBE. This is the limit of AWS IoT.
 const FILTERS_AT_ONCE: usize = 8;
 
+/// The Subscription Identifiers of a two-way link's own subscriptions, and of its lookups.
+const OWN: u32 = 1;
+const LOOKUP: u32 = 2;
+
 #[derive(Debug)]
 pub(super) struct Subscribing {
     wanted: VecDeque<TopicFilter>,
@@ -22,6 +29,9 @@ pub(super) struct Subscribing {
     /// The filters of the packet that awaits its answer.
     open: Vec<TopicFilter>,
     refused: Vec<(TopicFilter, String)>,
+    lookups: VecDeque<TopicFilter>,
+    /// Whether `open` is a lookup.
+    is_looking_up: bool,
     /// Why a subscription of an earlier definition goes on.
     pub(super) not_ended: Option<String>,
 }
@@ -33,6 +43,8 @@ impl Subscribing {
             retired: plan.retired.clone().into(),
             open: Vec::new(),
             refused: Vec::new(),
+            lookups: VecDeque::new(),
+            is_looking_up: false,
             not_ended: None,
         }
     }
@@ -52,6 +64,10 @@ impl Subscribing {
         self.wanted.extend(self.refused.iter().map(|(filter, _)| filter.clone()));
     }
 
+    pub(super) fn add_lookups(&mut self, filters: Vec<TopicFilter>) {
+        self.lookups.extend(filters);
+    }
+
     /// Takes the next filters into a packet. Old filters end only once all new ones hold, so that no message is lost in between.
     pub(super) fn open_next(
         &mut self,
@@ -59,6 +75,23 @@ impl Subscribing {
         plan: &MqttPlan,
         terms: &Terms,
     ) -> Option<Packet> {
+        if self.is_looking_up {
+            return Some(unsubscribe(packet_id, &self.open));
+        }
+        while let Some(filter) = self.lookups.pop_front() {
+            self.open.push(filter);
+            if !terms.fits(&look_up(packet_id, &self.open, plan, terms))
+                && let Some(filter) = self.open.pop()
+                && !self.open.is_empty()
+            {
+                self.lookups.push_front(filter);
+                break;
+            }
+        }
+        if !self.open.is_empty() {
+            self.is_looking_up = true;
+            return Some(look_up(packet_id, &self.open, plan, terms));
+        }
         while self.open.len() < FILTERS_AT_ONCE
             && let Some(filter) = self.wanted.pop_front()
         {
@@ -84,16 +117,13 @@ impl Subscribing {
             return None;
         }
         self.open.push(self.retired.pop_front()?);
-        let filters = self.open.iter().cloned().map(Ok).collect();
-        Some(Packet::Unsubscribe(Unsubscribe {
-            packet_id,
-            filters,
-            beyond: Default::default(),
-            user_properties: Default::default(),
-        }))
+        Some(unsubscribe(packet_id, &self.open))
     }
 
     pub(super) fn note_suback(&mut self, suback: &SubAck, terms: &mut Terms) {
+        if self.is_looking_up {
+            return;
+        }
         for (filter, code) in std::mem::take(&mut self.open).into_iter().zip(&suback.reasons) {
             if let Some(granted) = QoS::from_u8(code.value()) {
                 self.refused.retain(|(refused, _)| *refused != filter);
@@ -106,6 +136,9 @@ impl Subscribing {
     }
 
     pub(super) fn note_unsuback(&mut self, unsuback: &UnsubAck) {
+        if std::mem::take(&mut self.is_looking_up) {
+            return self.open.clear();
+        }
         for (filter, code) in std::mem::take(&mut self.open).into_iter().zip(&unsuback.reasons) {
             let reply = Reply::new(PacketType::UnsubAck, *code, false, unsuback.reason_string.as_ref());
             if reply.verdict != Verdict::Taken {
@@ -122,6 +155,11 @@ impl Subscribing {
     }
 }
 
+/// Whether this is a live message that comes only because of a lookup. The link's own subscription brings it too.
+pub(super) fn is_extra_copy(publish: &Publish) -> bool {
+    !publish.retain && publish.subscription_identifiers == [LOOKUP]
+}
+
 fn subscribe(packet_id: PacketId, filters: &[TopicFilter], plan: &MqttPlan, terms: &Terms) -> Packet {
     let qos = terms.qos_out.min(plan.maximum_qos);
     let options = if plan.version.is_v5() {
@@ -129,13 +167,41 @@ fn subscribe(packet_id: PacketId, filters: &[TopicFilter], plan: &MqttPlan, term
     } else {
         SubscriptionOptions::new(qos)
     };
+    request(packet_id, filters, options, (plan.is_two_way && terms.has_identifiers).then_some(OWN))
+}
+
+fn look_up(packet_id: PacketId, filters: &[TopicFilter], plan: &MqttPlan, terms: &Terms) -> Packet {
+    let options = SubscriptionOptions {
+        qos: terms.qos_out.min(plan.maximum_qos),
+        no_local: true,
+        retain_as_published: false,
+        retain_handling: RetainHandling::Send,
+    };
+    request(packet_id, filters, options, Some(LOOKUP))
+}
+
+fn request(
+    packet_id: PacketId,
+    filters: &[TopicFilter],
+    options: SubscriptionOptions,
+    subscription_identifier: Option<u32>,
+) -> Packet {
     Packet::Subscribe(Subscribe {
         packet_id,
-        subscription_identifier: None,
+        subscription_identifier,
         filters: filters
             .iter()
             .map(|filter| SubscriptionRequest { filter: Ok(filter.clone()), options })
             .collect(),
+        beyond: Default::default(),
+        user_properties: Default::default(),
+    })
+}
+
+fn unsubscribe(packet_id: PacketId, filters: &[TopicFilter]) -> Packet {
+    Packet::Unsubscribe(Unsubscribe {
+        packet_id,
+        filters: filters.iter().cloned().map(Ok).collect(),
         beyond: Default::default(),
         user_properties: Default::default(),
     })

@@ -31,6 +31,8 @@ pub struct Terms {
     packet_size: Option<u32>,
     has_wildcards: bool,
     has_shares: bool,
+    /// Whether the broker has Subscription Identifiers.
+    pub has_identifiers: bool,
     /// Whether the broker gives each message an id, as Quartet does on request.
     pub(super) has_ids: bool,
     /// Whether the broker has said that it holds a message for which it has no room, as Quartet does. Others may have discarded it.
@@ -55,6 +57,7 @@ impl Terms {
             packet_size: connack.maximum_packet_size.map(Into::into),
             has_wildcards: connack.wildcard_subscription_available,
             has_shares: connack.shared_subscription_available,
+            has_identifiers: version.is_v5() && connack.subscription_identifiers_available,
             has_ids: property(MESSAGE_ID).is_some(),
             holds_messages: property(WHEN_FULL).is_some_and(|value| value.as_str() == WAIT),
         }

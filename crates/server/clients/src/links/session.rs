@@ -434,6 +434,14 @@ impl LinkSession for TakenLink {
         self.context.replica.read(|broker| broker.inspect().retained_of_others(self.link.slot, topic))
     }
 
+    fn has_brought_retained(&self, topic: &Topic) -> bool {
+        self.context.replica.read(|broker| broker.inspect().has_retained_from(self.link.slot, topic))
+    }
+
+    fn retained_topics(&self, from: &str, most: usize) -> Vec<String> {
+        self.context.replica.read(|broker| broker.inspect().retained_topics(from, most))
+    }
+
     fn retry_seal(&self) -> IdMask {
         self.context.replica.read(retry_seal)
     }

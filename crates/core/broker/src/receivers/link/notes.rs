@@ -25,6 +25,14 @@ pub struct LinkNote {
     pub value: Bytes,
 }
 
+impl LinkNote {
+    /// The note that deletes `key`.
+    #[must_use]
+    pub fn deletion(key: &str) -> Self {
+        Self { key: key.into(), value: Bytes::new() }
+    }
+}
+
 /// The values that links remember across a failover, by the link's session slot and the key.
 pub(crate) type NoteTable = BTreeMap<(SessionSlot, String), Bytes>;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use quartet_broker::{ADDED_NOTE, DEFINED_NOTE, MAX_PARTITIONS, Partition, RelaySource};
+use quartet_broker::{ADDED_NOTE, DEFINED_NOTE, LinkNote, MAX_PARTITIONS, Partition, RelaySource};
 use quartet_kafka_ffi::TopicDescription;
 use quartet_link::kafka::{Identity, KafkaSourcePlan, OffsetRange, TopicCursor};
-use quartet_link::{Loss, note, note_deletion, read_note};
+use quartet_link::{Loss, note, read_note};
 use rdkafka::error::RDKafkaErrorCode;
 
 use super::{Source, partition};
@@ -72,7 +72,7 @@ impl Source<'_> {
         let loss = Loss { count: self.flows.unread(name, &marks.offsets), what };
         let partitions = marks.offsets.keys().filter(|known| known.topic.as_str() == name);
         let mut changes = Vec::from_iter(partitions.flat_map(|known| self.epochs.jump(known, 0)));
-        changes.push(RelaySource::Note(note_deletion(OffsetRange::SKIPPED)));
+        changes.push(RelaySource::Note(LinkNote::deletion(OffsetRange::SKIPPED)));
         self.commit(name, Some(loss), changes).await
     }
 

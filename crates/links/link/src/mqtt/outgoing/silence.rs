@@ -19,13 +19,13 @@ const DOUBLINGS: u32 = 5;
 
 impl Outgoing {
     pub(in crate::mqtt) fn note_ping(&mut self) {
-        self.open_pings += 1;
+        self.transit.note_ping();
         self.pinged = self.unanswered().map(Record::position).min().unwrap_or(0);
     }
 
     pub(in crate::mqtt) fn note_ping_answered(&mut self) {
-        self.open_pings = self.open_pings.saturating_sub(1);
-        if self.open_pings == 0 {
+        self.transit.note_ping_answered();
+        if !self.transit.has_open_ping() {
             self.read = self.pinged;
         }
     }

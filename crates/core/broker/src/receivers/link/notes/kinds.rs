@@ -118,7 +118,7 @@ impl<T: NoteValue> NoteKey<T> {
     /// The note that deletes this key.
     #[must_use]
     pub fn deletion(&self) -> LinkNote {
-        LinkNote { key: self.key.to_string(), value: Bytes::new() }
+        LinkNote::deletion(&self.key)
     }
 }
 

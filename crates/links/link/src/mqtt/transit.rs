@@ -5,8 +5,9 @@ use std::time::Duration;
 /// Bytes a second. On a slower line, a large message is taken for a dead connection.
 const SLOWEST_LINE: u64 = 2 << 10;
 
-#[derive(Default)]
-pub(super) struct Transit {
+/// The bytes that are on their way since the last answered ping.
+#[derive(Debug, Default)]
+pub struct Transit {
     open_pings: u32,
     /// The largest packet that was written before the open pings, and the largest since.
     largest_before: usize,
@@ -16,12 +17,14 @@ pub(super) struct Transit {
 }
 
 impl Transit {
-    pub(super) fn note_written(&mut self, packet_size: usize) {
+    /// Notes a packet that was given to the socket.
+    pub fn note_written(&mut self, packet_size: usize) {
         self.largest_since = self.largest_since.max(packet_size);
     }
 
-    pub(super) fn note_read(&mut self, bytes: usize) {
-        if self.open_pings > 0 {
+    /// Notes bytes that have come from the socket.
+    pub fn note_read(&mut self, bytes: usize) {
+        if self.has_open_ping() {
             self.read = self.read.saturating_add(bytes);
         }
     }
@@ -38,13 +41,19 @@ impl Transit {
         }
     }
 
+    pub(super) fn has_open_ping(&self) -> bool {
+        self.open_pings > 0
+    }
+
     /// For how long the broker may have nothing to say, since it has not got a whole packet.
-    pub(super) fn time_to_send(&self) -> Duration {
+    #[must_use]
+    pub fn time_to_send(&self) -> Duration {
         time_for(self.largest_before)
     }
 
     /// The same for one answer, which may also stand behind what the broker sends.
-    pub(super) fn time_to_answer(&self) -> Duration {
+    #[must_use]
+    pub fn time_to_answer(&self) -> Duration {
         time_for(self.largest_before.saturating_add(self.read))
     }
 }
