@@ -7,6 +7,7 @@ mod apply_traffic;
 mod builds;
 mod dead_letters;
 mod dev;
+mod devices;
 mod disconnects;
 mod doctor;
 pub(crate) mod first_hour;

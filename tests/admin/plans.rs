@@ -43,7 +43,7 @@ keep = "7d"
 type Case = (&'static str, &'static str, &'static str, Option<(&'static str, u64, bool)>);
 
 #[rustfmt::skip]
-const CASES: [Case; 46] = [
+const CASES: [Case; 51] = [
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny user shop receive t/odd"}"#, Some(("denied", 5, false))),
     ("loadAccessList", "PUT access?", r#"{"text": "allow anonymous all #\nallow user shop publish #\nallow user shop receive t/even"}"#, Some(("denied", 5, true))),
     ("loadAccessList", "PUT access?", r#"{"text": "allow everyone all #\ndeny client member all #"}"#, Some(("withheld", 10, false))),
@@ -54,6 +54,9 @@ const CASES: [Case; 46] = [
     ("addBan", "POST bans?", r#"{"kind": "user", "value": "shop"}"#, Some(("publisher-denied", 1, false))),
     ("endSession", "DELETE sessions/away?", "null", Some(("deleted", 10, true))),
     ("endSession", "DELETE sessions/member?", "null", Some(("deleted", 10, true))),
+    ("withdrawMessages", "DELETE sessions/away/queue?position=2&last_position=5", "null", Some(("deleted", 4, true))),
+    ("removeSubscription", "DELETE sessions/member/subscriptions?filter=%24share/g/t/%23", "null", Some(("deleted", 10, true))),
+    ("purgeStream", "DELETE streams/s/messages?filter=t/odd", "null", Some(("deleted", 5, true))),
     ("changeStream", "PATCH streams/s?", r#"{"maximum": "1B"}"#, Some(("trimmed", 10, true))),
     ("changeStream", "PATCH streams/s?", r#"{"keep": "10h"}"#, Some(("shortened", 10, true))),
     ("patchLink", "PATCH links/l?", r#"{"topic": "copys"}"#, Some(("redirected", 10, true))),
@@ -74,6 +77,8 @@ const CASES: [Case; 46] = [
     ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"age": "2h"}"#, Some(("aged", 0, true))),
     ("changeSettings", "PATCH settings?", r#"{"maximum_queued_age": "2h"}"#, Some(("aged", 0, true))),
     ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),
+    ("addSubscription", "POST sessions/away/subscriptions?", r#"{"filter": "other", "qos": 1}"#, None),
+    ("removeSubscription", "DELETE sessions/away/subscriptions?filter=t/%23", "null", None),
     ("addUser", "POST users?", r#"{"name": "new"}"#, None),
     ("enableUser", "POST users/shop/enable?", "null", None),
     ("setSecret", "POST users/new/secret?", "{}", None),

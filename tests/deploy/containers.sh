@@ -95,7 +95,7 @@ alone -e QUARTET__LISTENER__0__ANONYMOUS=allow -e QUARTET__NODE__INSECURE=true
 within 30 "the node for a trial is ready" check quartet-alone
 [ "$(podman exec quartet-alone id -u)" = 10001 ]
 "$quartet" sub -h "$(address quartet-alone)" -i bob -c -q 2 -t 'demo/#' -C 1 >"$work/first" &
-within 30 "bob is there" podman exec quartet-alone quartet session show bob
+within 30 "bob is there" podman exec quartet-alone quartet client show bob
 "$quartet" pub -h "$(address quartet-alone)" -q 2 -t demo/t -m first
 wait $!
 "$quartet" pub -h "$(address quartet-alone)" -q 2 -t demo/t -m second
@@ -123,7 +123,7 @@ balancer=$(address "$(name balancer)")
 within 30 "the balancer has nodes" "$quartet" pub -h "$balancer" -t demo -m 1
 timeout 120 "$quartet" sub -h "$balancer" -i bob -c -q 2 -t 'demo/#' -C 500 >"$work/bob" &
 bob=$!
-within 30 "bob is there" podman exec "$(name node-1)" quartet session show bob
+within 30 "bob is there" podman exec "$(name node-1)" quartet client show bob
 for i in $(seq 500); do echo "message $i"; sleep 0.01; done | timeout 120 "$quartet" pub -h "$balancer" -i alice -q 2 -l -t demo/t &
 alice=$!
 within 30 "bob has some" test -s "$work/bob"

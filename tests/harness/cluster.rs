@@ -343,7 +343,7 @@ impl Cluster {
         .await
     }
 
-    /// Returns the output of `quartet session show --json`. That command asks the node with the highest applied log index.
+    /// Returns the output of `quartet client show --json`. That command asks the node with the highest applied log index.
     ///
     /// # Errors
     ///

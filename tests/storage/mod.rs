@@ -9,5 +9,6 @@ mod backup;
 pub(crate) mod collectors;
 mod damage;
 mod disk_reserve;
+mod erasure;
 mod ledger;
 mod whose_disk;

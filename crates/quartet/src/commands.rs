@@ -15,7 +15,7 @@ mod bench;
 pub(crate) mod calendar;
 mod cert;
 mod chaos;
-mod client;
+pub(crate) mod client;
 pub(crate) mod cluster;
 mod completions;
 mod config;
@@ -26,6 +26,7 @@ mod delayed;
 pub(crate) mod dialect;
 mod doctor;
 mod drain;
+mod erasure;
 mod export;
 mod guesses;
 mod healthcheck;
@@ -48,7 +49,6 @@ mod reload;
 mod request;
 mod retained;
 mod server;
-mod session;
 pub(crate) mod settings;
 pub(crate) mod shell;
 mod site;
@@ -110,8 +110,8 @@ enum Command {
     Trace(trace::Arguments),
     #[command(subcommand)]
     Log(log::Command),
-    #[command(subcommand)]
-    Session(session::Command),
+    #[command(subcommand, hide = true)]
+    Session(client::Command),
     #[command(subcommand)]
     Subscription(subscription::Command),
     #[command(subcommand)]
@@ -192,7 +192,7 @@ impl Arguments {
             Command::Why(arguments) => block_on(why::run(arguments)),
             Command::Trace(arguments) => block_on(trace::run(arguments)),
             Command::Log(command) => log::run(command),
-            Command::Session(command) => block_on(session::run(command)),
+            Command::Session(command) => block_on(client::run(command.of_sessions())),
             Command::Subscription(command) => block_on(subscription::run(command)),
             Command::User(command) => block_on(user::run(command)),
             Command::Tenant(command) => block_on(tenant::run(command)),

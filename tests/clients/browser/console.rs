@@ -70,6 +70,16 @@ fn topics_explanations_new_links_and_a_node_that_dies() -> Result<()> {
 }
 
 #[test]
+fn devices_are_steered_and_erased_also_by_their_tenant() -> Result<()> {
+    run("devices.cjs")
+}
+
+#[test]
+fn no_slip_of_the_operator_makes_a_change_and_the_acl_has_a_way_back() -> Result<()> {
+    run("slips.cjs")
+}
+
+#[test]
 fn people_sign_in_with_openid_connect() -> Result<()> {
     run("single_sign_on.cjs")
 }

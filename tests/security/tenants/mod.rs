@@ -1,5 +1,6 @@
 //! Tenants on real nodes. The rules are tested in `crates/core/broker`, and MQTT itself in `tests/mqtt/protocol`.
 
+mod devices;
 mod features;
 mod metrics;
 mod operators;

@@ -130,6 +130,7 @@ impl Driver {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         };
         self.entry([ConnectionCommand::Connect(connect)], true);
         let slot = self.effects.iter().find_map(|effect| {

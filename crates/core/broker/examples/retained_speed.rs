@@ -135,6 +135,7 @@ fn main() -> std::io::Result<()> {
         maximum_packet_size: None,
         login: Default::default(),
         grants: Default::default(),
+        certificate: None,
     })));
     // Set the retained messages. Their topics model sites of 1,000 devices, with 10 values for each device.
     let began = Instant::now();

@@ -1,7 +1,9 @@
 //! Read-only queries for operators: listings, details and statistics.
 
 pub(crate) mod absence;
+pub(crate) mod copies;
 pub(crate) mod dead_letters;
+pub(crate) mod device;
 pub(crate) mod filled_by_tenants;
 pub(crate) mod full_queues;
 pub(crate) mod links;

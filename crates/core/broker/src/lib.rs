@@ -89,6 +89,8 @@ pub use commands::publish_once::{KeyScope, PublishOnce};
 pub use commands::publish_saved::{PublishSaved, SavedMessage};
 pub use commands::publish_superseded::PublishSuperseded;
 pub use commands::refill::{Refill, RefillPart};
+pub use commands::registry::purge::{MAX_PURGED, Purge};
+pub use commands::registry::session::{MAX_WITHDRAWN, SessionChange, Withdrawal};
 pub use commands::registry::switch::Switch;
 pub use commands::registry::tenants::TenantEdit;
 pub use commands::registry::{ChangeRegistry, MAX_EDITS, RegistryChange};
@@ -109,6 +111,7 @@ pub use gate::idempotency::IDEMPOTENCY_KEY;
 pub use gate::inbound::MAX_COPIES_PER_ENTRY;
 pub use gate::outbound::{Cleared, DeniedBy};
 pub use inspect::absence::Absence;
+pub use inspect::device::{Device, UsedSecret};
 pub use inspect::full_queues::FullQueueSearch;
 pub use inspect::links::LinkView;
 pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
@@ -166,6 +169,7 @@ pub use receivers::session::outbound::window::{
 };
 pub use receivers::session::replays::Replay;
 pub use receivers::session::will::SessionWill;
+pub use receivers::stream::purged::PurgedPositions;
 pub use receivers::stream::used_positions::UsedPositions;
 pub use receivers::stream::{MessageStream, StreamRules};
 pub use receivers::waiters::WaiterSweep;
@@ -251,7 +255,9 @@ pub use values::settings::{
     SETTINGS, Settings, WhenLinkQueueFull, WhenPublishDenied, WhenQueueFull, WhenSubscriptionDenied,
     WhenWillDenied,
 };
-pub use values::stream_request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest};
+pub use values::stream_request::{
+    SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest, matches_in_stream,
+};
 pub use values::subscription::Subscription;
 pub use values::tenant::id_mask::IdMask;
 pub use values::tenant::link_tenants::LinkTenants;
@@ -260,6 +266,7 @@ pub use values::tenant::{Quota, Tenant, TenantId, TenantState};
 pub use values::timestamp::{LogIndex, Timestamp};
 pub use values::topic_signature::{SignatureFilter, TopicSignature};
 pub use values::undelivered::{Undelivered, UndeliveredCounts};
+pub use values::visit::{CertificateSerial, Departure, Visit};
 pub use values::waiting::{Credit, Leeway, LineTurn, MessageOutline, Obstacle, Wait, WaitStep};
 
 /// Whether this build has the cargo feature `mutants`, which lets tests enable planted bugs. A node does not compile with that feature.

@@ -30,4 +30,5 @@ pub(crate) mod tenant;
 pub(crate) mod timestamp;
 pub(crate) mod topic_signature;
 pub(crate) mod undelivered;
+pub(crate) mod visit;
 pub(crate) mod waiting;

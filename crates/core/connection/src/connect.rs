@@ -51,6 +51,7 @@ impl Connection {
             login: Login::default(),
             grants: Default::default(),
             maximum_packet_size: connect.maximum_packet_size.map(NonZeroU32::get),
+            certificate: None,
         };
         let client_id = client.client_id.clone();
         self.client = Some(Box::new(client));

@@ -57,6 +57,7 @@ pub struct Connection {
     pub(crate) id: ConnectionId,
     pub(crate) config: Arc<Config>,
     pub(crate) facts: NodeFacts,
+    pub(crate) own_rate: Option<core::num::NonZeroU32>,
     pub(crate) phase: Phase,
     pub(crate) presence: Presence,
     /// Why the socket is closed.
@@ -135,6 +136,7 @@ impl Connection {
         let mut connection = Self {
             id,
             facts: NodeFacts::default(),
+            own_rate: None,
             phase: Phase::AwaitConnect { deadline: now.plus(config.connect_timeout), stopping: false },
             presence: Presence::default(),
             disconnect_reason: None,

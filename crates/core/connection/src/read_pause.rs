@@ -14,6 +14,7 @@
 //! not expire during a pause, because a PINGREQ may be unread.
 
 use alloc::vec::Vec;
+use core::num::NonZeroU32;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -97,6 +98,11 @@ impl ReadPause {
 }
 
 impl Connection {
+    /// Sets the messages per second that an operator has given this client in place of the node's rate. `u32::MAX` lifts all limits.
+    pub fn set_own_rate(&mut self, rate: Option<u32>) {
+        self.own_rate = rate.and_then(NonZeroU32::new);
+    }
+
     /// Applies the publish rate to a packet of `size` bytes. Reading may pause after it.
     pub(crate) fn limit_rate(
         &mut self,
@@ -113,7 +119,13 @@ impl Connection {
         if let Some(client) = &mut self.tenant {
             client.turn = Turn::Unasked;
         }
-        let rate = self.config.publish_rate;
+        let rate = match self.own_rate {
+            None => self.config.publish_rate,
+            Some(NonZeroU32::MAX) => return Ok(()),
+            Some(own) => {
+                PublishRate { messages: own.get(), excess: ExcessAction::Slow, ..self.config.publish_rate }
+            }
+        };
         if rate.messages == 0 && rate.bytes == 0 || !matches!(packet, Packet::Publish(_)) {
             return Ok(());
         }

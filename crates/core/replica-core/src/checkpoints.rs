@@ -123,9 +123,13 @@ impl CheckpointRule {
         }
         let purges_early = mutant!(config.mutants, PurgeBeforeCheckpoint);
         let checkpoint = if purges_early { Some(applied) } else { report.checkpoint };
-        let upto = checkpoint
-            .and_then(|index| self.purge_to(index.0, config.log_kept, slowest(report, self.standby_reached)))
-            .map(LogIndex);
+        let reached = slowest(report, self.standby_reached);
+        let mut upto =
+            checkpoint.and_then(|index| self.purge_to(index.0, config.log_kept, reached)).map(LogIndex);
+        let erased = report.erase_until;
+        if checkpoint >= Some(erased) && reached.is_none_or(|reached| reached >= erased) {
+            upto = upto.max(Some(erased));
+        }
         outputs.extend(upto.filter(|upto| report.purged < *upto).map(Output::Purge));
         if core::mem::replace(&mut self.seen, applied).0 + 1 < applied.0 { CHECK_INTERVAL } else { IDLE_TICK }
     }

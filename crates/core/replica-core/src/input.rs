@@ -132,6 +132,8 @@ pub struct Report {
     pub checkpoint: Option<LogIndex>,
     /// The last purged entry.
     pub purged: LogIndex,
+    /// The entries up to here are to be erased from the disk, so they are not kept for peers that may fall behind later.
+    pub erase_until: LogIndex,
     /// What the I/O layer still waits for before clients may be served, such as the commit of the initial settings or ACL. `None` if
     /// nothing.
     pub awaited: Option<Serving>,

@@ -18,6 +18,8 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
+use super::erasure;
+
 /// Show the state of a cluster, and change its members.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -29,6 +31,7 @@ pub(crate) enum Command {
     Recover(recover::Arguments),
     TransferLeader(transfer_leader::Arguments),
     Upgrade(upgrade::Arguments),
+    Erase(erasure::Arguments),
 }
 
 pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
@@ -41,5 +44,6 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Replace(arguments) => replace::run(arguments).await,
         Command::TransferLeader(arguments) => transfer_leader::run(arguments).await,
         Command::Upgrade(arguments) => upgrade::run(arguments).await,
+        Command::Erase(arguments) => erasure::run(arguments).await,
     }
 }

@@ -1,5 +1,7 @@
 //! `quartet stream …`: subcommands that manage streams, which store the history of topics for replay.
 
+mod purge;
+
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -46,6 +48,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         values: Values,
     },
+    Purge(purge::Arguments),
     /// Remove a stream; if it still has messages, you need --force
     Remove {
         #[command(flatten)]
@@ -105,9 +108,17 @@ impl Shown {
         answer: &A,
         text: impl FnOnce(&A) -> String,
     ) -> anyhow::Result<ExitCode> {
+        self.write(answer, text).map(|()| ExitCode::SUCCESS)
+    }
+
+    /// Like `print`, for a command that goes on, or that chooses its exit code.
+    pub(super) fn write<A: serde::Serialize>(
+        &self,
+        answer: &A,
+        text: impl FnOnce(&A) -> String,
+    ) -> anyhow::Result<()> {
         let text = if self.json { format!("{:#}", json!(answer)) } else { text(answer) };
-        writeln!(anstream::stdout(), "{}", text.trim_end())?;
-        Ok(ExitCode::SUCCESS)
+        Ok(writeln!(anstream::stdout(), "{}", text.trim_end())?)
     }
 }
 
@@ -131,6 +142,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let changed = shown.change(plan, ChangeStream { name, body }).await?;
             shown.print(&changed, details)
         }
+        Command::Purge(arguments) => purge::run(arguments).await,
         Command::List(shown) => {
             shown.print(&shown.target.newest().await?.ask(ListStreams {}).await?, |all| list(&all.streams))
         }

@@ -13,6 +13,7 @@ use quartet_admin::tenants::{
     RemovedTenant, TenantFields,
 };
 
+use super::erasure::WaitFlags;
 use super::pages;
 use super::plan::PlanFlags;
 use super::table::escaped;
@@ -83,8 +84,10 @@ pub(crate) enum Command {
         #[command(flatten)]
         tenant: OneTenant,
     },
-    /// Remove a tenant with its users, tokens, sessions, streams, queues and messages
+    /// Remove a tenant with its users, tokens, sessions, streams, queues and messages, and erase those from the disks
     Remove {
+        #[command(flatten)]
+        wait: WaitFlags,
         #[command(flatten)]
         plan: PlanFlags,
         #[command(flatten)]
@@ -193,8 +196,17 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 describe::tenant(&tenant)
             });
         }
-        Command::Remove { plan, tenant: OneTenant { name, target } } => {
-            return print(&describe::removal(&name, &remove(&target, &name, plan).await?));
+        Command::Remove { wait, plan, tenant: OneTenant { name, target } } => {
+            let removed = remove(&target, &name, plan).await?;
+            writeln!(anstream::stdout(), "{}", describe::removal(&name, &removed).trim_end())?;
+            if !removed.erases {
+                anyhow::ensure!(
+                    !wait.wait,
+                    "nothing is erased from the disks; run quartet cluster erase --wait after the upgrade"
+                );
+                return Ok(ExitCode::SUCCESS);
+            }
+            return print(wait.follow(&target).await?);
         }
     };
     for warning in &changed.warnings {

@@ -4,23 +4,32 @@ use futures::future::join_all;
 
 use crate::client::{Address, Error};
 use crate::links::{Link, LinkState, LinksHere};
-use crate::sessions::{Connections, ConnectionsHere, Kick, KickHere, page_size};
+use crate::sessions::{Busiest, Connections, ConnectionsHere, Kick, KickHere, page_size};
 
-/// Asks all nodes for their connections, and merges the answers into one page, sorted by client id.
+/// Asks all nodes for their connections, and merges the answers into one page, sorted by client id or as the request asks.
 pub async fn connections(nodes: &[(String, Address)], mut request: ConnectionsHere) -> Connections {
     request.address.make_ascii_lowercase();
     let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(request.clone())).collect();
     let mut page = Connections::default();
+    let is_plain = request.sort() == Busiest::Unsorted && request.prefix.is_empty();
     for (answer, (name, _)) in join_all(asked).await.into_iter().zip(nodes) {
         match answer {
-            Ok(answer) => page.connections.extend(answer.connections),
-            Err(_) => page.silent_nodes.push(name.clone()),
+            // A node of 0.8.0 knows neither rates nor tenants, and answers with its first connections.
+            Ok(answer) if is_plain || answer.connections.iter().all(|one| one.traffic.is_some()) => {
+                page.connections.extend(answer.connections);
+            }
+            Ok(_) | Err(_) => page.silent_nodes.push(name.clone()),
         }
     }
     let most = page_size(request.limit);
     page.connections.sort_by(|one, other| one.client_id.cmp(&other.client_id));
+    let sort = request.sort();
+    page.connections
+        .sort_by_key(|one| sort.rank(one.per_second.unwrap_or_default(), one.traffic.unwrap_or_default()));
     page.connections.truncate(most);
-    page.next = page.connections.get(most - 1).map(|last| last.client_id.clone());
+    if sort == Busiest::Unsorted {
+        page.next = page.connections.get(most - 1).map(|last| last.client_id.clone());
+    }
     page
 }
 

@@ -38,5 +38,5 @@ pub(crate) const LIMIT_COUNT: &str = r"^\s*(\+?[0-9_]+|unlimited|default)\s*$";
 pub(crate) const LIMIT_SIZE: &str = concat!(r"^\s*(", size!(), r"|unlimited|default)\s*$");
 pub(crate) const LIMIT_AGE: &str = concat!(r"^\s*(", span!(), r"|never|unlimited|default)\s*$");
 pub(crate) const WHEN_FULL: &str = r"^\s*(keep|drop|drop-newest|drop-oldest|default)\s*$";
-pub(crate) const JOB: &str = r"^((job|failed|doubt)-\+?[0-9]+)?$";
+pub(crate) const JOB: &str = r"^((job|waiting|failed|doubt)-\+?[0-9]+)?$";
 pub(crate) const JOB_KEY: &str = r"^(none|all|publisher|topic(\.\+?[0-9]+)?)$";

@@ -17,12 +17,14 @@ pub mod backlog;
 pub mod bans;
 pub mod dead_letters;
 pub mod delayed;
+pub mod erasure;
 pub mod exchanges;
 pub mod links;
 pub mod membership;
 pub mod nodes;
 pub mod resources;
 pub mod retained;
+pub mod session_changes;
 pub mod session_messages;
 pub mod sessions;
 pub mod settings;
@@ -36,7 +38,7 @@ pub mod waiting;
 pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes alarms sessions session_messages why traffic retained links streams work_queues delayed dead_letters backlog access users tenants bans tokens audit settings membership sites resources);
+crate::table::subjects!(nodes alarms sessions session_messages session_changes why traffic retained links streams work_queues delayed dead_letters backlog access users tenants erasure bans tokens audit settings membership sites resources);
 
 /// What the file of a subject needs.
 mod prelude {

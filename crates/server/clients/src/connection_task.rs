@@ -282,9 +282,6 @@ impl Task {
     #[deny(clippy::wildcard_enum_match_arm)]
     fn carry_out(&mut self, mut permit: Option<&mut ProposalPermit>) {
         let mut outputs = std::mem::take(&mut self.outputs);
-        if self.context.replica.has_events() {
-            self.add_event_fields(&mut outputs);
-        }
         let mut verdict = None;
         let mut remaining = outputs.drain(..);
         while let Some(output) = remaining.next() {
@@ -320,7 +317,9 @@ impl Task {
         if self.connection.client_id().is_some() {
             self.half_open = None;
         }
-        self.context.metrics.traffic.add(self.id.serial, self.connection.take_traffic());
+        let traffic = self.connection.take_traffic();
+        self.context.metrics.traffic.add(self.id.serial, traffic);
+        self.mailbox.traffic.add(&traffic);
         self.context.replica.report_faults(self.id, &self.connection.take_faults());
         self.count_client();
         if let Some(verdict) = verdict {

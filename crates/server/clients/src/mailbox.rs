@@ -16,6 +16,8 @@
 //! Two kinds of items are urgent, and do not wait behind the packets for a slow client: a request to close the connection, and the
 //! confirmation that one of the client's QoS 0 messages has been routed through the Raft log.
 
+mod traffic;
+
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -28,6 +30,7 @@ use quartet_connection::{Config, Connection, StopReason};
 use quartet_edge::limits::payloads::{Charge, LARGE};
 use quartet_packet::{TopicFilter, Utf8String};
 
+use self::traffic::TrafficCounters;
 use crate::finish::FinishHandle;
 use crate::published_topics::PublishedTopics;
 use crate::qos0_backlog::{Qos0Backlog, SHARE, TenantBacklog, TenantPart};
@@ -125,6 +128,7 @@ pub struct Mailbox {
     capacity: usize,
     /// For operators: the client's id, its address and the time of its CONNACK.
     pub(super) client: OnceLock<(Utf8String, SocketAddr, Instant)>,
+    pub(super) traffic: TrafficCounters,
     /// For the plans of changes: where the client has published.
     pub(super) published: Mutex<PublishedTopics>,
     /// Whether the socket's send buffer is full. It is shown to operators.
@@ -149,6 +153,8 @@ pub struct ConnectionView<'a> {
     pub unsent_packets: usize,
     /// Number of QoS 0 messages dropped because the connection's mailbox was full.
     pub dropped: u64,
+    /// Its messages and bytes so far.
+    pub traffic: quartet_admin::sessions::Traffic,
 }
 
 #[derive(Debug, Default)]
@@ -202,6 +208,7 @@ impl Mailbox {
             proofs: Proofs::default(),
             capacity,
             client: OnceLock::new(),
+            traffic: TrafficCounters::default(),
             published: Mutex::default(),
             blocked: AtomicBool::new(false),
             wants_report: AtomicBool::new(false),
@@ -219,6 +226,7 @@ impl Mailbox {
             blocked: self.blocked.load(Ordering::Relaxed),
             unsent_packets: items.len(),
             dropped: items.dropped,
+            traffic: self.traffic.read(),
         })
     }
 

@@ -40,7 +40,7 @@ pub use cluster_files::ClusterFiles;
 pub use file_error::TlsFileError;
 pub use identity::{TlsConfigs, TlsIdentity};
 pub(crate) use refusal::HandshakeClues;
-pub use revocation::SerialId;
+pub use revocation::{SerialId, serial_number};
 pub(crate) use verifier::take_refused;
 pub use warnings::CertificateWarning;
 

@@ -18,8 +18,13 @@ let unstoredKey;
 export const operator = {
   name: "",
   role: "",
+  isTenant: false,
   get mayChange() {
     return this.role === "write";
+  },
+  /** The token of a whole tenant also changes the sessions, streams and dead letters of that tenant. */
+  get mayChangeOwn() {
+    return this.mayChange || this.isTenant;
   },
   get mayManageUsers() {
     return this.role === "write" || this.role === "users";
@@ -44,10 +49,25 @@ export function pageKey(given) {
 /** The nodes, as the last answer has listed them. */
 export const known = { nodes: [] };
 
+/** A node that is about to stop no longer hears from the others, and so lists them without their addresses. */
+function rememberNodes(nodes) {
+  const before = new Map(known.nodes.map((node) => [node.name, node.machine]));
+  if (nodes.length) known.nodes = nodes.map((node) => ({ ...node, machine: node.machine ?? before.get(node.name) }));
+}
+
 /** A query without its empty values. It writes a space as %20, which no reader mistakes for a wildcard. */
 export function queryText(query) {
   const pairs = Object.entries(query).filter(([, value]) => value != null && value !== "" && value !== false);
   return pairs.length ? `?${pairs.map((pair) => pair.map(encodeURIComponent).join("=")).join("&")}` : "";
+}
+
+/**
+ * The name of a link, stream or work queue as a part of a path. A browser would resolve one of dots as a relative path.
+ * @param {string} name
+ */
+export function inPath(name) {
+  if (/^\.\.?$/.test(name)) throw new Error("A name cannot have only dots. Take another.");
+  return encodeURIComponent(name);
 }
 
 export const address = (path, query = {}) => new URL(`../api/v1/${path}${queryText(query)}`, location.href);
@@ -76,7 +96,7 @@ export async function read(path, query, signal, timeout = READ_TIMEOUT) {
   const answer = await (await respond(path, query, { signal: AbortSignal.any(signals) })).json().catch((error) => {
     throw signals[0].aborted ? new Error(`The answer has not arrived within ${timeout / 1000} s. The line may be too slow for it.`) : error;
   });
-  if (path === "nodes") known.nodes = answer.nodes;
+  if (path === "nodes") rememberNodes(answer.nodes);
   return answer;
 }
 

@@ -43,11 +43,18 @@ export function live(signal, render, interval = 2000) {
   return Object.assign(h("div", fault, content), { refresh });
 }
 
+/** How many lists each view has made, by its signal. */
+const listCounts = new WeakMap();
+
 /** A live list in pages. `load` gets the place of a page, and returns the API's answer. `restart` goes back to the first page. */
 export function paged(signal, load, render) {
-  let places = [""];
+  listCounts.set(signal, (listCounts.get(signal) ?? 0) + 1);
+  // The browser's history keeps the page, so that Back returns to it.
+  const key = `list-${listCounts.get(signal)}`;
+  let places = history.state?.[key] ?? [""];
   const go = (next) => {
     places = next;
+    history.replaceState({ ...history.state, [key]: places }, "");
     return region.refresh();
   };
   const region = live(signal, async (request) => {

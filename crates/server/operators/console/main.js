@@ -8,11 +8,13 @@ import { button, card, field, form, nodeIsDown, submit } from "./parts.js";
 const MENU = {
   Monitor: { overview: "Overview", clients: "Clients", lagging: "Lagging", trace: "Trace" },
   Messages: { topics: "Topics", watch: "Watch", retained: "Retained", receivers: "Receivers" },
-  Data: { links: "Links", streams: "Streams", queues: "Queues", dead_letters: "Dead letters" },
+  Data: { links: "Links", streams: "Streams", queues: "Queues", dead_letters: "Dead letters", erasure: "Erasure" },
   Access: { users: "Users", access: "ACL", tenants: "Tenants", bans: "Bans", tokens: "Tokens" },
   Cluster: { members: "Members", settings: "Settings", audit: "Audit trail" },
 };
 const VIEWS = Object.assign({}, ...Object.values(MENU));
+/** What the token of a whole tenant can open. */
+const TENANT_VIEWS = ["users", "clients", "streams", "dead_letters", "erasure"];
 
 /** The pages of single things: their titles, and the views that list them. */
 const PAGES = {
@@ -47,7 +49,8 @@ function begin(title) {
 
 async function showView() {
   const [asked, ...query] = location.hash.slice(1).split("?");
-  const views = operator.role === "users" ? { users: VIEWS.users } : VIEWS;
+  const own = operator.isTenant ? TENANT_VIEWS : ["users"];
+  const views = operator.role === "users" ? Object.fromEntries(own.map((name) => [name, VIEWS[name]])) : VIEWS;
   const listing = Object.hasOwn(PAGES, asked) ? PAGES[asked][1] : asked;
   const [view, current] = Object.hasOwn(views, listing) ? [asked, listing] : Array(2).fill(Object.keys(views)[0]);
   const entry = ([name, title]) => h("a", { href: `#${name}`, "aria-current": name === current && "page" }, title);
@@ -64,12 +67,12 @@ async function showView() {
   main.append(...nodes(module?.default(Object.fromEntries(new URLSearchParams(query.join("?"))), signal) ?? missing));
 }
 
-async function enter({ name, role }) {
-  Object.assign(operator, { name, role });
+async function enter({ name, role, whole_tenant: isTenant = false }) {
+  Object.assign(operator, { name, role, isTenant });
   // With 502 the cookie is gone, but the other nodes have not learnt that.
   const failed = (error) => (error.status === 502 ? showSignIn(error) : Promise.reject(error));
   const signOut = () => change("DELETE", "sign-in").then(() => showSignIn(), failed);
-  update(account, h("small", name, ROLES[role]), form(signOut, h("button", "Sign out")));
+  update(account, h("small", name, isTenant ? " (manages a tenant)" : ROLES[role]), form(signOut, h("button", "Sign out")));
   // Where the other nodes are must be known before this one fails.
   if (role !== "users") read("nodes").catch(() => null);
   await showView();
@@ -85,7 +88,7 @@ async function signIn({ token }) {
 }
 
 function showSignIn(error) {
-  Object.assign(operator, { name: "", role: "" });
+  Object.assign(operator, { name: "", role: "", isTenant: false });
   [navigation, account].forEach((part) => update(part));
   begin("Sign in");
   // No token is asked for where it would travel without TLS.

@@ -85,6 +85,19 @@ export function choice(label, name, options, chosen) {
 
 export const scrolling = (label, ...text) => h("pre.scroll", { tabindex: 0, role: "group", "aria-label": label }, text);
 
+/**
+ * A node's error, with the labels of this form in place of the command line's flags. A flag that belongs to a named command stays.
+ * @param {string} message
+ * @param {HTMLFormElement} element
+ */
+const withFieldLabels = (message, element) =>
+  message.replace(/(?<!quartet [^;.]*)(?<!\S)--([a-z-]+)/g, (flag, word) => {
+    const key = word.replaceAll("-", "_");
+    const label = (element.elements.namedItem(key) ?? element.elements.namedItem(`${key}s`))?.labels?.[0];
+    const words = [...(label?.childNodes ?? [])].find((node) => node instanceof Text)?.data;
+    return words ? `"${words.replace(/ \(.*|,.*/, "")}"` : flag;
+  });
+
 /** A form that calls `act` with its values, and shows the result or the error below itself. */
 export function form(act, ...children) {
   const [fault, result] = [h("p", { role: "alert" }), h("p", { role: "status" })];
@@ -96,7 +109,7 @@ export function form(act, ...children) {
     try {
       update(result, await act(Object.fromEntries(new FormData(element)), element));
     } catch (error) {
-      update(fault, escapedLines(error.message));
+      update(fault, escapedLines(withFieldLabels(error.message, element)));
     }
     element.ariaBusy = null;
   }
@@ -137,18 +150,23 @@ export function watchForCancel() {
 
 export const tell = (title, words) => dialog(title, (close) => [h("p", words), button("Close", close)]);
 
-/** Asks before a change. The dialog stays open with the error if the change fails, and shows the text or element that `act` may return. */
+/**
+ * Asks before a change. The dialog stays open with the error if the change fails, and shows the text or element that `act` may return.
+ * `act` gets all values, and then those that the operator has edited. The others must not undo the change of another operator.
+ */
 export function ask({ title, about, fields, verb, act }) {
   const asking = dialog(title, (close) => {
     async function confirmed(values) {
-      const result = await act(values);
+      const result = await act(values, Object.fromEntries(Object.entries(values).filter(([key, value]) => value !== initial.get(key))));
       const wasCancelled = !asking.open;
       close();
       dispatchEvent(new Event("changed"));
       if ((result && typeof result === "string") || result instanceof Node) setTimeout(() => tell("Done", result));
       else if (wasCancelled) tell("Done", "The change had been sent before you cancelled, and is made.");
     }
-    return [h("p", about), form(confirmed, fields, h("div.row.wide", button("Cancel", close), submit(verb)))];
+    const element = form(confirmed, fields, h("div.row.wide", button("Cancel", close), submit(verb)));
+    const initial = new FormData(element);
+    return [h("p", about), element];
   });
 }
 

@@ -41,6 +41,7 @@ export async function plannedDeletion(path, query, noun) {
     if (!whole.losses.length) whole = plan;
     from = next;
   }
+  if (all === 0) throw new Error(`No ${noun} matches. Nothing is deleted.`);
   for (const loss of whole.losses) loss.text = loss.text.replace(/\d+ messages?/, count(all, "message"));
   stopIfCancelled();
   const accepted = await withConsent(query, whole);

@@ -15,6 +15,8 @@ pub(super) enum JobId {
     Current(u64),
     /// A job in the list of failed or of in-doubt jobs, identified by its position in that list.
     Listed(JobList, u64),
+    /// A job that is not sorted by its key yet, identified by its position among those.
+    Waiting(u64),
 }
 
 impl JobId {
@@ -27,6 +29,7 @@ impl JobId {
             ("job", number) => number.parse().ok().map(Self::Current),
             ("failed", place) => Some(Self::Listed(JobList::Failed, place.parse().ok()?)),
             ("doubt", place) => Some(Self::Listed(JobList::InDoubt, place.parse().ok()?)),
+            ("waiting", place) => place.parse().ok().map(Self::Waiting),
             _ => None,
         }
     }
@@ -38,6 +41,7 @@ impl std::fmt::Display for JobId {
             Self::Current(number) => write!(f, "job-{number}"),
             Self::Listed(JobList::Failed, place) => write!(f, "failed-{place}"),
             Self::Listed(JobList::InDoubt, place) => write!(f, "doubt-{place}"),
+            Self::Waiting(place) => write!(f, "waiting-{place}"),
         }
     }
 }

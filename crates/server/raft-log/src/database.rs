@@ -6,11 +6,11 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
-    DBCompressionType, DBRecoveryMode, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions,
-    WriteBatch, WriteOptions,
+    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily,
+    ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType, DBRecoveryMode, ErrorKind, FlushOptions,
+    IteratorMode, Options, ReadOptions, WriteBatch, WriteOptions,
     properties::{self, PropName},
 };
 
@@ -48,6 +48,8 @@ pub(crate) struct Database {
     pub(crate) payloads: RwLock<PayloadFiles>,
     /// The memtable size in bytes; see [`Config`](crate::Config::memtable_bytes).
     memtable_bytes: usize,
+    /// Held by any thread but the writer while it may flush (`erasure.rs`).
+    pub(crate) flushing: Mutex<()>,
     /// Kept so that tests can read RocksDB's statistics.
     #[cfg(test)]
     options: Options,
@@ -158,6 +160,7 @@ impl Database {
             dir: dir.to_owned(),
             payloads: RwLock::default(),
             memtable_bytes,
+            flushing: Mutex::default(),
             #[cfg(test)]
             options,
         }
@@ -229,10 +232,31 @@ impl Database {
             .sum::<u64>()
             >= least
         {
+            // An erasure that runs now compacts them too.
+            let Some(_alone) = self.flushing.try_lock() else { return };
             // Flush first, because the last purge may still be in the memtable.
             self.flush(true);
             self.db.compact_range_cf(log, Some(from), Some(to));
         }
+    }
+
+    /// Rewrites each table file that may have a purged entry below index `first`. The purge must have been flushed. Blocks the thread.
+    pub(crate) fn compact_thoroughly_below(&self, first: u64) {
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        let [from, to] = [0, first].map(|index| Key::Entry(index).bytes());
+        self.db.compact_range_cf_opt(self.family(LOG), Some(from), Some(to), &options);
+    }
+
+    /// The number of the oldest write-ahead file that a restart would read; 0 if RocksDB does not say.
+    pub(crate) fn first_needed_write_ahead_file(&self) -> u64 {
+        self.db.property_int_value(properties::MIN_LOG_NUMBER_TO_KEEP).ok().flatten().unwrap_or(0)
+    }
+
+    /// RocksDB's own directory.
+    pub(crate) fn path(&self) -> &Path {
+        self.db.path()
     }
 
     /// Flushes all memtables. An error is not returned: the next write fails for the same reason and reports it.

@@ -34,6 +34,7 @@ mod config;
 mod consistent_open;
 mod database;
 mod directory;
+mod erasure;
 mod error;
 mod identity;
 mod keys;

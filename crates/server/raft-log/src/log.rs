@@ -297,10 +297,20 @@ impl RaftLog {
     }
 
     async fn put(&self, key: Key, value: Vec<u8>) -> Result<(), Error> {
-        let permit = self.reserve(value.len()).await?;
+        let bytes = value.len();
+        self.write_and_wait(LogWrite::Put { key, value }, bytes).await
+    }
+
+    /// Has the writer do `work`, which must not change the entries.
+    pub(crate) async fn write_and_wait(&self, work: LogWrite, bytes: usize) -> Result<(), Error> {
+        let permit = self.reserve(bytes).await?;
         let (done, waiter) = oneshot::channel();
-        permit.put(LogWrite::Put { key, value }, Completion::Waiter(done));
+        permit.put(work, Completion::Waiter(done));
         self.wait(waiter).await
+    }
+
+    pub(crate) fn database(&self) -> &Database {
+        &self.shared.database
     }
 
     async fn reserve(&self, bytes: usize) -> Result<QueuePermit<'_>, Error> {

@@ -5,11 +5,13 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::RwLockWriteGuard;
 use quartet_host::thread::block_on;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
+use crate::erasure::UnerasedFiles;
 use crate::error::Error;
 use crate::keys::Key;
 use crate::shared::Shared;
@@ -36,6 +38,9 @@ pub(crate) enum LogWrite {
         key: Key,
         value: Vec<u8>,
     },
+    /// Closes the payload files, and reports the highest index that has been written.
+    Seal(Arc<AtomicU64>),
+    EmptyUnusedFiles(UnerasedFiles),
 }
 
 /// How the completion of a request is reported.

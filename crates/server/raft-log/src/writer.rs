@@ -32,6 +32,7 @@ use crate::codec::{
 };
 use crate::config::Config;
 use crate::directory::explain;
+use crate::erasure::empty_unused_files;
 use crate::error::Error;
 use crate::keys::{Key, LOG, META};
 use crate::mark::DurableMark;
@@ -272,6 +273,10 @@ impl Writer {
             LogWrite::Put { key, value } => {
                 batch.put_cf(database.family(key.family()), key.bytes(), value);
             }
+            LogWrite::Seal(last) => {
+                last.store(self.payloads.seal()?.max(self.last.unwrap_or(0)), Ordering::Release)
+            }
+            LogWrite::EmptyUnusedFiles(unerased) => empty_unused_files(database, unerased),
         }
         Ok(())
     }

@@ -109,6 +109,7 @@ impl Driver {
                 maximum_packet_size: None,
                 login: Default::default(),
                 grants: Default::default(),
+                certificate: None,
             };
             self.propose(&[ConnectionCommand::Connect(connect)]).await;
         }

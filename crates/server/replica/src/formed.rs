@@ -59,6 +59,7 @@ pub(crate) struct Formed {
     pub(crate) qos0_receiver: Arc<QoS0Receiver>,
     /// The amount of live backlog data on disk, as measured by the last garbage-collection sweep.
     pub(crate) backlog_measure: Mutex<Option<BacklogMeasure>>,
+    pub(crate) erasing: Erasing,
     /// The date of the state with which this process has started.
     pub(crate) date_at_start: Timestamp,
     /// The members of the backup that a restore on this node has left out.
@@ -72,6 +73,15 @@ pub(crate) struct Formed {
     pub(crate) missing_keys: Mutex<Option<String>>,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
+}
+
+/// What an erasure of deleted messages shares with the rest of the node.
+#[derive(Debug, Default)]
+pub(crate) struct Erasing {
+    /// The log is to be purged up to this index.
+    pub(crate) until: AtomicU64,
+    /// What it does or waits for.
+    pub(crate) step: Mutex<String>,
 }
 
 /// The current leader.

@@ -59,6 +59,7 @@ pub use disk::inspect::{
 pub use disk::lost_tail::{TailItem, TailMessage};
 pub use disk::recovery::{DiskSummary, RecoveredCluster, recover, summarise_disk, take_over};
 pub use error::{Error, Fence};
+pub use maintenance::erasure::ErasureStatus;
 pub use members::others_led::ENTRIES_MISSING;
 pub use members::upgrade::UpgradeOutcome;
 pub use members::{MajorityRule, MembershipChange};

@@ -3,10 +3,12 @@
 //! ```text
 //!   a new checkpoint ─► sweep: dead pieces and files go ─► compaction, if much was deleted
 //!   a start, and once a day ─► scrub: every file is read ─► damage ─► repair
+//!   a removed tenant, a purge ─► erasure: no file keeps a deleted message
 //! ```
 //!
 //! Sweeps, compactions and scrubs run on one thread at a time, which then pauses nine times as long as it has worked.
 
+pub(crate) mod erasure;
 pub(crate) mod purged_log;
 pub(crate) mod repair;
 mod rewrite;

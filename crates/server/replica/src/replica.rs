@@ -388,6 +388,24 @@ impl Replica {
         )
     }
 
+    /// The entry that has last changed the limits of a user or a session.
+    #[must_use]
+    pub fn rules_changed_at(&self) -> LogIndex {
+        LogIndex(self.parts.view.numbers.rules_changed_at.load(Ordering::Acquire))
+    }
+
+    /// The messages per second that an operator has set for this client or its user.
+    #[must_use]
+    pub fn rate_of(&self, user: &Utf8String, client_id: &Utf8String) -> Option<u32> {
+        self.parts.view.queue_rules.read().rate_of(user, client_id)
+    }
+
+    /// How far this node has come in erasing deleted messages. It reads a small file.
+    #[must_use]
+    pub fn erasure(&self) -> crate::ErasureStatus {
+        self.formation.formed().map(|formed| crate::maintenance::erasure::status(&formed)).unwrap_or_default()
+    }
+
     /// Statistics about this node's files of backlog messages.
     #[must_use]
     pub fn backlog_files(&self) -> BacklogFiles {

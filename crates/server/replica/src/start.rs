@@ -288,6 +288,7 @@ async fn start(
         qos0,
         qos0_receiver,
         backlog_measure,
+        erasing: Default::default(),
         date_at_start,
         left_out,
         has_met_successor,
@@ -307,6 +308,7 @@ fn spawn_tasks(driver: Driver) {
     tokio::spawn(fence::watch_for_rival_clusters(formed.clone(), gates.clone()));
     tokio::spawn(driver.run());
     tokio::spawn(maintenance::run(formed.clone()));
+    tokio::spawn(maintenance::erasure::run(formed.clone()));
     tokio::spawn(maintenance::purged_log::run(formed.clone()));
     tokio::spawn(maintenance::repair::run(formed.clone()));
     tokio::spawn(reach::run(formed.clone()));

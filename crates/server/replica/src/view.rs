@@ -5,11 +5,11 @@ pub(crate) mod known_routes;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 use quartet_broker::{
-    AccessState, Broker, ConnectionCommand, LogIndex, Message, NodeId, Origin, Routes, Settings,
+    AccessState, Broker, ConnectionCommand, LogIndex, Message, NodeId, Origin, QueueRules, Routes, Settings,
     WhenWillDenied,
 };
 use quartet_packet::{Topic, Utf8String};
@@ -29,6 +29,8 @@ pub(crate) struct View {
     pub(crate) departures: RwLock<Departures>,
     /// The ACL in force on this node. Checks outside the log use it.
     pub(crate) access: watch::Sender<AccessState>,
+    /// The limits of single users and sessions, which have their rates.
+    pub(crate) queue_rules: RwLock<QueueRules>,
     /// The cluster's members, and the latest boot (incarnation) of each.
     pub(crate) roster: Arc<RwLock<Roster>>,
     /// Announces the clients whose sessions operators have ended. It buffers as many as one entry can end.
@@ -64,6 +66,9 @@ pub(crate) struct StateNumbers {
     pub(crate) era: AtomicU64,
     pub(crate) is_short_of_disk: AtomicBool,
     pub(crate) has_open_deliveries: AtomicBool,
+    pub(crate) erasures: AtomicU32,
+    /// The entry that has last changed `View::queue_rules`.
+    pub(crate) rules_changed_at: AtomicU64,
 }
 
 impl View {
@@ -76,6 +81,7 @@ impl View {
         Self {
             routes,
             departures: RwLock::default(),
+            queue_rules: RwLock::default(),
             access,
             roster,
             ended,
@@ -118,6 +124,12 @@ impl View {
         numbers.events.store(broker.settings().events, Ordering::Relaxed);
         numbers.is_short_of_disk.store(broker.is_short_of_disk(), Ordering::Relaxed);
         numbers.has_open_deliveries.store(broker.has_open_deliveries(), Ordering::Relaxed);
+        numbers.erasures.store(broker.registry().head().erasures, Ordering::Relaxed);
+        let rules = broker.receivers().queue_rules();
+        if numbers.rules_changed_at.load(Ordering::Relaxed) != rules.changed_at.0 {
+            *self.queue_rules.write() = rules.clone();
+            numbers.rules_changed_at.store(rules.changed_at.0, Ordering::Release);
+        }
         let has_links = broker.receivers().link_count() > 0;
         self.has_links.send_if_modified(|known| std::mem::replace(known, has_links) != has_links);
         if !self.roster.read().is_of(applier) {

@@ -27,7 +27,13 @@ impl Broker {
     #[must_use]
     pub fn inspect(&self) -> Inspector<'_> {
         let Self { cluster, receivers, store, .. } = self;
-        Inspector { cluster, receivers, store, rights: self.rights() }
+        Inspector {
+            cluster,
+            receivers,
+            store,
+            rights: self.rights(),
+            visits_since: self.registry.head.visits_since,
+        }
     }
 
     /// Returns `DiskReads`, a read-only view that tells the leader which messages to read from disk and propose, because `apply` cannot

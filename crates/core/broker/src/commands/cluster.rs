@@ -147,7 +147,11 @@ impl Upgrade {
         if let Some(migration) = broker.migration_to(self.cluster_version) {
             migration.apply(broker);
         }
+        let has_had_visits = broker.cluster.has(Capability::DeviceControl);
         broker.cluster.cluster_version = broker.cluster.cluster_version.max(self.cluster_version);
+        if !has_had_visits {
+            broker.begin_visits(broker.cluster.date());
+        }
         if broker.cluster.era.is_none() {
             broker.cluster.begin_era(broker.cluster.time);
         }

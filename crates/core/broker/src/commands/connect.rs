@@ -36,6 +36,7 @@ use crate::values::settings::WhenWillDenied;
 use crate::values::tenant::Quota;
 use crate::values::timestamp::LogIndex;
 use crate::values::undelivered::UndeliveredCounts;
+use crate::values::visit::{CertificateSerial, Visit};
 
 /// The maximum number of `$SYS` filters whose current values are replayed to a resumed session. Further filters get a value when it next
 /// changes. The limit exists because all these replays are set up in one log entry, and a dashboard needs only a few.
@@ -72,6 +73,8 @@ pub struct Connect {
     pub login: Login,
     /// The topics that the client's token allows. If no list is loaded, it allows all. Written to the log from cluster version 6 on.
     pub grants: AccessList,
+    /// The certificate that the client has shown. Written to the log from cluster version 9 on.
+    pub certificate: Option<Box<CertificateSerial>>,
 }
 
 /// The will of a CONNECT.
@@ -346,6 +349,10 @@ impl Connect {
             if broker.cluster.replays(OldRule::BeforeRegistry) { Login::default() } else { self.login };
         let grants =
             if broker.cluster.replays(OldRule::BeforeGrants) { None } else { Grants::new(self.grants) };
+        let mut visit = Visit::default();
+        if broker.cluster.has(Capability::DeviceControl) {
+            visit = Visit::begun(broker.cluster.date(), self.certificate);
+        }
 
         let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
         broker.replace_will(slot, self.will, effects);
@@ -367,6 +374,7 @@ impl Connect {
             session.version = self.version;
             session.set_maximum_packet_size(maximum_packet_size);
             session.login = login;
+            session.visit = visit;
             session.had_grants = grants.is_some();
             session.grants = grants;
             let shares = session.shares_not_granted();

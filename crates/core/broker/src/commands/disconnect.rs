@@ -20,7 +20,7 @@ pub struct Disconnect {
     pub session_expiry: Option<u32>,
     /// Whether the will is to be published ([MQTT-3.1.2-8]). A normal DISCONNECT drops it ([MQTT-3.14.4-3]).
     pub will_due: bool,
-    /// The reason for the `disconnected` event. `None` while events are off.
+    /// The reason, as the `disconnected` event names it. `None` for a lost connection or a normal DISCONNECT.
     pub reason: Option<Utf8String>,
     /// Whether the client has sent DISCONNECT. Written to the log from cluster version 4 on.
     pub by_client: bool,

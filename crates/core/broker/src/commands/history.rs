@@ -42,8 +42,10 @@ impl History {
         };
         // The first messages may have been deleted from the stream, or delivered, since the leader read them.
         let first = mutant!(broker.cluster.mutants, HistoryRepeated, right = wanted.unread.start, wrong = 0);
+        let purged = broker.receivers.purged_positions(found.backlog, found.unread.clone());
         let is_new = |item: &Delivery| {
-            item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
+            item.handle.is_in_backlog()
+                && matches!(item.mark, Mark::Position(position) if position >= first && !purged.contains(position))
         };
         let stream = broker.receivers.collectors.stream_by_backlog_id(found.backlog);
         if stream

@@ -16,6 +16,7 @@ use crate::receivers::session::pump_context::{PumpContext, Subscriber, WorkBudge
 use crate::stores::acl::ClientIdentity;
 use crate::stores::cluster::ClusterState;
 use crate::stores::retained::RetainedMessages;
+use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange};
@@ -101,10 +102,16 @@ impl Broker {
     ) -> u32 {
         let (is_awaited, may_give_back) =
             (self.cluster.awaits_full_queues(), !self.cluster.replays(OldRule::BeforePassingOn));
+        let date = self.cluster.has(Capability::DeviceControl).then(|| self.cluster.calendar.date_of(at));
         let loss = self.loss_of_connection(slot);
         self.receivers.leave_line(slot);
         let expiry = self.receivers.sessions.change(slot, |session| {
             (session.connection, session.grants) = (None, None);
+            if let Some(date) = date
+                && session.link.is_none()
+            {
+                session.visit.record_departure(date, reason);
+            }
             session.left_at = (is_awaited
                 || may_give_back && session.outbound.inflight_totals().returnable > 0)
                 .then_some(at);

@@ -1,10 +1,13 @@
-//! [`ChangeRegistry`]: changes the registry, which holds users, bans, tokens, tenants and the audit trail.
+//! [`ChangeRegistry`]: changes the registry, which holds users, bans, tokens, tenants and the audit trail. It also carries other changes
+//! that must apply exactly once.
 //!
 //! A late duplicate of "enable" must not undo a later "disable". So each request has a number and a deadline. Until the deadline, its
 //! stored answer shows that it was already applied. After the deadline, the request is ignored.
 
 mod audit;
+pub(crate) mod purge;
 mod revocation;
+pub(crate) mod session;
 mod staging;
 pub(crate) mod switch;
 mod tenant_removal;
@@ -16,6 +19,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
+use crate::commands::registry::purge::Purge;
+use crate::commands::registry::session::SessionChange;
 use crate::commands::registry::switch::Switch;
 use crate::commands::registry::tenants::TenantEdit;
 use crate::mutant;
@@ -29,6 +34,7 @@ use crate::stores::registry::stage::StagedUser;
 use crate::stores::registry::token::{ApiToken, CookieId, MAX_SIGN_OUTS, MAX_TOKENS};
 use crate::stores::registry::user::User;
 use crate::stores::registry::user_edit::{Expects, UserEdit};
+use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::old_rule::OldRule;
@@ -100,6 +106,12 @@ pub enum RegistryChange {
     Switch(Box<Switch>),
     /// Takes [`MAX_EDITS`] users off the stage of the named run, and frees the stage if it is then empty. Groups and bars that are in force stay.
     Unstage(Box<str>),
+    /// Changes the session with this client id.
+    ChangeSession(Box<str>, SessionChange),
+    /// Deletes messages from anywhere in a stream, and has the nodes erase them.
+    Purge(Purge),
+    /// Has each node erase all deleted messages from its disk.
+    Erase,
 }
 
 impl ChangeRegistry {
@@ -121,7 +133,7 @@ impl ChangeRegistry {
 }
 
 impl Broker {
-    /// Applies a change. Returns the number of users, bans or tenants that it added.
+    /// Applies a change. Returns the number of users, bans or tenants that it added, or of the messages that it deleted.
     fn change_registry(
         &mut self,
         change: RegistryChange,
@@ -173,6 +185,14 @@ impl Broker {
             RegistryChange::Stage(run, users) => self.stage(run, users)?,
             RegistryChange::Switch(switch) => return switch.apply(self, asked_at, effects),
             RegistryChange::Unstage(run) => self.unstage(&run, effects),
+            RegistryChange::ChangeSession(client_id, change) => {
+                return change.apply(&client_id, self, effects);
+            }
+            RegistryChange::Purge(purge) => return purge.apply(self),
+            RegistryChange::Erase => {
+                RejectReason::Missing.unless(self.cluster.has(Capability::Erasure))?;
+                registry.request_erasure();
+            }
             RegistryChange::Record => {}
             RegistryChange::Failed(number) => self.record_failure(number, effects),
         }

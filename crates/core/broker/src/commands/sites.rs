@@ -83,6 +83,7 @@ fn is_use(command: &Command) -> bool {
             | RegistryChange::SignOut(..)
             | RegistryChange::Stage(..)
             | RegistryChange::Unstage(_)
+            | RegistryChange::Erase
             | RegistryChange::Annotate(..) => false,
             RegistryChange::Switch(switch) => !switch.actions.is_empty() || switch.stage.is_some(),
             RegistryChange::EditUsers(_)
@@ -94,6 +95,8 @@ fn is_use(command: &Command) -> bool {
             | RegistryChange::RemoveTenant { .. }
             | RegistryChange::Ban(_)
             | RegistryChange::Unban(_)
+            | RegistryChange::ChangeSession(..)
+            | RegistryChange::Purge(_)
             | RegistryChange::AddToken(_)
             | RegistryChange::RemoveToken(_) => true,
         },

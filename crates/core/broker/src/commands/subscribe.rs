@@ -109,7 +109,7 @@ fn full_tenant(broker: &Broker, session: &Session, filter: &TopicFilter) -> Opti
 }
 
 /// Adds one filter, if the ACL and the limits allow it. Returns the filter's reason code for the SUBACK.
-fn subscribe(
+pub(super) fn subscribe(
     broker: &mut Broker,
     slot: SessionSlot,
     filter: &TopicFilter,

@@ -112,6 +112,9 @@ impl Intent {
             }
             RegistryChange::Stage(..)
             | RegistryChange::Unstage(_)
+            | RegistryChange::ChangeSession(..)
+            | RegistryChange::Purge(_)
+            | RegistryChange::Erase
             | RegistryChange::Unban(_)
             | RegistryChange::AddToken(_)
             | RegistryChange::RemoveToken(_)

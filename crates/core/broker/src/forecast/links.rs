@@ -135,7 +135,7 @@ fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLo
         (broker.receivers.collectors.stream(view.slot), broker.receivers.collectors.queue(view.slot));
     let in_doubt = |queue: &WorkQueue| queue.list(JobList::InDoubt).map_or(0, Backlog::message_count);
     let all = held_by(broker, &view)
-        + stream.map_or(0, |stream| stream.items.message_count())
+        + stream.map_or(0, |stream| broker.receivers.messages_in(stream))
         + queue.map_or(0, |queue| queue.jobs() + queue.kept() + in_doubt(queue));
     let (cause, messages) = match change {
         LinkChange::Remove if receiver.kind == ReceiverKind::DeadLetters => (Cause::Deleted, all),
@@ -145,7 +145,7 @@ fn at_once(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLo
         }
         LinkChange::Remove => (Cause::Removed, all),
         LinkChange::Collect(CollectorRules::Stream(rules)) => {
-            (Cause::Trimmed, trimmed(stream?, rules, broker.time()))
+            (Cause::Trimmed, trimmed(broker, stream?, rules, broker.time()))
         }
         // A job stays if a connected worker has it.
         LinkChange::Jobs(_, JobChange::PurgeAll) => {
@@ -188,18 +188,18 @@ fn soon(broker: &Broker, name: &str, change: &LinkChange) -> Option<MessageLoss>
     let LinkChange::Collect(CollectorRules::Stream(rules)) = change else { return None };
     let stream = broker.receivers.collectors.stream(broker.inspect().link(name)?.slot)?;
     let [now, tomorrow] =
-        [0, 86_400].map(|seconds| trimmed(stream, rules, broker.time().plus_seconds(seconds)));
+        [0, 86_400].map(|seconds| trimmed(broker, stream, rules, broker.time().plus_seconds(seconds)));
     Some(MessageLoss::new(Receiver::from_suffixed_name(name), Cause::Shortened, tomorrow.saturating_sub(now)))
 }
 
 /// How many more of its present messages a stream has lost at `time` under these rules than under its own.
-fn trimmed(stream: &MessageStream, rules: &StreamRules, time: Timestamp) -> u64 {
+fn trimmed(broker: &Broker, stream: &MessageStream, rules: &StreamRules, time: Timestamp) -> u64 {
     let [before, after] = [&stream.rules, rules].map(|rules| {
         let mut stream = MessageStream { rules: rules.clone(), ..stream.clone() };
         while stream.next_deadline().is_some_and(|at| at <= time) {
             stream.shorten();
         }
-        stream.items.message_count()
+        broker.receivers.messages_in(&stream)
     });
     before.saturating_sub(after)
 }

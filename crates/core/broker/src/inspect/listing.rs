@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
+use crate::inspect::device::Device;
 use crate::receivers::inspector::Inspector;
 use crate::stores::retained;
 use crate::stores::retained::lookup::LookupStep;
@@ -49,6 +50,8 @@ pub struct SessionSummary {
     pub inflight: u64,
     /// The number of QoS 2 messages from the client that still await their PUBREL.
     pub unreleased: u64,
+    /// The client's present or last connection.
+    pub device: Device,
 }
 
 /// The summary of a retained message.
@@ -108,6 +111,7 @@ impl Inspector<'_> {
             overflowed: session.overflowed,
             inflight: length(session.outbound.inflight().len()),
             unreleased: u64::from(session.inbound.len()),
+            device: self.device(session),
         })
     }
 

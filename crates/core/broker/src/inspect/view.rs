@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use quartet_acl::AccessList;
 use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
+use crate::inspect::device::Device;
 use crate::receivers::inspector::Inspector;
 use crate::receivers::session::inflight::InflightMessage;
 use crate::receivers::session::will::SessionWill;
@@ -69,6 +70,8 @@ pub struct SessionView {
     pub will: Option<SessionWill>,
     /// The session's shared subscriptions, ordered like `subscriptions`.
     pub groups: Vec<GroupView>,
+    /// The client's present or last connection.
+    pub device: Device,
 }
 
 /// One shared subscription.
@@ -140,6 +143,7 @@ impl<'a> Inspector<'a> {
             overflowed: session.overflowed,
             undelivered,
             subscriptions: subscriptions.map(|(f, s)| (f.clone(), *s)).collect(),
+            device: self.device(session),
             will: session.will.as_deref().cloned(),
             groups: session.filters.shared().filter_map(|(filter, _)| self.group(filter)).collect(),
         })

@@ -24,6 +24,7 @@ use crate::receivers::session::Session;
 use crate::receivers::sessions::Sessions;
 use crate::receivers::sessions::ended::EndedSessions;
 use crate::receivers::stream::MessageStream;
+use crate::receivers::stream::purged::PurgedPositions;
 use crate::receivers::subscriptions::Subscriptions;
 use crate::receivers::waiters::Waiters;
 use crate::receivers::work_queue::WorkQueue;
@@ -31,9 +32,11 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::flapping::FlappingClients;
 use crate::stores::samples::Samples;
 use crate::values::backlog::Backlog;
+use crate::values::backlog::BacklogId;
 use crate::values::collections::prefetch::prefetch;
 use crate::values::old_rule::OldRule;
 use crate::values::receiver::{GroupId, QueueName, Receiver, RuleHolder, SessionSlot};
+use core::ops::Range;
 
 /// The number of sessions from which prefetching pays off. Fewer sessions stay in the CPU cache anyway.
 const MANY_SESSIONS: usize = 512;
@@ -245,6 +248,20 @@ impl Receivers {
     #[must_use]
     pub fn stream(&self, name: &str) -> Option<&MessageStream> {
         self.collectors.stream(self.collector_slot(CollectorKind::Stream, name)?)
+    }
+
+    /// The purged messages of a stream, at least those at these positions.
+    #[must_use]
+    pub fn purged_positions(&self, stream: BacklogId, positions: Range<u64>) -> PurgedPositions {
+        let slot = self.collectors.slot_of_stream(stream);
+        slot.map(|slot| PurgedPositions::stored(&self.notes, slot, positions)).unwrap_or_default()
+    }
+
+    /// How many messages a stream has, without the purged ones.
+    #[must_use]
+    pub fn messages_in(&self, stream: &MessageStream) -> u64 {
+        let purged = self.purged_positions(stream.items.id, stream.positions());
+        stream.items.message_count().saturating_sub(purged.count_from(stream.positions().start))
     }
 
     /// The work queue with this name.

@@ -243,7 +243,11 @@ impl Collectors {
 
     /// Finds a stream by the id under which its messages are stored on disk.
     pub(crate) fn stream_by_backlog_id(&self, items: BacklogId) -> Option<&MessageStream> {
-        self.stream(*self.index.streams.get(&items)?)
+        self.stream(self.slot_of_stream(items)?)
+    }
+
+    pub(crate) fn slot_of_stream(&self, items: BacklogId) -> Option<SessionSlot> {
+        self.index.streams.get(&items).copied()
     }
 
     pub(crate) fn queue(&self, slot: SessionSlot) -> Option<&WorkQueue> {

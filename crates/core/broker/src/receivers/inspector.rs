@@ -4,6 +4,7 @@ use crate::receivers::all::Receivers;
 use crate::stores::acl::Rights;
 use crate::stores::cluster::ClusterState;
 use crate::stores::store::Store;
+use crate::values::timestamp::Timestamp;
 
 /// A read-only view of sessions, subscriptions, links and work queues that answers operators' queries.
 #[derive(Clone, Copy, Debug)]
@@ -12,4 +13,6 @@ pub struct Inspector<'a> {
     pub(crate) receivers: &'a Receivers,
     pub(crate) store: &'a Store,
     pub(crate) rights: Rights<'a>,
+    /// See `RegistryHead::visits_since`.
+    pub(crate) visits_since: Timestamp,
 }

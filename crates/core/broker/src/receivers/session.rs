@@ -54,6 +54,7 @@ use crate::values::tenant::TenantId;
 use crate::values::tenant::link_tenants::LinkTenants;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
+use crate::values::visit::Visit;
 use crate::values::waiting::Wait;
 
 /// Marks a session that was imported from another broker without its user, or with one that is in doubt. It is stored as `last_connect`,
@@ -92,6 +93,7 @@ pub(crate) struct Session {
     pub(crate) maximum_packet_size: Option<NonZeroU32>,
     /// How the session's last connection logged in. For a tenant's stream or work queue, only the tenant is set.
     pub(crate) login: Login,
+    pub(crate) visit: Visit,
     /// The topic rights from the token of the connected client. `None` if there is no token that lists topics.
     pub(crate) grants: Option<Box<Grants>>,
     /// Whether the last connection's token listed topics. If so, the next connection's token may deny messages that are already queued.
@@ -143,6 +145,7 @@ impl Session {
             missed_before: 0,
             maximum_packet_size: None,
             login: Login::default(),
+            visit: Visit::default(),
             grants: None,
             had_grants: false,
             habits: Habits::default(),
@@ -355,6 +358,7 @@ impl Session {
             missed_before,
             maximum_packet_size,
             login,
+            visit,
             grants,
             had_grants,
             habits,
@@ -398,7 +402,7 @@ impl Session {
         } else {
             mixer
         };
-        let mixer = habits.add_to_digest(mixer);
+        let mixer = visit.add_to_digest(habits.add_to_digest(mixer));
         match *connection {
             Some(ConnectionId { node, boot, serial }) => {
                 mixer.word(1).word(node.0).word(boot.0).word(serial).finish()

@@ -9,6 +9,7 @@
 //! A *reading* delivers the stored messages, and live messages are queued after it. So a reader switches to live messages without a gap or
 //! a duplicate. Both parts are stored in the reader's session.
 
+pub(crate) mod purged;
 pub(crate) mod used_positions;
 
 use alloc::boxed::Box;

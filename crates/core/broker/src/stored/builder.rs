@@ -292,6 +292,7 @@ impl BrokerBuilder {
             had_grants,
             habits,
             missed_before,
+            visit,
             unreleased,
             window,
             window_limits,
@@ -376,6 +377,7 @@ impl BrokerBuilder {
             session.set_link(link);
         }
         session.missed_before = missed_before;
+        session.visit = visit;
         self.broker.receivers.subscriptions.set_offline(slot, session.is_offline());
         for (filter, subscription) in subscriptions {
             self.broker.receivers.subscriptions.insert(&filter, slot, subscription);

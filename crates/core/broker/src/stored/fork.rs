@@ -47,6 +47,7 @@ impl Broker {
         self.pause_links();
         // A state without nodes comes from an import. No cluster has run it, so the remaining steps are not needed.
         if self.boots().next().is_none() {
+            self.begin_visits(now);
             return;
         }
         if !(kind == ForkKind::Restore && mutant!(self.cluster.mutants, RestoreReusesIds)) {

@@ -356,6 +356,7 @@ mod tests {
                 maximum_packet_size: None,
                 login: Default::default(),
                 grants: Default::default(),
+                certificate: None,
             };
             broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());
             assert_eq!(

@@ -53,6 +53,7 @@ use crate::values::settings::Settings;
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::UndeliveredCounts;
+use crate::values::visit::Visit;
 use crate::values::waiting::Wait;
 
 /// The whole state.
@@ -215,6 +216,8 @@ pub struct SessionPart {
     pub maximum_packet_size: Option<u32>,
     /// The address, secret and tenant of the last connection, kept to check it again when users or bans change.
     pub login: Login,
+    /// Since when the client is connected or offline, and why it left.
+    pub visit: Visit,
     /// The topic rules from the client's JWT or login service, which apply in addition to the ACL. An unset list allows all topics.
     pub grants: AccessList,
     /// Whether the last connection's JWT or login service restricted its topics.

@@ -150,6 +150,7 @@ mod tests {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         };
         broker.admit(ORIGIN, CommandNumber(serial));
         broker.apply(ConnectionCommand::Connect(connect), &mut Effects::all());

@@ -77,6 +77,10 @@ pub struct RegistryHead {
     pub sweep: Option<Sweep>,
     /// How many tenants were ever added.
     pub tenants_added: u32,
+    /// How often the nodes were asked to erase all deleted messages from their disks.
+    pub erasures: u32,
+    /// The date from which sessions record when their clients come and go. A client without such a record has done neither since.
+    pub visits_since: Timestamp,
 }
 
 /// The progress of a scan over all connections after users or bans have changed. The scan closes connections that have lost their access.
@@ -137,6 +141,11 @@ impl Registry {
     #[must_use]
     pub fn head(&self) -> RegistryHead {
         self.head
+    }
+
+    /// Asks each node to erase from its disk all that is deleted by now.
+    pub(crate) fn request_erasure(&mut self) {
+        self.set_head(RegistryHead { erasures: self.head.erasures.saturating_add(1), ..self.head });
     }
 
     /// When the next user, secret or ban expires, so that the leader can append a log entry then. Other expiring data is not urgent: any

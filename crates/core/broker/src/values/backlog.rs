@@ -121,6 +121,19 @@ impl BacklogRun {
         Amount { messages: self.count, bytes: self.bytes }
     }
 
+    /// The run of those of its items that are at `positions`. `None` if that range is empty.
+    fn part(&self, positions: Range<u64>) -> Option<Self> {
+        let count = positions.end.checked_sub(positions.start).filter(|count| *count > 0)?;
+        Some(Self {
+            first: positions.start,
+            count,
+            bytes: share_of(self.bytes, count, self.count),
+            shared: share_of(self.shared, count, self.count),
+            sample: self.sample.filter(|_| positions.end == self.positions().end),
+            ..*self
+        })
+    }
+
     /// This range's contribution to the hash by which replicas compare their states.
     fn digest_part(&self) -> u64 {
         let Self { first, count, bytes, since, expires_by, shared, sample } = self;
@@ -361,6 +374,55 @@ impl Backlog {
         Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
     }
 
+    /// Whether the summary has room for the gap that removing these positions leaves.
+    pub(crate) fn may_remove(&self, positions: &Range<u64>) -> bool {
+        let splits = |at: usize| {
+            self.runs[at].first < positions.start && positions.end < self.runs[at].positions().end
+        };
+        self.runs.len() < MAX_RUNS || !self.index_of_run_with(positions.start).is_some_and(splits)
+    }
+
+    /// Removes the items at these positions. They are not read, so what stays of a run keeps its average size.
+    pub(crate) fn remove_range(&mut self, positions: &Range<u64>) -> Removed {
+        let mut removed = Removed::default();
+        let mut kept = Vec::new();
+        for run in &self.runs {
+            let Range { start, end } = run.positions();
+            let before = run.part(start..end.min(positions.start));
+            let after = run.part(start.max(positions.end)..end);
+            removed.size = removed.size.plus(run.size());
+            removed.shared += run.shared;
+            for part in [before, after].into_iter().flatten() {
+                removed.size.messages -= part.count;
+                removed.size.bytes -= part.bytes;
+                removed.shared -= part.shared;
+                kept.push(part);
+            }
+            removed.samples.extend(run.sample.filter(|_| positions.contains(&(end - 1))));
+        }
+        // Each is rounded down by itself.
+        removed.shared = removed.shared.min(removed.size.bytes);
+        let Self { id, end, qos0_below, chain, is_pulled, unsampled, .. } = *self;
+        *self = Self { end, qos0_below, chain, is_pulled, unsampled, ..Self::from_runs(id, kept) };
+        removed
+    }
+
+    /// Takes the sizes of deleted messages off their runs. Their items stay. `messages` has positions with sizes, ascending.
+    pub(crate) fn subtract_sizes(&mut self, mut messages: &[(u64, u32)]) -> Removed {
+        let mut removed = Removed::default();
+        while let Some(at) = messages.first().and_then(|(position, _)| self.index_of_run_with(*position)) {
+            let run = self.runs[at];
+            let in_run = messages.iter().take_while(|(position, _)| run.positions().contains(position));
+            let bytes = run.bytes.saturating_sub(in_run.clone().map(|(_, size)| u64::from(*size)).sum());
+            messages = &messages[in_run.count()..];
+            let shared = share_of(run.shared, bytes, run.bytes);
+            let freed = self.replace_run(at, Some(BacklogRun { bytes, shared, ..run }));
+            removed.size = removed.size.plus(freed.size);
+            removed.shared += freed.shared;
+        }
+        removed
+    }
+
     /// Drops all items and returns their total size. Their positions are not reused.
     pub(crate) fn clear(&mut self) -> Amount {
         core::mem::replace(self, Self::new(self.id, self.end)).size
@@ -396,8 +458,7 @@ impl Backlog {
         let first = run.first + by.messages;
         let count = run.count - by.messages;
         let bytes = run.bytes.saturating_sub(by.bytes);
-        let shared = (u128::from(run.shared) * u128::from(bytes)).checked_div(run.bytes.into());
-        let shared = shared.and_then(|shared| shared.try_into().ok()).unwrap_or(0);
+        let shared = share_of(run.shared, bytes, run.bytes);
         self.replace_run(
             0,
             if count > 0 { Some(BacklogRun { first, count, bytes, shared, ..run }) } else { None },
@@ -466,6 +527,12 @@ impl Backlog {
     }
 }
 
+/// `amount` times `part / whole`, rounded down.
+fn share_of(amount: u64, part: u64, whole: u64) -> u64 {
+    let share = (u128::from(amount) * u128::from(part)).checked_div(whole.into());
+    share.and_then(|share| share.try_into().ok()).unwrap_or(0)
+}
+
 fn first_expiry(runs: &[BacklogRun]) -> Option<Timestamp> {
     runs.iter().filter_map(|run| run.expires_by).min()
 }
@@ -519,6 +586,19 @@ mod tests {
         backlog.remove_first(&item(97, None));
         assert_eq!(backlog.size(), Amount { messages: 2, bytes: 100 }, "the estimate ends with its run");
         assert_eq!((backlog.first_position(), backlog.digest()), (14, backlog.recompute_digest()));
+    }
+
+    #[test]
+    fn removing_any_range_keeps_the_other_positions_and_the_totals() {
+        for (start, end) in (8..24).flat_map(|start| (start + 1..25).map(move |end| (start, end))) {
+            let mut backlog = backlog((1..=12).map(|size| item(size * 7, None)));
+            let before = backlog.size();
+            let removed = backlog.remove_range(&(start..end));
+            let left = (0..30).filter(|position| backlog.contains(*position));
+            assert!(left.eq((10..22).filter(|position| !(start..end).contains(position))));
+            assert_eq!(backlog.size().plus(removed.size), before);
+            assert_eq!((backlog.end, backlog.digest()), (22, backlog.recompute_digest()));
+        }
     }
 
     #[test]

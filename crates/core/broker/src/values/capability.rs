@@ -38,6 +38,11 @@ capabilities! {
     9 SafeDefaults,
     /// A node refuses a peer's call that does not say which node it is meant for.
     9 NamedCallees,
+    /// A session knows since when its client is connected or offline. Operators can withdraw its messages, change its subscriptions, and
+    /// limit its rate.
+    9 DeviceControl,
+    /// Messages can be purged from a stream. After that, and after the removal of a tenant, each node erases deleted messages from its disk.
+    9 Erasure,
 }
 
 impl Capability {

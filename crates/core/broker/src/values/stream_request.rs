@@ -134,6 +134,21 @@ impl<'a> StreamRequest<'a> {
     }
 }
 
+/// Matches a topic against a stream reader's filter. Unlike in plain MQTT, a leading wildcard also matches a level that starts with `$`,
+/// because in the reader's subscription the wildcard follows the stream's prefix. Live messages are matched in the same way.
+#[must_use]
+pub fn matches_in_stream(filter: &TopicFilter, topic: &str) -> bool {
+    let mut levels = topic.split('/');
+    for wanted in filter.levels() {
+        match levels.next() {
+            _ if wanted == "#" => return true,
+            Some(level) if wanted == "+" || wanted == level => {}
+            _ => return false,
+        }
+    }
+    levels.next().is_none()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

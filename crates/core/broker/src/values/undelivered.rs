@@ -60,6 +60,7 @@ reasons! {
         "let the stream keep messages for longer, or make the reader faster";
     DeadLetter "dead_letter", "the jobs of a work queue failed in their last attempt", "look for the cause in the workers' logs and in the queue's dead letters";
     Damaged "damaged", "the cluster was recovered from its last disk, on which the messages were damaged", "restore a backup instead of recovering from the damaged disk";
+    Withdrawn "withdrawn", "an operator withdrew the messages while they were queued", "see in quartet audit who did that";
 }
 
 /// When a node cannot send a message to its client, it reports why through the log, as an MQTT reason code in an `AckKind::Discard`. This
@@ -106,7 +107,12 @@ impl Undelivered {
     pub fn is_asked_for(self) -> bool {
         matches!(
             self,
-            Self::Expired | Self::ConnectionEnded | Self::Removed | Self::AwayAtQos0 | Self::ReceiverDenied
+            Self::Expired
+                | Self::ConnectionEnded
+                | Self::Removed
+                | Self::Withdrawn
+                | Self::AwayAtQos0
+                | Self::ReceiverDenied
         )
     }
 }

@@ -42,6 +42,7 @@ fn subscribe_filters_beyond_the_acl_work_limit_are_granted_unchecked() {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         }),
         &mut effects,
     );

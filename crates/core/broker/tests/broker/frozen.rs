@@ -31,6 +31,7 @@ fn connect(broker: &mut Broker, serial: u64, client: &str) {
         maximum_packet_size: None,
         login: Default::default(),
         grants: Default::default(),
+        certificate: None,
     });
     broker.apply(connect, &mut Effects::all());
 }

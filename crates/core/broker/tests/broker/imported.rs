@@ -54,6 +54,7 @@ fn connect(broker: &mut Broker, user: &str, clean_start: bool) -> Option<bool> {
         maximum_packet_size: None,
         login: Login::default(),
         grants: quartet_acl::AccessList::default(),
+        certificate: None,
     };
     let mut effects = Effects::all();
     broker.begin_entry(LogIndex(broker.index().0 + 1), Timestamp(1));

@@ -83,6 +83,7 @@ impl Cluster {
                 maximum_packet_size: None,
                 login: Default::default(),
                 grants: Default::default(),
+                certificate: None,
             })
             .into(),
         ));

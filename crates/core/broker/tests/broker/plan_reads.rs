@@ -152,6 +152,7 @@ impl Node {
             maximum_packet_size: None,
             login: Login { tenant, ..Login::default() },
             grants: AccessList::default(),
+            certificate: None,
         };
         (connection, self.apply(ConnectionCommand::Connect(connect).into()).expect("a CONNACK"))
     }

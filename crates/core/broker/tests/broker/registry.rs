@@ -107,6 +107,7 @@ impl Cluster {
                 secret: secret.map(SecretHash::id),
             },
             grants: Default::default(),
+            certificate: None,
         }));
         let slot = effects.iter().find_map(|effect| match effect {
             Effect::Send { packet: ServerPacket::ConnAck { session, .. }, .. } => Some(*session),

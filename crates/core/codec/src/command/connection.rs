@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Connect      serial read-at client-id principal level(1) clean(1) session-expiry receive-maximum
-//!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size [login [grants]]]]
+//!                will(1: 0 none, 1 follows) [delay message] [address [maximum-packet-size [login [00 certificate(20)] [grants]]]]
 //!                an empty address and size 0 are none
 //!   Disconnect   serial slot flags(1: expiry follows, will due, by the client) [session-expiry] [reason]
 //!   Publish      serial slot packet-id(2; 0: none, QoS 0) verdict(1: 0 admit, else the refusal) message [DUP(1) [key]]
@@ -21,9 +21,9 @@ use alloc::vec::Vec;
 use core::num::{NonZeroU16, NonZeroU32};
 
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AwaitRoom, Connect, ConnectionId, Disconnect, FilterRequest, IDEMPOTENCY_KEY,
-    LineTurn, LogIndex, Login, Origin, Principal, Publish, PublishMarks, PublishSuperseded, PublishVerdict,
-    SessionSlot, SetGrants, Subscribe, Unsubscribe, Will,
+    Ack, AckKind, Acknowledge, AwaitRoom, CertificateSerial, Connect, ConnectionId, Disconnect,
+    FilterRequest, IDEMPOTENCY_KEY, LineTurn, LogIndex, Login, Origin, Principal, Publish, PublishMarks,
+    PublishSuperseded, PublishVerdict, SessionSlot, SetGrants, Subscribe, Unsubscribe, Will,
 };
 use quartet_packet::{PacketId, QoS, ReasonCode, Version};
 
@@ -35,6 +35,9 @@ use crate::registry::{login, put_login};
 use crate::subscription::{filter, pack_options, unpack_options};
 use crate::waiting::{outline, put_outline};
 use crate::writer::Writer;
+
+/// Marks the certificate in a `Connect` command. Grants, which may stand there instead, never have the length 0.
+const CERTIFICATE_FOLLOWS: u8 = 0;
 
 /// Flag of the `Disconnect` command: a Session Expiry Interval follows the flags.
 const EXPIRY_FOLLOWS: u8 = 1;
@@ -83,6 +86,7 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
         maximum_packet_size,
         login,
         grants,
+        certificate,
     } = command;
     out.u8(kind::CONNECT);
     out.u64(connection.serial);
@@ -97,7 +101,7 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
         out.u32(*delay_interval);
         put_message(out, message);
     });
-    let has_login = *login != Login::default() || grants.is_loaded();
+    let has_login = *login != Login::default() || grants.is_loaded() || certificate.is_some();
     if address.is_some() || maximum_packet_size.is_some() || has_login {
         out.bytes(address.as_ref().map_or(&[], |address| address.as_bytes()));
     }
@@ -106,6 +110,10 @@ pub(super) fn put_connect(out: &mut Writer<'_>, command: &Connect) {
     }
     if has_login {
         put_login(out, *login);
+    }
+    if let Some(serial) = certificate {
+        out.u8(CERTIFICATE_FOLLOWS);
+        out.raw(&serial.0);
     }
     if grants.is_loaded() {
         put_grants(out, grants);
@@ -133,6 +141,7 @@ pub(super) fn connect(origin: Origin, reader: &mut Reader) -> Result<Connect, Ma
             .map(Box::new),
         maximum_packet_size: reader.trailing(Reader::u32)?.filter(|size| *size > 0),
         login: reader.trailing(login)?.unwrap_or_default(),
+        certificate: reader.marked(CERTIFICATE_FOLLOWS, Reader::array)?.map(CertificateSerial).map(Box::new),
         grants: reader.trailing(grants)?.unwrap_or_default(),
     })
 }

@@ -1,6 +1,7 @@
 //! Golden tests with the expected bytes of every command. These bytes are stored in Raft logs, so changing them requires a new format
 //! version.
 
+mod devices;
 mod habits;
 mod restarts;
 mod tenants;
@@ -81,6 +82,7 @@ fn connect() {
         maximum_packet_size: None,
         login: Default::default(),
         grants: Default::default(),
+        certificate: None,
     };
     golden(
         ConnectionCommand::Connect(connect.clone()),
@@ -611,6 +613,7 @@ fn connect_with_login_or_token_grants_encodes_to_the_expected_bytes() {
         maximum_packet_size: None,
         login: Login { tenant: None, address: Some([192, 0, 2, 7].into()), secret: Some(SecretId(9)) },
         grants: Default::default(),
+        certificate: None,
     };
     golden(ConnectionCommand::Connect(connect.clone()), b"\x01\xac\x02\x07\x01c\x01u\x05\x00\x00\x01\x00\x00\x00\x01\x04\xc0\x00\x02\x07\x01\0\0\0\0\0\0\0\x09");
     let login = Login { tenant: Some(crate::registry::samples::TENANT), ..Login::default() };

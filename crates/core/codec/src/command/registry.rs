@@ -3,11 +3,17 @@
 //! ```text
 //!   ChangeRegistry   request(8) valid-until asked-at [deed] kind(1) fields
 //!   an edit          name [ff [tenant]] expects(1) secret-edit(1: 0 none) [secret [until]] [groups] [disabled] [[until]] [client-ids] [only-own] [note]
+//!   a withdrawal     client-id first end first-later-message [backlog end]
+//!   a purge          stream count (skipped size)*
 //! ```
 
 use alloc::boxed::Box;
 
-use quartet_broker::{ChangeRegistry, CookieId, RegistryChange, SecretEdit, Timestamp, UserEdit};
+use quartet_broker::{
+    BacklogId, ChangeRegistry, CookieId, Purge, RegistryChange, SecretEdit, SessionChange, Timestamp,
+    UserEdit, Withdrawal,
+};
+use quartet_packet::QoS;
 
 use super::kind;
 use super::switch;
@@ -16,6 +22,7 @@ use crate::registry::{
     EXPECTS, TENANT_FOLLOWS, array, audit_action, ban, choice, end, put_audit_action, put_ban, put_choice,
     put_end, put_secret, put_subject, put_target, put_text, put_token, secret, subject, target, token,
 };
+use crate::subscription::filter;
 use crate::tenant::{put_tenant_edit, tenant_edit};
 use crate::writer::Writer;
 
@@ -37,6 +44,11 @@ const REMOVE_USER_IN_SCOPE: u8 = 15;
 const STAGE: u8 = 16;
 const SWITCH: u8 = 17;
 const UNSTAGE: u8 = 18;
+const WITHDRAW: u8 = 19;
+const SUBSCRIBE: u8 = 20;
+const UNSUBSCRIBE: u8 = 21;
+const PURGE: u8 = 22;
+const ERASE: u8 = 23;
 
 pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry) {
     let ChangeRegistry { request, valid_until, asked_at, action, change } = command;
@@ -120,6 +132,9 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
             out.u8(UNSTAGE);
             put_text(out, run);
         }
+        RegistryChange::ChangeSession(client_id, change) => put_session_change(out, client_id, change),
+        RegistryChange::Purge(purge) => put_purge(out, purge),
+        RegistryChange::Erase => out.u8(ERASE),
         RegistryChange::Record => out.u8(RECORD),
         RegistryChange::Failed(number) => {
             out.u8(FAILED);
@@ -153,11 +168,81 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
         STAGE => RegistryChange::Stage(reader.text()?, reader.list(3, switch::staged)?),
         SWITCH => RegistryChange::Switch(Box::new(switch::switch(reader)?)),
         UNSTAGE => RegistryChange::Unstage(reader.text()?),
+        kind @ (WITHDRAW | SUBSCRIBE | UNSUBSCRIBE) => {
+            RegistryChange::ChangeSession(reader.text()?, session_change(kind, reader)?)
+        }
+        PURGE => RegistryChange::Purge(purge(reader)?),
+        ERASE => RegistryChange::Erase,
         RECORD => RegistryChange::Record,
         FAILED => RegistryChange::Failed(reader.u64()?),
         _ => return Err(reader.malformed("no such change of the registry")),
     };
     Ok(ChangeRegistry { request, valid_until, asked_at, action, change })
+}
+
+fn put_session_change(out: &mut Writer<'_>, client_id: &str, change: &SessionChange) {
+    out.u8(match change {
+        SessionChange::Withdraw(_) => WITHDRAW,
+        SessionChange::Subscribe(..) => SUBSCRIBE,
+        SessionChange::Unsubscribe(_) => UNSUBSCRIBE,
+    });
+    put_text(out, client_id);
+    match change {
+        SessionChange::Withdraw(Withdrawal { positions, first_later_message, backlog }) => {
+            out.u64(positions.start);
+            out.u64(positions.end);
+            out.u64(*first_later_message);
+            out.option(*backlog, |out, (id, end)| {
+                out.u64(id.0);
+                out.u64(end);
+            });
+        }
+        SessionChange::Subscribe(filter, qos) => {
+            out.bytes(filter.as_bytes());
+            out.u8(qos.value());
+        }
+        SessionChange::Unsubscribe(filter) => out.bytes(filter.as_bytes()),
+    }
+}
+
+fn session_change(kind: u8, reader: &mut Reader) -> Result<SessionChange, Malformed> {
+    Ok(match kind {
+        WITHDRAW => SessionChange::Withdraw(Withdrawal {
+            positions: reader.u64()?..reader.u64()?,
+            first_later_message: reader.u64()?,
+            backlog: reader.option(|reader| Ok((BacklogId(reader.u64()?), reader.u64()?)))?,
+        }),
+        SUBSCRIBE => {
+            let filter = filter(reader)?;
+            let qos = QoS::from_u8(reader.u8()?).ok_or_else(|| reader.malformed("no such QoS"))?;
+            SessionChange::Subscribe(filter, qos)
+        }
+        _ => SessionChange::Unsubscribe(filter(reader)?),
+    })
+}
+
+/// Each position is written as the number of those that it skips, so they cannot fail to ascend.
+fn put_purge(out: &mut Writer<'_>, Purge { stream, messages }: &Purge) {
+    out.u8(PURGE);
+    out.u64(stream.0);
+    out.length(messages.len());
+    let mut next = 0;
+    for (position, size) in messages {
+        out.u64(position - next);
+        out.u32(*size);
+        next = position + 1;
+    }
+}
+
+fn purge(reader: &mut Reader) -> Result<Purge, Malformed> {
+    let stream = BacklogId(reader.u64()?);
+    let mut next = 0_u64;
+    let messages = reader.list(2, |reader| {
+        let after = next.checked_add(reader.u64()?).and_then(|position| position.checked_add(1));
+        next = after.ok_or_else(|| reader.malformed("a position is too high"))?;
+        Ok((next - 1, reader.u32()?))
+    })?;
+    Ok(Purge { stream, messages })
 }
 
 fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {

@@ -90,6 +90,9 @@ fn connect() -> impl Strategy<Value = ConnectionCommand> {
                 maximum_packet_size: clean_start.then_some(session_expiry),
                 login: Default::default(),
                 grants: Default::default(),
+                certificate: receive_maximum
+                    .is_multiple_of(2)
+                    .then(|| Box::new(quartet_broker::CertificateSerial::new(&read_at.to_be_bytes()))),
             })
         },
     )

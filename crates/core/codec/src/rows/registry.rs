@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   key               value
-//!   81                has-had-users regrouped-at [next-connection since [again]] [tenants-added]
+//!   81                has-had-users regrouped-at [next-connection since [again]] [tenants-added [erasures visits-since]]
 //!   82 name           name [secret] groups disabled owns-name only-own added [[until] has-ended [old-secret [until]] client-ids note]
 //!                     [ms [tenant]]
 //!   83 target         ban
@@ -133,18 +133,21 @@ pub(super) fn row(kind: u8, value: Bytes) -> Result<RegistryRow, Malformed> {
     reader.end().map(|()| row)
 }
 
-fn put_head(
-    out: &mut Writer<'_>,
-    RegistryHead { has_had_users, regrouped_at, sweep, tenants_added }: RegistryHead,
-) {
+fn put_head(out: &mut Writer<'_>, head: RegistryHead) {
+    let RegistryHead { has_had_users, regrouped_at, sweep, tenants_added, erasures, visits_since } = head;
     out.bool(has_had_users);
     out.u64(regrouped_at.0);
     out.option(sweep, |out, Sweep { next, since, again }| {
         [next.node.0, next.boot.0, next.serial, since.0].into_iter().for_each(|number| out.u64(number));
         out.option(again, |out, index| out.u64(index.0));
     });
-    if tenants_added > 0 {
+    let has_more = erasures > 0 || visits_since.0 > 0;
+    if tenants_added > 0 || has_more {
         out.u32(tenants_added);
+    }
+    if has_more {
+        out.u32(erasures);
+        out.u64(visits_since.0);
     }
 }
 
@@ -160,6 +163,8 @@ fn head(reader: &mut Reader) -> Result<RegistryHead, Malformed> {
         regrouped_at,
         sweep,
         tenants_added: reader.trailing(Reader::u32)?.unwrap_or(0),
+        erasures: reader.trailing(Reader::u32)?.unwrap_or(0),
+        visits_since: Timestamp(reader.trailing(Reader::u64)?.unwrap_or(0)),
     })
 }
 
@@ -291,10 +296,10 @@ mod tests {
             (RegistryRow::UsedName(1, Timestamp(2)), 93, one, &[one, b"\x02"]),
             (
                 RegistryRow::Head(RegistryHead {
-                    tenants_added: 0,
                     has_had_users: true,
                     regrouped_at: LogIndex(9),
                     sweep,
+                    ..RegistryHead::default()
                 }),
                 81,
                 b"",

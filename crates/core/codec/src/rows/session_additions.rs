@@ -3,12 +3,13 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
-use core::num::{NonZeroU16, NonZeroU64};
+use core::num::{NonZeroU16, NonZeroU32, NonZeroU64};
 
 use bytes::BytesMut;
 use quartet_broker::{
-    ClosedTo, Deduplication, DeduplicationTimes, FreeingAnswers, Habits, IdCount, KnownMessage, LinkMarks,
-    LinkTenants, Login, Outcomes, RecentIds, SessionPart, WindowLimits,
+    CertificateSerial, ClosedTo, Deduplication, DeduplicationTimes, Departure, FreeingAnswers, Habits,
+    IdCount, KnownMessage, LinkMarks, LinkTenants, Login, Outcomes, RecentIds, SessionPart, Visit,
+    WindowLimits,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -54,6 +55,7 @@ const ANSWER_WINDOW: u8 = 25;
 const WAIT: u8 = 26;
 const WILL_FINGERPRINT: u8 = 27;
 const LINK_TENANTS: u8 = 30;
+const VISIT: u8 = 31;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -166,6 +168,12 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(LINK_TENANTS);
         put_link_tenants(out, &link.tenants);
     }
+    if let Visit { since: Some(since), departure, certificate } = &session.visit {
+        out.u8(VISIT);
+        out.u32(since.get());
+        out.u8(departure.map_or(0, Departure::number));
+        out.option(certificate.as_deref(), |out, serial| out.raw(&serial.0));
+    }
     bytes
 }
 
@@ -215,6 +223,13 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                     has_answered: reader.bool()?,
                     probe: reader.option(Reader::packet_id)?,
                     is_guessed: reader.bool()?,
+                }
+            }
+            VISIT => {
+                session.visit = Visit {
+                    since: NonZeroU32::new(reader.u32()?),
+                    departure: Departure::of_number(reader.u8()?),
+                    certificate: reader.option(Reader::array)?.map(CertificateSerial).map(Box::new),
                 }
             }
             HAD_GRANTS => session.had_grants = true,

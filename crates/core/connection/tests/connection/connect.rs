@@ -45,6 +45,7 @@ fn connack_is_sent_only_after_the_proposed_connect_is_applied() {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         };
         assert_eq!(pair.proposed, [ConnectionCommand::Connect(expected)]);
         assert!(pair.received.is_empty());

@@ -11,11 +11,10 @@ use core::mem;
 use core::ops::Range;
 
 use quartet_broker::{
-    AccessState, Broker, Delivery, History, HistoryRequest, LinkTenants, Mark, SessionSlot, SignatureFilter,
-    TopicSignature,
+    AccessState, Broker, Delivery, History, HistoryRequest, LinkTenants, Mark, PurgedPositions, SessionSlot,
+    SignatureFilter, TopicSignature, matches_in_stream,
 };
 use quartet_codec::backlog::sift_piece;
-use quartet_packet::TopicFilter;
 use roaring::RoaringTreemap;
 
 use super::RETRY_INTERVAL;
@@ -45,6 +44,7 @@ pub struct Search {
     signatures: SignatureFilter,
     /// The ranges of stream positions that were skipped, for example by a restore, and hold no messages. In ascending order.
     gaps: Vec<Range<u64>>,
+    purged: PurgedPositions,
     /// For a link that may not reach all tenants: those that it may, and the ACL, which knows the rest. A client's node checks each
     /// message itself.
     link: Option<(LinkTenants, AccessState)>,
@@ -97,7 +97,7 @@ impl Search {
                 if found.len() as u64 == count {
                     return Ok(position);
                 }
-                match self.try_match(&item, source)? {
+                match self.try_match(position, &item, source)? {
                     Some(true) => found.push(Delivery { mark: Mark::Position(position), ..item }),
                     Some(false) => {}
                     None => return Ok(position),
@@ -154,7 +154,7 @@ impl Search {
             };
             for position in (first.max(unread.start)..end).rev() {
                 let item = &items[(position - first) as usize];
-                let Some(is_wanted) = self.try_match(item, source)? else { return Ok(false) };
+                let Some(is_wanted) = self.try_match(position, item, source)? else { return Ok(false) };
                 let count = if let Mark::Topic(signature) = item.mark
                     && is_wanted
                 {
@@ -207,6 +207,7 @@ impl Search {
     /// reached its work limit, or the message cannot be read now.
     fn try_match<S: BacklogSource>(
         &mut self,
+        position: u64,
         item: &Delivery,
         source: &mut S,
     ) -> Result<Option<bool>, S::Error> {
@@ -214,6 +215,9 @@ impl Search {
         self.budget = budget;
         let Mark::Topic(signature) = item.mark else { return Ok(Some(false)) };
         if item.link_time < self.request.since || !self.signatures.may_match(signature) {
+            return Ok(Some(false));
+        }
+        if self.purged.contains(position) {
             return Ok(Some(false));
         }
         if let Some(known) = self.findings.topics.get(&signature) {
@@ -228,7 +232,7 @@ impl Search {
                 return Ok(Some(true));
             }
             let topic = message.topic.as_str();
-            is_wanted = matches_levels(&self.request.filter, topic)
+            is_wanted = matches_in_stream(&self.request.filter, topic)
                 && self.link.as_ref().is_none_or(|(tenants, access)| tenants.may_reach(&access.list, topic));
             self.budget = budget.saturating_sub(MESSAGE_COST);
         }
@@ -242,20 +246,6 @@ impl Search {
     fn is_unfinished(&self) -> bool {
         self.budget == 0
     }
-}
-
-/// Matches a topic against a stream reader's filter. Unlike in plain MQTT, a leading wildcard also matches a level that starts with `$`,
-/// because in the reader's subscription the wildcard follows the stream's prefix. Live messages are matched in the same way.
-fn matches_levels(filter: &TopicFilter, topic: &str) -> bool {
-    let mut levels = topic.split('/');
-    for wanted in filter.levels() {
-        match levels.next() {
-            _ if wanted == "#" => return true,
-            Some(level) if wanted == "+" || wanted == level => {}
-            _ => return false,
-        }
-    }
-    levels.next().is_none()
 }
 
 /// Schedules the leader's searches through stream history, so that all subscribers who replay a stream get their turn.
@@ -296,6 +286,7 @@ impl Searches {
             Search {
                 signatures: broker.disk_reads().signature_filter(&request.filter),
                 gaps: broker.disk_reads().stream_gaps(request.backlog).to_vec(),
+                purged: broker.receivers().purged_positions(request.backlog, request.unread.clone()),
                 link: match broker.tenants_of_link(request.session) {
                     Some(tenants) if !tenants.all && broker.access().list.guards_tenants() => {
                         Some((tenants.clone(), broker.access().clone()))

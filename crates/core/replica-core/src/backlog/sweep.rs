@@ -3,13 +3,15 @@
 //! Data that is unreferenced at one log index stays unreferenced, so it may be deleted once that checkpoint is on disk. There are no
 //! reference counts that could go wrong, and an interrupted sweep is simply repeated.
 
+use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
-use core::ops::Range;
+use core::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use quartet_broker::{
-    Backlog, BacklogId, BacklogMeasure, Delivery, ITEM_BYTES, Mutants, QueueItem, Reading, Row, mutant,
+    Backlog, BacklogId, BacklogMeasure, Collector, Delivery, ITEM_BYTES, Mutants, PurgedPositions, QueueItem,
+    Reading, Row, SessionSlot, mutant,
 };
 use quartet_codec::Malformed;
 use quartet_codec::backlog::decode_piece;
@@ -34,6 +36,9 @@ pub struct Sweep {
     /// ranges.
     positions: Vec<(BacklogId, Range<u64>)>,
     is_sorted: bool,
+    /// The slot of each stream, and the purged positions by slot. They come in different rows.
+    streams: BTreeMap<BacklogId, SessionSlot>,
+    purged: BTreeMap<SessionSlot, PurgedPositions>,
     numbers: RoaringTreemap,
     /// Those of `numbers` that only dead letters are known to refer to.
     unmeasured: RoaringTreemap,
@@ -58,6 +63,8 @@ impl Sweep {
         Self {
             positions,
             is_sorted,
+            streams: BTreeMap::new(),
+            purged: BTreeMap::new(),
             numbers,
             unmeasured,
             files,
@@ -86,7 +93,13 @@ impl Sweep {
                     .flat_map(Reading::buffered);
                 sent.chain(found).for_each(|delivery| self.in_memory(delivery));
             }
-            Row::Collector(_, collector) => {
+            Row::LinkNote(slot, note) => {
+                self.purged.entry(*slot).or_default().add_note(&note.key, &note.value)
+            }
+            Row::Collector(slot, collector) => {
+                if let Collector::Stream(stream) = &**collector {
+                    self.streams.insert(stream.items.id, *slot);
+                }
                 collector.backlogs().for_each(|backlog| self.backlog(Some(backlog)));
                 collector.keyed_jobs_in_memory().for_each(|job| self.in_memory(job));
             }
@@ -115,7 +128,6 @@ impl Sweep {
             | Row::Retained(_)
             | Row::UsedKey(..)
             | Row::KeyBatch(_)
-            | Row::LinkNote(..)
             | Row::Registry(_) => {}
         }
     }
@@ -135,15 +147,21 @@ impl Sweep {
             return Ok(false);
         }
         let (first, items) = decode_piece(last, Bytes::copy_from_slice(value))?;
+        let has_purged = |slot: &SessionSlot| self.purged.get(slot).is_some_and(|purged| !purged.is_empty());
+        let stream = self.streams.get(&backlog).copied().filter(has_purged);
         let mut is_needed = false;
         for at in (0..begun).rev() {
             let (other, positions) = self.positions[at].clone();
             if other != backlog || positions.end <= first {
                 break;
             }
-            let live = &items[(positions.start.max(first) - first) as usize
-                ..(positions.end.min(last + 1) - first) as usize];
-            live.iter().for_each(|item| self.mark(item.handle.number(), item.size));
+            let start = positions.start.max(first);
+            let live = &items[(start - first) as usize..(positions.end.min(last + 1) - first) as usize];
+            for (position, item) in (start..).zip(live) {
+                if stream.is_none_or(|slot| !self.purged[&slot].contains(position)) {
+                    self.mark(item.handle.number(), item.size);
+                }
+            }
             self.measure.live += live.len() as u64 * ITEM_BYTES;
             self.missing_items = self.missing_items.saturating_sub(live.len() as u64);
             is_needed |= positions.start <= first || !mutant!(self.mutants, SweepTakesBegunPieces);
@@ -155,6 +173,13 @@ impl Sweep {
     #[must_use]
     pub fn is_live(&self, number: u64) -> bool {
         self.numbers.contains(number)
+    }
+
+    /// Whether each of these numbers is that of a message that is still referenced.
+    #[must_use]
+    pub fn are_all_live(&self, numbers: RangeInclusive<u64>) -> bool {
+        let (first, last) = numbers.into_inner();
+        self.is_live(first) && self.numbers.rank(last) - self.numbers.rank(first) == last - first
     }
 
     /// The numbers of all messages that are still referenced, in ascending order.

@@ -139,7 +139,7 @@ fn retained_messages_wait_while_new_topics_come_from_the_other_broker() -> Outco
     bridge.release_retained(|_| {});
     assert_eq!(output(&mut bridge), "PUBLISH");
 
-    let (mut meeting, topic) = (Meeting::new(NewSession::default(), true, Duration::ZERO), "a".try_into()?);
+    let (mut meeting, topic) = (Meeting::new(&NewSession::default(), true, Duration::ZERO), "a".try_into()?);
     meeting.note_subscribed(Duration::from_millis(200));
     assert!(meeting.note_topic(&topic, Duration::from_millis(500)));
     assert!(!meeting.note_topic(&topic, Duration::from_millis(900)), "a live message");
@@ -155,8 +155,13 @@ fn after_a_lost_session_only_a_value_that_still_waits_wins() {
         (false, true, None, [true, true]),
         (false, true, Some(5), [false, true]),
     ] {
-        let mut meeting = Meeting::new(NewSession { is_first, resends: true }, has_backlog, Duration::ZERO);
-        waiting.into_iter().for_each(|number| meeting.note_waiting(MessageHandle(number)));
+        let mut meeting =
+            Meeting::new(&NewSession { is_first, resends: true, lookup: None }, has_backlog, Duration::ZERO);
+        if let Some(number) = waiting {
+            let mut oldest = record(1, "x");
+            oldest.delivery.handle = MessageHandle(number);
+            meeting.note_waiting(&oldest);
+        }
         assert_eq!([4, 5].map(|number| meeting.is_winner(MessageHandle(number))), winners);
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct Change {
 
 /// List the limits that are set for individual users, sessions and links
 ///
-/// `quartet settings` shows the cluster-wide limits, and `quartet session show` the limits that apply to a client.
+/// `quartet settings` shows the cluster-wide limits, and `quartet client show` the limits that apply to a client.
 ///
 /// Exit codes: 0 listed; 1 no node answers.
 ///
@@ -126,7 +126,7 @@ struct Flags {
 
 pub(super) async fn change(Change { whose, values, plan, flags }: Change) -> anyhow::Result<()> {
     let ((holder, name), Values { messages, bytes, age, when_full }) = (whose.named(), values);
-    let body = RuleValues { messages, bytes, age, when_full };
+    let body = RuleValues { messages, bytes, age, when_full, rate: None };
     let rule = plan.show(flags.ask(plan.of(ChangeQueueRule { holder, name, body })).await?, flags.json)?;
     flags.print(&json!(rule), &table(&[rule]))
 }
@@ -180,10 +180,11 @@ fn table(rules: &[QueueRule]) -> String {
         ("bytes", Align::Right),
         ("age", Align::Right),
         ("when full", Align::Left),
+        ("rate", Align::Right),
     ]);
-    for QueueRule { holder, name, values: RuleValues { messages, bytes, age, when_full } } in rules {
+    for QueueRule { holder, name, values: RuleValues { messages, bytes, age, when_full, rate } } in rules {
         let values =
-            [messages, bytes, age, when_full].map(|value| Cell::plain(value.as_deref().unwrap_or("-")));
+            [messages, bytes, age, when_full, rate].map(|value| Cell::plain(value.as_deref().unwrap_or("-")));
         table.row([Cell::plain(name_of(holder)), Cell::plain(name)].into_iter().chain(values).collect());
     }
     table.to_string()

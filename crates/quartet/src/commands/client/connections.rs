@@ -39,23 +39,29 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let members = arguments.target.members().await?;
+    let request =
+        ConnectionsHere { address: arguments.text, slow: arguments.slow, ..ConnectionsHere::default() };
+    print(&arguments.target, request, arguments.json, table).await
+}
+
+/// Asks all nodes, and prints all pages.
+pub(super) async fn print(
+    target: &Target,
+    request: ConnectionsHere,
+    as_json: bool,
+    table: fn(&Connections) -> Table,
+) -> anyhow::Result<ExitCode> {
+    let members = target.members().await?;
     newest_of(&members)?;
     let nodes: Vec<_> = members.iter().map(|member| (member.name.clone(), member.address.clone())).collect();
     let ask = async |from| {
-        let request = ConnectionsHere {
-            from,
-            address: arguments.text.clone(),
-            slow: arguments.slow,
-            ..Default::default()
-        };
-        let page = everywhere::connections(&nodes, request).await;
+        let page = everywhere::connections(&nodes, ConnectionsHere { from, ..request.clone() }).await;
         for name in &page.silent_nodes {
             writeln!(anstream::stderr(), "{name} does not answer: its connections are missing").ok();
         }
         Ok(page)
     };
-    pages::print(ask, arguments.json, table).await?;
+    pages::print(ask, as_json, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -3,11 +3,15 @@
 use std::cmp::Reverse;
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use quartet_admin::members::Member;
-use quartet_admin::sessions::{ListSessions, Order, SessionSummary, Sessions};
+use quartet_admin::sessions::{
+    Busiest, Connections, ConnectionsHere, ListSessions, Order, SessionSummary, Sessions,
+};
 use quartet_units::words;
 
+use super::connections;
 use crate::commands::pages;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
@@ -20,6 +24,8 @@ use crate::commands::target::Target;
 ///   quartet client list
 ///   quartet client list --all --search press
 ///   quartet client list --all --sort queued
+///   quartet client list --sort in                  who publishes fastest
+///   quartet client list --offline-for 7d
 ///   quartet client list --all --json --address 10.0.0.1:2884
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
@@ -34,6 +40,14 @@ pub(crate) struct Arguments {
     /// Only clients whose client id or user name contains this text, ignoring case
     #[arg(long, value_name = "TEXT")]
     search: Option<String>,
+
+    /// Only clients that have been offline for at least this long
+    #[arg(long, value_name = "SPAN")]
+    offline_for: Option<String>,
+
+    /// Only clients, connected or not, that have last logged in with a secret that is not their user's newest
+    #[arg(long)]
+    old_secret: bool,
 
     /// List only the top 50 clients by this measure
     #[arg(long, value_name = "BY")]
@@ -53,46 +67,157 @@ impl Arguments {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Sort {
+    /// Queued messages
     Queued,
+    /// Queued bytes
     Bytes,
+    /// Messages that the full queue has dropped
     Dropped,
+    /// Messages that were sent, and are not acknowledged
+    Unanswered,
+    /// Messages per second from the client
+    In,
+    /// Messages per second to the client
+    Out,
+    /// Bytes per second from the client
+    BytesIn,
+    /// Bytes per second to the client
+    BytesOut,
 }
 
 /// The number of sessions that `--sort` prints: about one screen.
 const RANKED: u16 = 50;
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let order = match arguments.sort {
+        None => Order::Unsorted,
+        Some(Sort::Queued) => Order::Queued,
+        Some(Sort::Bytes) => Order::Bytes,
+        Some(Sort::Dropped) => Order::Dropped,
+        Some(Sort::Unanswered) => Order::Unanswered,
+        Some(Sort::In) => return list_busiest(arguments, Busiest::In).await,
+        Some(Sort::Out) => return list_busiest(arguments, Busiest::Out).await,
+        Some(Sort::BytesIn) => return list_busiest(arguments, Busiest::BytesIn).await,
+        Some(Sort::BytesOut) => return list_busiest(arguments, Busiest::BytesOut).await,
+    };
     let member = arguments.target.newest().await?;
-    let selects = arguments.search.is_some() || arguments.sort.is_some();
+    let by_presence = arguments.offline_for.is_some() || arguments.old_secret;
+    let table = match (by_presence, arguments.search.is_some() || order != Order::Unsorted) {
+        (true, _) => presence_table,
+        (false, true) if order != Order::Unanswered => selection_table,
+        (false, _) => table,
+    };
     let wanted = ListSessions {
-        connected: !arguments.all,
+        connected: !arguments.all && !by_presence,
         search: arguments.search.unwrap_or_default(),
+        sort: order.into(),
+        offline_for: arguments.offline_for.unwrap_or_default(),
+        old_secret: arguments.old_secret,
         ..ListSessions::default()
     };
-    let ask = async |from| match arguments.sort {
-        Some(sort) => ranking(&member, wanted.clone(), sort).await,
-        None => member.ask(ListSessions { from, ..wanted.clone() }).await,
+    let ask = async |from| {
+        let page = match order {
+            Order::Unsorted => member.ask(ListSessions { from, ..wanted.clone() }).await?,
+            _ => ranking(&member, wanted.clone()).await?,
+        };
+        // An older node ignores these criteria, and a script may go on to delete what is listed.
+        let is_ignored = (by_presence || order == Order::Unanswered)
+            && page.sessions.iter().any(|one| one.presence.is_none());
+        ensure!(
+            !is_ignored,
+            "{} runs an older release, which cannot list that; finish the upgrade first",
+            member.name
+        );
+        Ok(page)
     };
-    pages::print(ask, arguments.json, if selects { selection_table } else { table }).await?;
+    pages::print(ask, arguments.json, table).await?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the top `RANKED` sessions by `sort`, merged from all result pages.
-async fn ranking(member: &Member, mut request: ListSessions, sort: Sort) -> anyhow::Result<Sessions> {
+/// Only the nodes know the traffic of their connections, so this list has no sessions.
+async fn list_busiest(arguments: Arguments, sort: Busiest) -> anyhow::Result<ExitCode> {
+    ensure!(
+        arguments.search.is_none() && arguments.offline_for.is_none() && !arguments.old_secret,
+        "a list by rate has all connections; leave out --search, --offline-for and --old-secret"
+    );
+    let request = ConnectionsHere { sort: sort.into(), limit: RANKED.into(), ..ConnectionsHere::default() };
+    connections::print(&arguments.target, request, arguments.json, traffic_table).await
+}
+
+fn traffic_table(page: &Connections) -> Table {
+    let mut table = Table::new(&[
+        ("client", Align::Left),
+        ("address", Align::Left),
+        ("node", Align::Left),
+        ("in/s", Align::Right),
+        ("bytes in/s", Align::Right),
+        ("out/s", Align::Right),
+        ("bytes out/s", Align::Right),
+        ("all in", Align::Right),
+        ("all out", Align::Right),
+    ])
+    .dropping(&["node", "address", "all out", "all in"]);
+    for one in &page.connections {
+        let rate = one.per_second.unwrap_or_default();
+        let total = one.traffic.unwrap_or_default();
+        table.row(vec![
+            Cell::plain(&one.client_id),
+            Cell::plain(&one.address),
+            Cell::plain(&one.node),
+            Cell::plain(rate.messages_in),
+            Cell::plain(words::bytes(rate.bytes_in)),
+            Cell::plain(rate.messages_out),
+            Cell::plain(words::bytes(rate.bytes_out)),
+            Cell::plain(total.messages_in),
+            Cell::plain(total.messages_out),
+        ]);
+    }
+    table
+}
+
+/// The table for `--offline-for` and `--old-secret`.
+fn presence_table(page: &Sessions) -> Table {
+    let mut table = Table::new(&[
+        ("client", Align::Left),
+        ("user", Align::Left),
+        ("node", Align::Left),
+        ("for", Align::Right),
+        ("left by", Align::Left),
+        ("address", Align::Left),
+        ("secret", Align::Left),
+        ("queued", Align::Right),
+    ])
+    .dropping(&["secret", "address", "node", "queued"]);
+    let or_dash = |text: Option<&str>| Cell::plain(text.unwrap_or("-"));
+    for session in &page.sessions {
+        let presence = session.presence.clone().unwrap_or_default();
+        let over = if presence.earlier { "over " } else { "" };
+        table.row(vec![
+            Cell::plain(&session.client_id),
+            or_dash(session.user.as_deref()),
+            Cell::plain(whereabouts(session)),
+            or_dash(presence.for_milliseconds.map(|span| format!("{over}{}", words::span(span))).as_deref()),
+            or_dash(presence.reason.as_deref()),
+            or_dash(presence.address.as_deref()),
+            or_dash(presence.secret.as_deref()),
+            Cell::plain(session.queued_messages),
+        ]);
+    }
+    table
+}
+
+/// Returns the top `RANKED` sessions in the request's order, merged from all result pages.
+async fn ranking(member: &Member, mut request: ListSessions) -> anyhow::Result<Sessions> {
     request.limit = RANKED.into();
-    request.set_sort(match sort {
-        Sort::Queued => Order::Queued,
-        Sort::Bytes => Order::Bytes,
-        Sort::Dropped => Order::Dropped,
-    });
     let mut before = Vec::new();
     loop {
         let mut page = member.ask(request.clone()).await?;
         page.sessions.append(&mut before);
-        page.sessions.sort_by_key(|session| match sort {
-            Sort::Queued => Reverse(session.queued_messages),
-            Sort::Bytes => Reverse(session.queued_bytes),
-            Sort::Dropped => Reverse(session.overflowed),
+        page.sessions.sort_by_key(|session| match request.sort() {
+            Order::Unsorted | Order::Queued => Reverse(session.queued_messages),
+            Order::Bytes => Reverse(session.queued_bytes),
+            Order::Dropped => Reverse(session.overflowed),
+            Order::Unanswered => Reverse(session.inflight),
         });
         page.sessions.truncate(RANKED.into());
         let Some(next) = page.next.take() else { return Ok(page) };
@@ -148,11 +273,7 @@ fn table(page: &Sessions) -> Table {
     table
 }
 
-/// The `node` cell of a session: its node's name, or `-` for a disconnected client. A stream or a work queue shows its kind instead.
-fn whereabouts(session: &SessionSummary) -> String {
-    match (&session.node, &session.kind) {
-        (Some(node), _) => node.clone(),
-        (None, Some(kind)) => format!("({kind})"),
-        (None, None) => "-".to_owned(),
-    }
+/// The `node` cell of a session: its node's name, or `-` for a disconnected client.
+fn whereabouts(session: &SessionSummary) -> &str {
+    session.node.as_deref().unwrap_or("-")
 }

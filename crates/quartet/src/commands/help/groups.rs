@@ -7,7 +7,7 @@ use crate::commands::terminal::wrap;
 /// Each heading with its commands, the commonest first.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Get started", &["dev", "pub", "sub", "status", "why"]),
-    ("Look at clients and messages", &["client", "session", "subscription", "retained", "trace", "rr"]),
+    ("Look at clients and messages", &["client", "subscription", "retained", "trace", "rr"]),
     ("Control access", &["user", "acl", "cert", "token", "tenant", "ban", "passwd", "audit"]),
     ("Store and forward messages", &["stream", "queue", "link", "delayed", "dead-letters", "backlog"]),
     (
@@ -47,7 +47,9 @@ mod tests {
     fn each_command_is_in_exactly_one_help_group() {
         let mut root = crate::commands::Arguments::command();
         root.build();
-        let mut commands = Vec::from_iter(root.get_subcommands().map(Command::get_name));
+        let mut commands = Vec::from_iter(
+            root.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name),
+        );
         let mut grouped = Vec::from_iter(GROUPS.iter().flat_map(|(_, names)| names.iter().copied()));
         commands.sort_unstable();
         grouped.sort_unstable();

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::json::digest;
 use crate::commands::calendar;
-use crate::commands::session::show;
+use crate::commands::client::show;
 use crate::commands::style::{STRONG, WARNING};
 use crate::commands::table::escaped;
 
@@ -46,7 +46,9 @@ impl ReplayedState {
             let queue = view.as_ref().and_then(|view| broker.ledger().holding(QueueName::Session(view.slot)));
             (
                 client.to_owned(),
-                view.map(|view| admin::session(&view, queue.as_ref(), broker.time(), &members)),
+                view.map(|view| {
+                    admin::session(&view, queue.as_ref(), broker.time(), broker.date(), &members)
+                }),
             )
         });
         Self {

@@ -10,7 +10,7 @@ use crate::commands::plan::PlanFlags;
 use crate::commands::stream::Named;
 use crate::commands::table::{Align, Cell, Table};
 
-/// List the current job of each key with its worker, and the failed jobs with their reasons
+/// List the current job of each key with its worker, the failed jobs with their reasons, and the jobs that wait
 ///
 /// Examples:
 ///   quartet queue jobs orders --failed

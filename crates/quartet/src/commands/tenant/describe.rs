@@ -73,7 +73,7 @@ pub(super) fn tenant(tenant: &Tenant) -> String {
     facts(&lines)
 }
 
-pub(super) fn removal(name: &str, RemovedTenant { deleted, finished }: &RemovedTenant) -> String {
+pub(super) fn removal(name: &str, RemovedTenant { deleted, finished, .. }: &RemovedTenant) -> String {
     let with = if deleted.is_empty() { String::new() } else { format!(" with {}", deleted.join(", ")) };
     match finished {
         true => format!("the tenant {name} is removed{with}"),

@@ -2,6 +2,7 @@
 
 use std::io::{BufWriter, Write};
 
+use anyhow::ensure;
 use clap::Args;
 use quartet_admin::users::{GetUser, ListUsers, Secret, User, UserFields, Users};
 use quartet_units::words;
@@ -30,6 +31,10 @@ struct Selection {
     /// Only disabled users
     #[arg(long)]
     disabled: bool,
+
+    /// Only users with two secrets, of which a client has last used the older
+    #[arg(long)]
+    old_secret: bool,
 
     #[command(flatten)]
     target: Target,
@@ -93,9 +98,20 @@ impl Selection {
             group: self.group.clone(),
             tenant: self.tenant.clone(),
             disabled: self.disabled,
+            old_secret: self.old_secret,
             ..ListUsers::default()
         };
-        Ok(async move |from| member.ask(ListUsers { from, ..all.clone() }).await)
+        Ok(async move |from| {
+            let page = member.ask(ListUsers { from, ..all.clone() }).await?;
+            // An older node ignores this criterion, and a script may go on to change what is listed.
+            let is_judged = |user: &User| user.secrets.iter().any(|secret| secret.in_use.is_some());
+            ensure!(
+                !all.old_secret || page.users.iter().all(is_judged),
+                "{} runs an older release, which cannot list that; finish the upgrade first",
+                member.name
+            );
+            Ok(page)
+        })
     }
 }
 
@@ -234,10 +250,15 @@ fn table(page: &Users) -> Table {
 
 fn describe(user: &User) -> String {
     let list = |names: &[String]| names.iter().map(|name| escaped_name(name)).collect::<Vec<_>>().join(", ");
-    let secret = |Secret { generated, scram, until }: &Secret| {
+    let secret = |Secret { generated, scram, until, in_use }: &Secret| {
         let until = until.as_ref().map(|until| format!(", until {until}")).unwrap_or_default();
+        let usage = match in_use {
+            Some(true) => "; a client has last logged in with it",
+            Some(false) => "; no session has last logged in with it",
+            None => "",
+        };
         format!(
-            "{}{}{until}",
+            "{}{}{until}{usage}",
             if *generated { "generated" } else { "a password" },
             if *scram { ", also for SCRAM" } else { "" }
         )

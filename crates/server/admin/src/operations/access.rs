@@ -19,11 +19,22 @@ operations! {
         .audited(|it: &Self| Some(loaded(&it.text)));
 }
 
+const RULES_IN_AUDIT: usize = 100;
+
 fn loaded(text: &str) -> crate::Audited {
     if text.is_empty() {
         ("acl clear", String::new())
     } else {
-        ("acl load", format!("{} lines", text.lines().count()))
+        // The record keeps the start of a long text.
+        let rules = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+        (
+            "acl load",
+            format!(
+                "{} lines: {}",
+                text.lines().count(),
+                Vec::from_iter(rules.take(RULES_IN_AUDIT)).join("; ")
+            ),
+        )
     }
 }
 

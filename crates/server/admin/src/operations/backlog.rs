@@ -189,11 +189,15 @@ pub struct RuleValues {
     #[serde(deserialize_with = "text")]
     #[schemars(pattern(grammar::WHEN_FULL))]
     pub when_full: Option<String>,
+    /// For a user or a session: the messages that each connection may publish in a second, or `unlimited`. Left out if it is not set
+    #[serde(deserialize_with = "text", skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(grammar::LIMIT_COUNT))]
+    pub rate: Option<String>,
 }
 
 /// A misspelt limit must not pass for a change that was made.
 fn only_known<'de, D: Deserializer<'de>>(from: D) -> Result<RuleValues, D::Error> {
-    const FIELDS: &[&str] = &["messages", "bytes", "age", "when_full"];
+    const FIELDS: &[&str] = &["messages", "bytes", "age", "when_full", "rate"];
     let fields = serde_json::Map::deserialize(from)?;
     match fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
         Some(name) => Err(serde::de::Error::unknown_field(name, FIELDS)),

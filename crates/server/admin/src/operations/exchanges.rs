@@ -190,4 +190,7 @@ pub struct Operator {
     pub name: String,
     #[schemars(extend("enum" = ["write", "read", "users"]))]
     pub role: String,
+    /// Whether the token is that of a whole tenant, and so also manages its clients, streams and dead letters. Left out unless true
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub whole_tenant: bool,
 }

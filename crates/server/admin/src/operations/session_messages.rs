@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use super::prelude::*;
-use super::sessions::Step;
+use super::sessions::{Step, Traffic};
 use super::waiting::HeldMessages;
 use crate::described::Message as MessageJson;
 
 operations! {
-    ListQueued => QueuedMessages: route(GET, "/sessions/{client_id}/queue", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404).refuses(409);
+    ListQueued => QueuedMessages: route(GET, "/sessions/{client_id}/queue", Reads).or_in_query().for_tenants().within(ALL_TIMEOUT).refuses(404).refuses(409);
     ListHandshakes => OpenHandshakes: route(GET, "/sessions/{client_id}/handshakes", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404);
     GetInFlight => InFlight: route(GET, "/sessions/{client_id}/in-flight", Reads).or_in_query().within(ALL_TIMEOUT).refuses(404);
     ListSharedQueue => QueuedMessages: route(GET, "/subscriptions/queue", Reads).within(ALL_TIMEOUT).refuses(404).refuses(409);
@@ -54,6 +54,9 @@ pub struct QueuedMessages {
     /// The number of subscriptions that are still to get retained or stream messages. Those are read when they are sent, and are not listed
     pub replays: u64,
     pub messages: Vec<QueuedMessage>,
+    /// For a withdrawal, so that it spares messages that have come after this page was read
+    #[serde(default)]
+    pub seen: u64,
     /// The start of the next page; null on the last page
     pub next: Option<u64>,
 }
@@ -178,6 +181,8 @@ pub struct ConnectionReport {
     /// Present while the client's messages wait for room
     #[serde(default)]
     pub held: Option<HeldMessages>,
+    #[serde(default)]
+    pub traffic: Option<Traffic>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,21 +1,23 @@
 //! Admin operations on sessions, subscriptions and client connections.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::access::Decision;
 use super::backlog::QueueLimits;
 use super::prelude::*;
 use super::waiting::{PublisherWait, WaitingLine};
 use crate::grammar;
+use crate::row::ANSWER_TIMEOUT;
 
 operations! {
-    ListSessions => Sessions: route(GET, "/sessions", Reads).protobuf("Sessions");
-    GetSession => Session: route(GET, "/sessions/{client_id}", Reads).or_in_query().refuses(404);
+    ListSessions => Sessions: route(GET, "/sessions", Reads).protobuf("Sessions").for_tenants();
+    GetSession => Session: route(GET, "/sessions/{client_id}", Reads).or_in_query().for_tenants().refuses(404);
     ListSubscriptions => Subscriptions: route(GET, "/subscriptions", Reads).protobuf("Subscriptions");
-    ListClients => Sessions: route(GET, "/clients", Reads);
-    ListConnections => Connections: route(GET, "/connections", Reads).within(ALL_TIMEOUT);
+    ListClients => Sessions: route(GET, "/clients", Reads).for_tenants();
+    ListConnections => Connections: route(GET, "/connections", Reads).within(ALL_TIMEOUT).for_tenants();
     FindSession => FoundSession: call("Session", Reads);
-    ConnectionsHere => Connections: call("Connections", Reads);
+    ConnectionsHere => Connections: call("Connections", Reads).within(ANSWER_TIMEOUT + SAMPLE_TIME);
     TraceHere => Parts<TracedPacket>: stream("Trace", Reads);
 
     @planned
@@ -31,6 +33,9 @@ operations! {
     KickHere => Kick: call("Kick", Urgent).within(ALL_TIMEOUT);
 }
 
+/// The time over which the rates of connections are measured.
+pub const SAMPLE_TIME: Duration = Duration::from_secs(1);
+
 /// Most items of one page. `apply` waits while they are copied, for less than a millisecond.
 const MAXIMUM_PAGE: u32 = 1000;
 
@@ -40,7 +45,7 @@ pub fn page_size(limit: u32) -> usize {
     usize::try_from(most).unwrap_or(usize::MAX)
 }
 
-/// Sessions, by client id
+/// The sessions of clients, by client id
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListSessions {
@@ -61,6 +66,15 @@ pub struct ListSessions {
     #[prost(enumeration = "Order", tag = 7)]
     #[serde(skip_serializing_if = "is_unsorted", with = "Named::<Order>")]
     pub sort: i32,
+    /// Only clients that have been offline for at least this span, such as `1d`
+    #[prost(string, tag = 8)]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    #[schemars(pattern(grammar::SPAN))]
+    pub offline_for: String,
+    /// Only clients that have last logged in with a secret that is not their user's newest
+    #[prost(bool, tag = 9)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub old_secret: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
@@ -72,10 +86,11 @@ pub enum Order {
     Queued = 1,
     Bytes = 2,
     Dropped = 3,
+    Unanswered = 4,
 }
 
 fn is_unsorted(order: &i32) -> bool {
-    *order == i32::from(Order::Unsorted)
+    *order == 0
 }
 
 /// Sessions of connected clients, by client id. A page may be short or even empty although more pages follow
@@ -131,10 +146,52 @@ pub struct SessionSummary {
     /// Messages dropped because the session's queue was full
     #[prost(uint64, tag = 11)]
     pub overflowed: u64,
-    /// Present if the session belongs to no client: `link`, `stream`, `work queue`, or `list of refused messages` (dead letters)
-    #[prost(string, optional, tag = 12)]
+    #[prost(message, optional, tag = 13)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kind: Option<String>,
+    #[schemars(with = "Presence")]
+    pub presence: Option<Presence>,
+}
+
+/// The client's connection or, while it is offline, its last one
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Presence {
+    /// When it connected or left, in RFC 3339
+    #[prost(string, optional, tag = 1)]
+    pub since: Option<String>,
+    /// The time from then until now
+    #[prost(uint64, optional, tag = 2)]
+    pub for_milliseconds: Option<u64>,
+    /// Whether it was even earlier: the session is imported, or older than the cluster's record of such dates
+    #[prost(bool, tag = 3)]
+    pub earlier: bool,
+    /// Why it left, as the event `disconnected` names it
+    #[prost(string, optional, tag = 4)]
+    pub reason: Option<String>,
+    /// The same in words
+    #[prost(string, optional, tag = 5)]
+    pub why: Option<String>,
+    /// Its IP address
+    #[prost(string, optional, tag = 6)]
+    pub address: Option<String>,
+    /// The secret with which it has logged in: `current`, `old` or `ended`. Null unless it was one that the cluster stores
+    #[prost(string, optional, tag = 7)]
+    pub secret: Option<String>,
+    /// The serial number of its certificate, in hexadecimal
+    #[prost(string, optional, tag = 8)]
+    pub certificate: Option<String>,
+}
+
+/// PUBLISH packets and their payload bytes, from the client and to it
+#[derive(Clone, Copy, PartialEq, Eq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Traffic {
+    #[prost(uint64, tag = 1)]
+    pub messages_in: u64,
+    #[prost(uint64, tag = 2)]
+    pub bytes_in: u64,
+    #[prost(uint64, tag = 3)]
+    pub messages_out: u64,
+    #[prost(uint64, tag = 4)]
+    pub bytes_out: u64,
 }
 
 /// One session with its subscriptions and open handshakes
@@ -232,6 +289,19 @@ pub struct SessionState {
     #[prost(message, repeated, tag = 20)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keeps_waiting: Vec<WaitingLine>,
+    #[prost(message, optional, tag = 21)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Presence")]
+    pub presence: Option<Presence>,
+    /// Since the client has connected. Left out while it is offline, or if its node does not answer
+    #[prost(message, optional, tag = 22)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Traffic")]
+    pub traffic: Option<Traffic>,
+    /// The messages per second that an operator has set for the client or its user, or `unlimited`
+    #[prost(string, optional, tag = 23)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rate: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
@@ -383,7 +453,7 @@ pub struct Ended {
     pub ended: bool,
 }
 
-/// Subscriptions, by client id and filter. A page may be short or even empty although more pages follow
+/// Subscriptions, by client id and filter. Those of links, streams and work queues are listed only for a topic or a stream. A page may be short or even empty although more pages follow
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListSubscriptions {
@@ -485,6 +555,40 @@ pub struct ConnectionsHere {
     /// Only connections that are blocked or have dropped messages
     #[prost(bool, tag = 7)]
     pub slow: bool,
+    /// Only the busiest connections, in one page: by the messages or bytes of one second, and then by those since they connected
+    #[prost(enumeration = "Busiest", tag = 8)]
+    #[serde(skip_serializing_if = "is_unsorted", with = "Named::<Busiest>")]
+    pub sort: i32,
+    /// Only client ids that begin with this
+    #[prost(string, tag = 9)]
+    #[serde(skip)]
+    pub prefix: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum Busiest {
+    #[serde(skip)]
+    Unsorted = 0,
+    In = 1,
+    Out = 2,
+    BytesIn = 3,
+    BytesOut = 4,
+}
+
+impl Busiest {
+    /// What a connection is sorted by, the lowest first.
+    #[must_use]
+    pub fn rank(self, per_second: Traffic, total: Traffic) -> std::cmp::Reverse<[u64; 2]> {
+        std::cmp::Reverse([per_second, total].map(|traffic| match self {
+            Self::Unsorted => 0,
+            Self::In => traffic.messages_in,
+            Self::Out => traffic.messages_out,
+            Self::BytesIn => traffic.bytes_in,
+            Self::BytesOut => traffic.bytes_out,
+        }))
+    }
 }
 
 /// A page
@@ -516,6 +620,16 @@ pub struct ConnectionSummary {
     /// QoS 0 messages for which it had no room
     #[prost(uint64, tag = 6)]
     pub dropped: u64,
+    /// Since it has connected
+    #[prost(message, optional, tag = 7)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Traffic")]
+    pub traffic: Option<Traffic>,
+    /// Only in a sorted list
+    #[prost(message, optional, tag = 8)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Traffic")]
+    pub per_second: Option<Traffic>,
 }
 
 /// The packets between one client and this node, from now on

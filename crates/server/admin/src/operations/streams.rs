@@ -4,8 +4,8 @@ use super::prelude::*;
 use crate::grammar;
 
 operations! {
-    ListStreams => Streams: route(GET, "/streams", Reads);
-    GetStream => Stream: route(GET, "/streams/{name}", Reads).refuses(404);
+    ListStreams => Streams: route(GET, "/streams", Reads).for_tenants();
+    GetStream => Stream: route(GET, "/streams/{name}", Reads).for_tenants().refuses(404);
 
     @planned
     AddStream => Stream: route(PUT, "/streams/{name}", Harmless).refuses(409)
@@ -14,6 +14,7 @@ operations! {
         .audited(|it: &Self| Some(("stream change", format!("{} {}", it.name, serde_json::json!(it.body)))));
     RemoveStream => Stream: route(DELETE, "/streams/{name}", Costly).refuses(404).refuses(409)
         .audited(|it: &Self| Some(("stream remove", it.name.clone())));
+    PurgeStream => Purged: route(DELETE, "/streams/{name}/messages", Costly).for_tenants().within(WITHDRAWAL_TIMEOUT).refuses(404).refuses(409);
 }
 
 /// All streams
@@ -115,4 +116,26 @@ pub struct StreamItems {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RemoveStream {
     pub name: String,
+}
+
+/// Delete the messages of a stream that match a filter, a page at a time. The others keep their positions. The nodes then erase the
+/// messages from their disks
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PurgeStream {
+    pub name: String,
+    /// A topic or topic filter
+    #[schemars(pattern(grammar::FILTER), length(min = 1))]
+    pub filter: String,
+    /// `next` of the page before; without it, the first page
+    #[serde(default)]
+    pub from: String,
+}
+
+/// No reader gets the messages from the stream any more
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Purged {
+    /// The number of messages deleted in this page
+    pub removed: u64,
+    /// The begin of the next page; null on the last page
+    pub next: Option<String>,
 }

@@ -182,6 +182,9 @@ pub struct RemovedTenant {
     pub deleted: Vec<String>,
     /// false: the cluster goes on deleting, and the tenant has the state `removing` until then
     pub finished: bool,
+    /// Whether each node then erases its messages from its disk, which `GET /erasure` follows. It is false only during an upgrade
+    #[serde(default)]
+    pub erases: bool,
 }
 
 /// Refuse a tenant's clients, and close their connections. Its data stays

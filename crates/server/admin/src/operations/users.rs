@@ -40,6 +40,9 @@ pub struct ListUsers {
     pub tenant: String,
     /// Only disabled users
     pub disabled: bool,
+    /// Only users with two secrets, and with a session that has last logged in with the older one
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub old_secret: bool,
     /// `next` of the page before
     pub from: String,
     /// Most users on the page; 1,000 at most
@@ -84,6 +87,10 @@ pub struct Secret {
     /// Whether the secret works with SCRAM-SHA-256
     pub scram: bool,
     pub until: Option<String>,
+    /// For the older of two secrets: whether a session has last logged in with it. A client with a clean session counts only while it is
+    /// connected
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_use: Option<bool>,
 }
 
 /// What is left out stays as it is. At most one of password, secret, hash and no_secret

@@ -158,7 +158,7 @@ pub struct RemoveWorkQueue {
     pub name: String,
 }
 
-/// The jobs of a work queue: the current job of each key, and then the failed jobs that it keeps
+/// The jobs of a work queue: the current job of each key, the failed jobs that it keeps, and then the jobs that it has not begun
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ListJobs {
     pub name: String,
@@ -188,9 +188,9 @@ pub struct Jobs {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Job {
-    /// `job-N`; `failed-N` once it is kept as failed, and `doubt-N` once it is in doubt
+    /// `job-N`; `failed-N` once it is kept as failed, and `doubt-N` once it is in doubt. `waiting-N` before the queue has begun it
     pub id: String,
-    /// ready, open, paused, denied (it waits for a worker that may get it), failed, or in-doubt
+    /// waiting, ready, open, paused, denied (it waits for a worker that may get it), failed, or in-doubt
     pub state: String,
     /// Why the job has failed: refused, timeout, not-sent, expired, or worker-lost. At QoS 2 a lost worker may have done it
     pub reason: Option<String>,

@@ -7,12 +7,16 @@ use quartet_edge::listener::{ClientPeer, Listener};
 use quartet_metrics::ProtocolLabel;
 
 use super::operator::OperatorLogin;
+use quartet_broker::CertificateSerial;
+
 use crate::connect_lines::PlaceInLine;
 
 /// What is known of a client before its CONNECT is accepted.
 pub(super) struct Arrival {
     /// Address and certificate name of the client.
     pub(super) peer: ClientPeer,
+    /// The certificate that the client has shown, until its CONNECT takes it.
+    pub(super) certificate: Option<Box<CertificateSerial>>,
     pub(super) protocol: ProtocolLabel,
     /// Whether the listener admits clients without credentials.
     pub(super) anonymous: bool,
@@ -31,6 +35,7 @@ impl Arrival {
     pub(super) fn at_listener(listener: &Listener, address: SocketAddr) -> Self {
         Self {
             peer: ClientPeer { address, certificate: None },
+            certificate: None,
             protocol: listener.protocol.label(),
             anonymous: listener.anonymous,
             closes_with_first_user: listener.closes_with_first_user,
@@ -44,6 +49,7 @@ impl Arrival {
     pub(super) fn of_operator(login: OperatorLogin, address: SocketAddr) -> Self {
         Self {
             peer: ClientPeer { address, certificate: None },
+            certificate: None,
             protocol: ProtocolLabel::WebSocket,
             anonymous: false,
             closes_with_first_user: false,

@@ -61,6 +61,12 @@ impl Task {
         // Omit the address for operators, so that an address ban cannot lock them out of the console.
         connect.login.address =
             self.arrival.operator.is_none().then(|| self.arrival.peer.address.ip().to_canonical());
+        if self.context.replica.has_events() {
+            connect.address = self.arrival.peer.address.to_string().try_into().ok().map(Box::new);
+        }
+        if quartet_broker::Capability::DeviceControl.is_in(self.context.replica.cluster_version()) {
+            connect.certificate = self.arrival.certificate.take();
+        }
         if let Err(refusal) = self.assign_tenant_and_check_bans(&mut connect) {
             return refusal;
         }

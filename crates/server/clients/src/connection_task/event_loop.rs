@@ -170,6 +170,7 @@ impl Task {
             times,
             handshakes: handshakes::report(self.connection.handshakes(), now),
             held: self.held_messages(now),
+            traffic: Some(self.mailbox.traffic.read()),
         }
     }
 }

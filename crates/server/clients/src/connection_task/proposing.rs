@@ -1,27 +1,13 @@
 //! Hands a connection's commands to the Raft log, after the checks that only its node can make.
 
 use quartet_broker::ConnectionCommand;
-use quartet_connection::{Input, Output};
+use quartet_connection::Input;
 use quartet_replica::ProposalPermit;
 
 use super::{Task, operator};
 use crate::trace::packet_text;
 
 impl Task {
-    /// Adds the client's address to Connect commands and the reason to Disconnect commands. Only `$events` messages need these fields.
-    pub(super) fn add_event_fields(&self, outputs: &mut [Output]) {
-        for output in outputs {
-            if let Output::Propose(ConnectionCommand::Connect(connect)) = output {
-                connect.address = self.arrival.peer.address.to_string().try_into().ok().map(Box::new)
-            } else if let Output::Propose(ConnectionCommand::Disconnect(disconnect)) = output {
-                disconnect.reason = self
-                    .connection
-                    .disconnect_reason()
-                    .and_then(|disconnect_reason| disconnect_reason.name().try_into().ok())
-            }
-        }
-    }
-
     /// Proposes a command to the Raft log. A CONNECT is deferred or rejected instead, and the returned input tells the connection which.
     pub(super) fn propose(
         &mut self,
@@ -62,6 +48,10 @@ impl Task {
         self.keep_order(&command);
         if let ConnectionCommand::Subscribe(subscribe) = &mut command {
             self.judge_workers(subscribe);
+        }
+        if let ConnectionCommand::Disconnect(disconnect) = &mut command {
+            disconnect.reason =
+                self.connection.disconnect_reason().and_then(|reason| reason.name().try_into().ok());
         }
         let permit = match (&command, permit) {
             (ConnectionCommand::Disconnect(_), _) => {

@@ -247,6 +247,7 @@ impl Task {
         let now = self.context.instant(Instant::now());
         self.topic_sampler.set_time(now);
         self.connection.set_facts(self.context.facts());
+        self.refresh_rate();
         if self.connection.namespace().is_some() {
             self.context.tenant_rates.refresh(&self.context.replica, now);
         }

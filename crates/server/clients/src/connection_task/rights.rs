@@ -17,8 +17,8 @@ use std::sync::Arc;
 use quartet_acl::{AccessList, Decision, Subject};
 use quartet_broker::{
     AccessState, Broker, Capability, Cleared, ClientRights, CloseReason, Connect, DeniedBy, FilterRequest,
-    Message, Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, StoredRights, Subscribe,
-    TenantId, UserGroups, subject_of,
+    LogIndex, Message, Principal, Publish, PublishVerdict, QUEUE_PREFIX, ServerPacket, StoredRights,
+    Subscribe, TenantId, UserGroups, subject_of,
 };
 use quartet_packet::{PublishProperties, ReasonCode, Topic, TopicFilter, Utf8String};
 use quartet_replica::Replica;
@@ -48,6 +48,8 @@ struct Client {
     groups: Option<UserGroups>,
     /// Whether the node knows that the client depends on `open_tenants`.
     is_noted: bool,
+    /// The version of the rules from which the connection has its rate.
+    rate_read_at: LogIndex,
 }
 
 impl Client {
@@ -120,6 +122,18 @@ impl Rights {
 }
 
 impl Task {
+    /// Gives the connection the rate that an operator has set for its client, if that may have changed.
+    pub(super) fn refresh_rate(&mut self) {
+        let changed_at = self.context.replica.rules_changed_at();
+        let client = &mut self.rights.client;
+        if client.rate_read_at != changed_at
+            && let Some((principal, client_id)) = &client.names
+        {
+            client.rate_read_at = changed_at;
+            self.connection.set_own_rate(self.context.replica.rate_of(&principal.0, client_id));
+        }
+    }
+
     /// Logs a warning if the client is admitted with a will that the ACL denies. Otherwise nobody would learn why the will is never
     /// published.
     pub(super) fn check_will(&mut self, connect: &Connect) {

@@ -15,9 +15,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::event_loop::evicted;
 use super::unanswered_connect::UnansweredConnect;
 use super::{LINGER, Task};
+use quartet_broker::CertificateSerial;
 use quartet_edge::listener::refusals::RefusedAt;
 use quartet_edge::listener::{ListenerTls, OpenListener, Protocol, proxy_header};
-use quartet_edge::tls::{SerialId, TlsIdentity};
+use quartet_edge::tls::{SerialId, TlsIdentity, serial_number};
 use quartet_edge::transport::{ClientSocket, HandshakeError, Plain, Stream, TlsSocket, WebSocket};
 use quartet_metrics::{ProxyRefused, TlsHandshakeFailure, TlsHandshakeKind};
 
@@ -159,6 +160,8 @@ impl Task {
                         .proofs
                         .note_certificates(identity, tls.chain().iter().filter_map(SerialId::of).collect());
                 }
+                let serial = tls.certificate().and_then(|certificate| serial_number(certificate));
+                self.arrival.certificate = serial.map(|serial| Box::new(CertificateSerial::new(serial)));
                 // Unless the listener takes client names from certificates and the client sent one, the CONNECT's credentials identify the
                 // client.
                 let (Some(wanted), Some(certificate)) = (secured.identity, tls.certificate()) else {

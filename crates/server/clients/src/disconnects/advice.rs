@@ -9,7 +9,7 @@ pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str
     Some(match disconnect_reason {
         DisconnectReason::Broken(error) => return of_error(error),
         DisconnectReason::Closed(CloseReason::NotAuthorized) => {
-            "give the client another id, end the old session with `quartet session delete`, or hand the id over with `quartet user \
+            "give the client another id, end the old session with `quartet client delete`, or hand the id over with `quartet user \
              change NAME --client-id ID`"
         }
         DisconnectReason::Closed(CloseReason::Revoked(Revocation::Banned)) => {

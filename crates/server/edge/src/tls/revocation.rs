@@ -44,6 +44,12 @@ impl SerialId {
     }
 }
 
+/// The bytes of a certificate's serial number, or `None` if it cannot be parsed.
+#[must_use]
+pub fn serial_number(certificate: &[u8]) -> Option<&[u8]> {
+    Some(X509Certificate::from_der(certificate).ok()?.1.tbs_certificate.raw_serial())
+}
+
 /// The certificate revocation lists read from one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Revocation {

@@ -58,6 +58,7 @@ fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         }),
         ConnectionCommand::Subscribe(Subscribe {
             connection,

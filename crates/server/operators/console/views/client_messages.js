@@ -89,9 +89,10 @@ export function handshakeCard(client_id, signal) {
  * @param {string} path
  * @param {object} query
  * @param {AbortSignal} signal
- * @param {{ noun?: string, isOptional?: boolean }} [options] An optional card is left out while it is empty.
+ * @param {{ noun?: string, isOptional?: boolean, withdraw?: false | ((one?: { position: number, seen: number }) => void) }} [options]
+ *   An optional card is left out while it is empty.
  */
-export function queueCard(path, query, signal, { noun = "queued message", isOptional = false } = {}) {
+export function queueCard(path, query, signal, { noun = "queued message", isOptional = false, withdraw } = {}) {
   /** @param {number} position */
   const show = (position) =>
     read(path, { ...query, from: position, limit: 1, whole: true }, null, SHOW_TIMEOUT)
@@ -108,17 +109,23 @@ export function queueCard(path, query, signal, { noun = "queued message", isOpti
     "#Size": (queued) => bytes(queued.bytes),
     "#Position": ({ position, on_disk }) => [number(position), on_disk && ", on disk"],
     "#Expires in": ({ expires_in_milliseconds: left }) => (left === 0 ? "expired" : span(left)),
-    Actions: ({ message, position }) =>
-      message && h("div.row", button("Show", () => show(position), { "aria-label": `Show position ${position}` })),
   };
-  /** @param {{ total: number, replays: number, messages?: Queued[] }} page */
+  /** @type {(queued: Queued, seen: number) => unknown} */
+  const actions = ({ message, position }, seen) =>
+    h(
+      "div.row",
+      message && button("Show", () => show(position), { "aria-label": `Show position ${position}` }),
+      withdraw && button("Withdraw", () => withdraw({ position, seen }), { "aria-label": `Withdraw position ${position}` }),
+    );
+  /** @param {{ total: number, seen: number, replays: number, messages?: Queued[] }} page */
   function render(page) {
     if (isOptional && !page.total) return null;
     if (!page.messages) return null;
     const key = (/** @type {Queued} */ queued) => queued.position;
     return card(
       count(page.total, noun),
-      table(page.messages, key, columns, nothingOn(page, "No message waits.")),
+      table(page.messages, key, { ...columns, Actions: (/** @type {Queued} */ queued) => actions(queued, page.seen) }, nothingOn(page, "No message waits.")),
+      withdraw && page.total > 0 && h("div.row.pager", button("Withdraw all", () => withdraw(), { class: "danger" })),
       page.replays > 0 && h("small", `Retained or stream messages are still to come for ${count(page.replays, "subscription")}.`),
     );
   }

@@ -25,7 +25,7 @@ export default function deadLetters(_, signal) {
     Reason: (one) => one.reason,
     Client: (one) => clientLink(one.client_id),
     Topic: (one) => [name(one.message.topic), h("small", one.message.payload ? name(one.message.payload) : bytes(one.payload_bytes))],
-    Actions: operator.mayChange && ((one) => buttons(one.number)),
+    Actions: operator.mayChangeOwn && ((one) => buttons(one.number)),
   };
   const none = "There are none. A message that is acknowledged but denied is kept here.";
   const list = paged(
@@ -34,7 +34,7 @@ export default function deadLetters(_, signal) {
     (/** @type {{ messages: Letter[] }} */ page) =>
       table(page.messages, (/** @type {Letter} */ one) => one.number, columns, nothingOn(page, none)),
   );
-  return [operator.mayChange && buttons(), card(null, list)];
+  return [operator.mayChangeOwn && buttons(), card(null, list)];
 }
 
 /** @param {number} [number] Without one, the buttons are for all dead letters. */

@@ -1,4 +1,4 @@
-// The current and the failed jobs of one work queue, or its jobs in doubt.
+// The current, failed and waiting jobs of one work queue, or its jobs in doubt.
 
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
@@ -35,9 +35,9 @@ export default function jobs({ queue, in_doubt }, signal) {
     Worker: (job) => (job.worker == null ? "–" : [clientLink(job.worker), !job.worker_connected && " (offline)"]),
     "#Failed attempts": (job) => number(job.failed_attempts),
     "#Age": (job) => span(job.age_milliseconds),
-    Actions: operator.mayChange && ((job) => (job.state === "open" && job.worker_connected ? "–" : buttons(path, job.id))),
+    Actions: operator.mayChange && ((job) => (job.state === "waiting" || (job.state === "open" && job.worker_connected) ? "–" : buttons(path, job.id))),
   };
-  const none = inDoubt ? "No job is in doubt." : "No job is being worked on, and no failed one is kept.";
+  const none = inDoubt ? "No job is in doubt." : "No job waits or is being worked on, and no failed one is kept.";
   const list = paged(
     signal,
     (/** @type {object} */ page, /** @type {AbortSignal} */ request) => read(`${path}/jobs`, { ...page, in_doubt }, request),

@@ -1,6 +1,6 @@
 // The dialog that tests, adds and edits a link.
 
-import { change, find } from "../api.js";
+import { change, find, inPath } from "../api.js";
 import { h, nodes } from "../dom.js";
 import { button, checkbox, choice, dialog, field, form, state, submit, textArea } from "../parts.js";
 import { planned } from "../plan.js";
@@ -105,14 +105,15 @@ async function test(path, definition, { test_topic: topic, test_payload: payload
  * @param {Link} [link]
  */
 async function save(path, definition, link) {
-  // PUT replaces whatever is there.
+  // The request replaces whatever is there.
   const current = await find(path);
   // If the answer to an earlier attempt was lost, the link is already as the form has it.
   if (!isSame(current?.definition, definition) && !isSame(current?.definition, link?.definition)) {
     if (link) throw new Error("This link has been changed or removed meanwhile. Cancel, and edit it again.");
     throw new Error("There is a link with this name. Cancel and edit that one, or take another name.");
   }
-  await planned("PUT", path, { body: definition });
+  const removed = Object.fromEntries(Object.keys(link?.definition ?? {}).map((key) => [key, null]));
+  await planned(link ? "PATCH" : "PUT", path, { body: { ...removed, ...definition } });
   dispatchEvent(new Event("changed"));
 }
 
@@ -133,9 +134,7 @@ export function editLink(link) {
         const listed = spaced.map((filter) => `"${escapedName(filter)}"`).join(", ");
         throw new Error(`A filter begins or ends with a space: ${listed}. Topics without it do not match. Remove it, or press again to keep it.`);
       }
-      // A browser would resolve such a name as a relative path.
-      if (/^\.\.?$/.test(String(values.name))) throw new Error("A link cannot have only dots as its name. Take another.");
-      const path = `links/${encodeURIComponent(link?.name ?? values.name)}`;
+      const path = `links/${inPath(link?.name ?? values.name)}`;
       return isTest ? test(path, definition, values) : save(path, definition, link).then(close);
     }
     const [testing, saving] = [submit("Test"), submit(link ? "Save" : "Add")];

@@ -63,6 +63,7 @@ function actions(link) {
     });
   };
   const waiting = count(link.waiting_messages, "waiting message");
+  const dropped = link.set_aside > 0 ? `${waiting} and ${count(link.set_aside, "dead letter")}` : waiting;
   return h(
     "div.row.pager",
     button("Edit", () => editLink(link)),
@@ -75,6 +76,6 @@ function actions(link) {
       action("Dismiss", "POST", "/dismiss", "The link's losses are cleared from the status. Nothing is sent again.", {
         what: "Dismiss the losses of",
       }),
-    action("Remove", "DELETE", "", `This drops ${waiting}. Nothing at its target is changed.`, { send: planned }),
+    action("Remove", "DELETE", "", `This drops ${dropped}. Nothing at its target is changed.`, { send: planned }),
   );
 }

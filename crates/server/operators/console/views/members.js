@@ -1,7 +1,7 @@
 // The members of the cluster, and its backup.
 
 import { address, change, operator, pageKey, read } from "../api.js";
-import { h } from "../dom.js";
+import { h, update } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, checkbox, field, table } from "../parts.js";
 import { nodeState } from "./overview.js";
@@ -9,6 +9,7 @@ import { nodeState } from "./overview.js";
 const warningsOf = async (answer) => (await answer).warnings?.join(" ");
 
 export default function members(_, signal) {
+  const backup = h("div");
   const list = live(signal, async (request) => {
     const cluster = await read("nodes", {}, request);
     const columns = {
@@ -18,19 +19,26 @@ export default function members(_, signal) {
       Address: (node) => h("code", node.address),
       Actions: operator.mayChange && ((node) => actions(node, cluster)),
     };
+    update(backup, backupLink(cluster));
     return [h("h2", cluster.sentence), table(cluster.nodes, (node) => node.name, columns)];
   });
-  const file = `quartet-${new Date().toISOString().slice(0, 10)}.backup`;
   return [
     card(null, list, operator.mayChange && h("p", button("Add a member", add))),
     card(
       "Backup",
       h("p", "One file with all sessions, messages and settings. ", h("code", "quartet backup restore"), " makes a new cluster of it."),
-      operator.mayChange
-        ? h("a.button", { href: address("backup", { page_key: pageKey() }), download: file }, "Download a backup")
-        : h("p.faint", "Your token is read-only."),
+      backup,
     ),
   ];
+}
+
+function backupLink(cluster) {
+  if (!operator.mayChange) return h("p.faint", "Your token is read-only.");
+  // A browser shows no reason for a download that fails.
+  if (!cluster.nodes.some((node) => node.answers && node.role === "leader"))
+    return h("p.warning", "No backup can be made while no node leads, since none knows that it has all acknowledged messages.");
+  const download = `quartet-${new Date().toISOString().slice(0, 10)}.backup`;
+  return h("a.button", { href: address("backup", { page_key: pageKey() }), download }, "Download a backup");
 }
 
 function actions(node, cluster) {

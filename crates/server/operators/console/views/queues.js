@@ -1,6 +1,6 @@
 // Work queues with their workers, and delayed messages.
 
-import { operator, read } from "../api.js";
+import { inPath, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { live, paged } from "../live.js";
 import { ask, button, card, clientLink, empty, facts, field, filledIn, link, nothingOn, state, table } from "../parts.js";
@@ -60,7 +60,7 @@ function describe(queue) {
       Done: number(queue.done),
       "Failed attempts": number(queue.failed_attempts),
       Dead: [number(queue.dead), queue.dead_letters && [", published to ", name(queue.dead_letters)]],
-      Jobs: link("jobs", { queue: queue.name }, `The current jobs, and ${count(queue.kept ?? 0, "failed job")}`),
+      Jobs: link("jobs", { queue: queue.name }, `The current and waiting jobs, and ${count(queue.kept ?? 0, "failed job")}`),
       "In doubt": link("jobs", { queue: queue.name, in_doubt: "true" }, count(queue.in_doubt ?? 0, "job")),
       Attempts: `${queue.attempts ?? "unlimited"}; the first retry comes after ${span(queue.pause_seconds * 1000)}`,
       Timeout: queue.timeout_seconds == null ? "never" : span(queue.timeout_seconds * 1000),
@@ -92,8 +92,9 @@ function edit(queue) {
     field("Timeout", "timeout", usual("5min")),
     field("Topic of dead letters", "dead_letters", { value: queue?.dead_letters }),
   ];
-  const act = (/** @type {Record<string, string>} */ { name, dead_letters, ...rules }) =>
-    planned(queue ? "PATCH" : "PUT", `queues/${encodeURIComponent(queue?.name ?? name)}`, { body: { ...filledIn(rules), dead_letters } });
+  /** @type {(values: Record<string, string>, edited: Record<string, string>) => Promise<unknown>} */
+  const act = (_, { name, dead_letters, ...rules }) =>
+    planned(queue ? "PATCH" : "PUT", `queues/${inPath(queue?.name ?? name)}`, { body: { ...filledIn(rules), dead_letters } });
   const about = queue ? "Its jobs stay." : "The queue collects all matching messages from now on, with or without workers.";
   ask({ title: queue ? `Change the queue ${queue.name}` : "Add a work queue", about, fields, verb: queue ? "Change" : "Add", act });
 }

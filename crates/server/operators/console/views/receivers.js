@@ -10,7 +10,7 @@ import { whereabouts } from "./clients.js";
 
 const COLUMNS = {
   Client: ({ client_id }) => clientLink(client_id),
-  Node: ({ node, kind }) => whereabouts(node, kind),
+  Node: ({ node, kind }) => (kind && !node ? kind : whereabouts(node)),
   Filter: ({ filter, share }) => [filterLink({ filter, share }), share && h("small", `Shared: ${shareText(share)}`)],
   QoS: ({ qos }) => qos,
   Access: ({ access }) => decision(access),

@@ -6,6 +6,7 @@ import { live } from "../live.js";
 import { ask, button, card, empty, facts, link, tell } from "../parts.js";
 import { planned } from "../plan.js";
 import { count, date, excerpt, name, number } from "../words.js";
+import { erasureNote } from "./erasure.js";
 import { ABOUT_QUOTAS, QUOTAS, RATE, editor, standing, use } from "./tenant_parts.js";
 
 /** @typedef {import("./tenant_parts.js").Tenant} Tenant */
@@ -79,6 +80,9 @@ async function remove(shown) {
   // A tenant that was called empty is removed only if it still is.
   const force = contents.length > 0;
   const about = force ? `This deletes ${contents.join(", ")}. To keep them, disable the tenant instead.` : "The tenant is empty.";
-  const act = () => planned("DELETE", `tenants/${tenant.name}`, { query: { force } });
+  async function act() {
+    const { erases } = await planned("DELETE", `tenants/${tenant.name}`, { query: { force } });
+    return erases && force && h("span", "Its messages are deleted. ", erasureNote());
+  }
   ask({ title: ["Remove ", name(tenant.name)], about, fields: null, verb: "Remove", act });
 }

@@ -90,7 +90,7 @@ async function readLevel(query, wanted, notes, request) {
 function deniedNote() {
   const user = `console:${operator.name}`;
   const rule = h("code", `allow user ${escapedName(user)} receive #`);
-  return ["The ", link("access", {}, "ACL"), " hides topics from you: here you are the user ", name(user), ". Unless a rule denies them, ", rule, " shows them."];
+  return ["The ", link("access", {}, "ACL"), " hides topics from you: here you are the user ", name(user), ". Unless a rule denies them, ", rule, " shows them. Those that begin with $ need a rule that names their first level."];
 }
 
 /**

@@ -6,6 +6,7 @@ import { live } from "../live.js";
 import { ask, button, card, checkbox, empty, facts, field, link, table } from "../parts.js";
 import { planned } from "../plan.js";
 import { date, excerpt, name, number } from "../words.js";
+import { limitRate } from "./client_changes.js";
 import { fieldsOf, inputsOf, names, outcome, passwordInput, standing, tenantLink } from "./user_parts.js";
 
 /** @typedef {import("./user_parts.js").User} User */
@@ -33,7 +34,7 @@ function cards(user) {
     Groups: names(user.groups),
     [user.only_own_client_ids ? "Its only client ids" : "Its own client ids"]: names(user.client_ids),
     Connections: number(user.connections),
-    Sessions: operator.role === "users" ? sessions : link("clients", { search: user.name }, sessions),
+    Sessions: operator.role === "users" && !operator.isTenant ? sessions : link("clients", { search: user.name }, sessions),
     Added: date(user.added),
     Ends: date(user.until, "never"),
     Note: user.note ? excerpt(user.note, 1024) : null,
@@ -43,6 +44,7 @@ function cards(user) {
     Kind: (secret) => (secret.generated ? "generated" : "password"),
     SCRAM: (secret) => (secret.scram ? "yes" : "no"),
     Ends: (secret) => date(secret.until, "never"),
+    "Last used by": ({ in_use }) => (in_use == null ? "–" : in_use ? h("span.warning", "a client of this user") : "no session"),
   };
   const key = (/** @type {Secret} */ secret) => user.secrets.indexOf(secret);
   /** @param {unknown[]} buttons */
@@ -53,6 +55,7 @@ function cards(user) {
       about,
       actions(
         button("Change", () => edit(user)),
+        operator.mayChange && button("Limit its rate", () => limitRate("user", user.name)),
         user.disabled ? button("Enable", () => enable(user)) : button("Disable", () => disable(user), { class: "danger" }),
         button("Remove", () => remove(user), { class: "danger" }),
       ),

@@ -5,7 +5,7 @@ import { checkbox, field, link, shownOnce, state, textArea } from "../parts.js";
 import { escaped, name } from "../words.js";
 
 /**
- * @typedef {{ generated: boolean, scram: boolean, until: string | null }} Secret
+ * @typedef {{ generated: boolean, scram: boolean, until: string | null, in_use?: boolean }} Secret
  * @typedef {{ groups: string[], client_ids: string[], only_own_client_ids: boolean, until: string | null, note: string,
  *   tenant?: string, end_sessions?: boolean }} Fields
  * @typedef {{ name: string, disabled: boolean, ended: boolean, added: string, sessions: number, connections: number }} Standing

@@ -35,8 +35,10 @@ export default function users(query, signal) {
     return [rows, page.total > 0 && h("p.faint", `${whose} ${count(page.total, "user")}.`)];
   }
   /** @type {(page: object, request: AbortSignal) => Promise<Page>} */
-  const load = (page, request) =>
-    read("users", { ...page, tenant: query.tenant, search: query.search, group: query.group, disabled: !!query.disabled }, request);
+  const load = (page, request) => {
+    const { tenant, search, group, disabled, old_secret } = query;
+    return read("users", { ...page, tenant, search, group, disabled: !!disabled, old_secret: !!old_secret }, request);
+  };
   const list = paged(signal, load, render);
   const search = searchForm(
     query,
@@ -45,6 +47,7 @@ export default function users(query, signal) {
     field("In the group", "group", { value: query.group, maxlength: 256 }),
     operator.role !== "users" && field("Of the tenant", "tenant", { value: query.tenant, maxlength: 64 }),
     checkbox("Only disabled", "disabled", query.disabled),
+    checkbox("Only with an old secret in use", "old_secret", query.old_secret),
     operator.mayManageUsers && button("Add a user", () => add(query.tenant)),
   );
   return card(null, search, list);
@@ -54,9 +57,10 @@ export default function users(query, signal) {
 function add(tenant) {
   /** @param {Record<string, string>} values */
   async function act(values) {
-    const body = { name: values.name, password: values.password || null, ...fieldsOf(values) };
+    const body = { name: values.name, password: values.password || null, keep_sessions: Boolean(values.keep_sessions), ...fieldsOf(values) };
     return outcome(await planned("POST", "users", { body }));
   }
-  const fields = [field("Name", "name", { required: true }), passwordInput(), inputsOf(undefined, tenant)];
+  const inheritance = checkbox("Keep the sessions of a removed user of this name", "keep_sessions");
+  const fields = [field("Name", "name", { required: true }), passwordInput(), inputsOf(undefined, tenant), inheritance];
   ask({ title: "Add a user", about: "The user can connect to any node at once.", fields, verb: "Add", act });
 }

@@ -7,7 +7,7 @@ import { preview, showMessage } from "../message.js";
 import { MqttConnection } from "../mqtt.js";
 import { button, card, checkbox, choice, field, form, state, submit, table, textArea } from "../parts.js";
 import { certificatesOf, decoder, isCertificate, metricLines } from "../sparkplug.js";
-import { count, date, excerpt, name, timeOfDay } from "../words.js";
+import { count, date, escaped, excerpt, name, timeOfDay } from "../words.js";
 import { plot } from "./plot.js";
 
 /** The newest messages that the page keeps, and their bytes. */
@@ -103,10 +103,11 @@ const isSparkplugAware = async (signal) =>
 
 const user = () => `console:${operator.name}`;
 const isPerson = () => operator.name.startsWith("sso:");
-const rule = (action) => `allow ${isPerson() ? `group console:${operator.role}` : `user ${user()}`} ${action} #`;
+/** A wildcard at the start of a rule does not match a topic that begins with `$`. */
+const rule = (action, topic = "") => `allow ${isPerson() ? `group console:${operator.role}` : `user ${user()}`} ${action} ${topic.match(/^\$[^/]*\//)?.[0] ?? ""}#`;
 
-const explained = (error, action) =>
-  error.code === NOT_AUTHORIZED ? `The ACL does not allow this. A line like this one would: ${rule(action)}` : error.message;
+const explained = (error, action, topic) =>
+  error.code === NOT_AUTHORIZED ? `The ACL does not allow this. Unless a rule denies it, a line like this one would: ${rule(action, topic)}` : error.message;
 
 /** A filter is granted even if only a part of its topics may be received. The others are left out without a word. */
 async function accessHint(filter, signal) {
@@ -115,11 +116,12 @@ async function accessHint(filter, signal) {
   const topic = filter.replace(/[+#]/g, "any-level-at-all");
   // The client id gives a person the group of the role.
   const client_id = isPerson() ? `console:${operator.role}-` : "console-";
-  const { allowed } = await read("access/decision", { user: user(), client_id, action: "receive", topic }, signal);
+  const { allowed, reason } = await read("access/decision", { user: user(), client_id, action: "receive", topic }, signal);
   if (allowed) return topic !== filter && h("small", `Topics that the ACL denies to ${user()} are not shown.`);
+  if (reason.startsWith("by line")) return h("small.warning", `The ACL hides topics of this filter from you: they are denied ${escaped(reason)}.`);
   return h(
     "small.warning",
-    `The ACL hides topics of this filter from you. A line like this one would show them: ${rule("receive")}`,
+    `The ACL hides topics of this filter from you. A line like this one would show them: ${rule("receive", filter)}`,
   );
 }
 
@@ -149,7 +151,7 @@ async function follow({ filter, qos, stream, since }, signal, add, status) {
     }).catch((error) => error);
     if (signal.aborted) return;
     const isFinal = error.code && !PASSING.includes(error.code);
-    update(status, h("span.bad", explained(error, "receive"), !isFinal && " Trying again…"));
+    update(status, h("span.bad", explained(error, "receive", filter), !isFinal && " Trying again…"));
     if (isFinal) return;
     // A WebSocket does not say why it was refused. This finds a sign-in that has ended.
     await read("sign-in", {}, signal).catch(() => {});
@@ -167,7 +169,7 @@ function publisher(signal) {
     if (pairs.includes(undefined)) throw new Error("Write each user property as NAME=VALUE.");
     const message = { topic, payload, qos: Number(qos), retain: Boolean(retain), properties: { ...others, user: pairs } };
     const code = await MqttConnection.use(signal, null, (connection) => connection.publish(message)).catch((error) => {
-      throw new Error(explained(error, "publish"));
+      throw new Error(explained(error, "publish", topic));
     });
     return state(
       "good",

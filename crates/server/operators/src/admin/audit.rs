@@ -66,7 +66,10 @@ impl Perform<ListAudit> for Service {
         in_turn(move || {
             let search = search.to_lowercase();
             let has = |deed: &AuditAction| {
-                deed.fields().iter().any(|(_, text)| text.to_lowercase().contains(&search))
+                // A row shows these two as one text.
+                let change = format!("{} {}", deed.action, deed.subject);
+                let texts = deed.fields().into_iter().map(|(_, text)| text).chain([change.as_str()]);
+                texts.into_iter().any(|text| text.to_lowercase().contains(&search))
             };
             let mut found = all.iter().filter(|record| has(&record.action));
             let records: Vec<_> = found.by_ref().take(page_size(limit)).map(|record| shown(record)).collect();

@@ -45,6 +45,7 @@ impl Perform<ListQueueRules> for Service {
 
 impl Prepare<ChangeQueueRule> for Service {
     async fn prepare(&self, request: ChangeQueueRule) -> Prepared<'_, backlog::QueueRule> {
+        check_rate(request.holder, &request.body)?;
         let holder = holder(request.holder, &request.name)?;
         let change = move |before: Option<QueueRule>| {
             changed(before.unwrap_or_default(), &request.body).map_err(Status::invalid_argument)
@@ -178,6 +179,10 @@ pub(super) fn changed(rule: QueueRule, values: &RuleValues) -> Result<QueueRule,
             .and_then(|span| span.0.as_secs().try_into().ok())
             .filter(|seconds| *seconds > 0),
     };
+    let rate = |text: &str| match text {
+        UNLIMITED => Some(u32::MAX),
+        _ => text.replace('_', "").parse().ok().filter(|count| *count > 0),
+    };
     let when_full = |text: &str| match text {
         "drop" => Some(WhenQueueFull::Drop),
         _ => [WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest]
@@ -212,6 +217,13 @@ pub(super) fn changed(rule: QueueRule, values: &RuleValues) -> Result<QueueRule,
             &values.when_full,
             rule.when_full,
             when_full,
+        )?,
+        rate: value(
+            "rate",
+            "a whole number of messages per second from 1 on, unlimited",
+            &values.rate,
+            rule.rate,
+            rate,
         )?,
     })
 }
@@ -256,8 +268,21 @@ pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
         bytes: rule.bytes.map(|most| amount(most, ByteSize(most).to_string())),
         age: rule.age.map(age),
         when_full: rule.when_full.map(|rule| rule.name().to_owned()),
+        rate: rule.rate.map(rate_in_words),
     };
     backlog::QueueRule { holder, name, values }
+}
+
+pub(super) fn rate_in_words(rate: u32) -> String {
+    if rate == u32::MAX { UNLIMITED.to_owned() } else { rate.to_string() }
+}
+
+/// Refuses a rate for a link or a work queue, which has no connection that it could slow.
+pub(super) fn check_rate(holder: Holder, values: &RuleValues) -> Result<(), Status> {
+    if values.rate.is_some() && matches!(holder, Holder::Link | Holder::Queue) {
+        return Err(Status::invalid_argument("only a user or a session has such a rate; leave it out"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -267,7 +292,7 @@ mod tests {
     /// Builds `RuleValues` from four texts. An empty text means that the value is not specified.
     fn values(texts: [&str; 4]) -> RuleValues {
         let [messages, bytes, age, when_full] = texts.map(|text| (!text.is_empty()).then(|| text.to_owned()));
-        RuleValues { messages, bytes, age, when_full }
+        RuleValues { messages, bytes, age, when_full, rate: None }
     }
 
     #[test]

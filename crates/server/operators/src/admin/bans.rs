@@ -4,12 +4,12 @@ use quartet_admin::Perform;
 use quartet_admin::bans::{AddBan, Ban, BanKind, Bans, ListBans, NewBan, RemoveBan};
 use quartet_admin::plan::Prepare;
 use quartet_admin::sessions::page_size;
-use quartet_broker::{BanTarget, MAX_BANS, RegistryChange};
+use quartet_broker::{BanTarget, MAX_BANS, Network, RegistryChange};
 use tonic::Status;
 
 use super::actor::Actor;
 use super::clock::{Clock, rfc3339};
-use super::plan::Prepared;
+use super::plan::{Prepared, doubtful_name};
 use super::registry::Reach;
 use super::service::{Service, refused};
 use super::user_fields::check_note;
@@ -52,9 +52,33 @@ impl Prepare<AddBan> for Service {
         let reason = (!answer.reason.is_empty()).then(|| format!(": {}", answer.reason));
         let subject: String = [in_words(&ban.target)].into_iter().chain(until).chain(reason).collect();
         let full = |_| refused(format!("there are {MAX_BANS} bans; lift some, or ban a range of addresses"));
+        let before = self.replica().read(|broker| broker.registry().bans().get(&ban.target).cloned());
+        let warnings = warnings(&ban, before.as_ref(), clock);
         let (lines, change) = (vec![format!("+ ban of {subject}")], RegistryChange::Ban(Box::new(ban)));
-        Ok(self.draft_registry(lines, ("ban add", subject), change, Reach::Withdraws, full).map(|_| answer))
+        let draft = self.draft_registry(lines, ("ban add", subject), change, Reach::Withdraws, full);
+        Ok(draft.with_warnings(warnings).map(|_| answer))
     }
+}
+
+/// What the operator probably does not mean by a new ban. `before` is the ban that it replaces.
+fn warnings(ban: &quartet_broker::Ban, before: Option<&quartet_broker::Ban>, clock: Clock) -> Vec<String> {
+    let mut all = Vec::new();
+    if let BanTarget::ClientId(name) | BanTarget::User(name) = &ban.target {
+        let what = if matches!(ban.target, BanTarget::User(_)) { "user" } else { "client id" };
+        all.extend(doubtful_name(what, name));
+        if name.parse::<Network>().is_ok() {
+            all.push(format!("{name:?} looks like an address, but is banned as a {what}"));
+        }
+    }
+    if let Some(before) = before
+        && ban.until.is_some_and(|until| before.until.is_none_or(|end| end > until))
+    {
+        let end = clock
+            .end(before.until)
+            .map_or_else(|| "has no end".to_owned(), |end| format!("lasts until {end}"));
+        all.push(format!("it replaces a ban that {end}, so the client is admitted sooner"));
+    }
+    all
 }
 
 impl Prepare<RemoveBan> for Service {

@@ -57,8 +57,14 @@ impl Perform<ListJobs> for Service {
                 (self.current_jobs(&name, move |number| number >= first, most + 1).await?, JobList::Failed, 0)
             }
             JobId::Listed(list, place) => (Vec::new(), list, place),
+            JobId::Waiting(_) => (Vec::new(), JobList::Failed, u64::MAX),
         };
         let listed = self.read_listed(&name, list, place..u64::MAX, most + 1 - current.len()).await?;
+        let mut waiting = Vec::new();
+        if !failed && list == JobList::Failed {
+            let place = if let JobId::Waiting(place) = from { place } else { 0 };
+            waiting = self.waiting_jobs(&name, place, most + 1 - current.len() - listed.len()).await?;
+        }
         let holders = self.replica().read(|broker| {
             Vec::from_iter(listed.iter().map(|(_, job)| broker.inspect().worker_in_doubt(job)))
         });
@@ -69,7 +75,7 @@ impl Perform<ListJobs> for Service {
             };
             (JobId::Listed(list, place), JobView { job, stage, attempts, holder, later_jobs: 0 })
         });
-        let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
+        let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed).chain(waiting);
         let (replica, viewer) = (self.replica().clone(), Viewer::of_request(self.replica()));
         // As for a worker, a rule can deny the queue by its name.
         let hides_all = viewer.is_denied(&format!("{QUEUE_PREFIX}{name}"));
@@ -152,6 +158,34 @@ impl Service {
             replica.read_in_steps(|broker| search.step(broker.inspect(), &name))
         })
         .await
+    }
+
+    /// Up to `most` jobs that are not sorted by their keys yet, from the position `from` on.
+    async fn waiting_jobs(
+        &self,
+        name: &str,
+        from: u64,
+        most: usize,
+    ) -> Result<Vec<(JobId, JobView)>, Status> {
+        let Some(id) = link_client_id(&CollectorKind::Queue.internal_link_name(name)) else {
+            return Ok(Vec::new());
+        };
+        let mut jobs = Vec::new();
+        let mut next = Some(from);
+        while jobs.len() < most
+            && let Some(from) = next
+            && let Some(page) = self
+                .replica()
+                .read(|broker| broker.inspect().queue_page(id.as_str(), from, most - jobs.len()))
+        {
+            jobs.extend(page.in_memory);
+            if let Some(request) = page.on_disk {
+                jobs.extend((request.from..).zip(self.replica().read_items(request).await.map_err(refused)?));
+            }
+            next = page.next;
+        }
+        let view = |job| JobView { job, stage: Stage::Ready, attempts: 0, holder: None, later_jobs: 0 };
+        Ok(jobs.into_iter().map(|(place, job)| (JobId::Waiting(place), view(job))).collect())
     }
 
     fn of_queue<R>(&self, name: &str, read: impl FnOnce(&WorkQueue) -> R) -> Result<R, Status> {
@@ -256,6 +290,11 @@ impl Service {
                 ))
             };
             match *id {
+                JobId::Waiting(_) => {
+                    return Err(refused(format!(
+                        "the queue has not begun {id}, and nothing is changed; such jobs can only be deleted all together"
+                    )));
+                }
                 JobId::Listed(list, place) => listed.entry(list).or_default().push(
                     self.read_listed(name, list, place..place.saturating_add(1), 1)
                         .await?
@@ -336,6 +375,7 @@ fn job_id(text: &str) -> Result<JobId, Status> {
 fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timestamp, is_hidden: bool) -> Job {
     let (state, reason) = match view.stage {
         _ if matches!(id, JobId::Listed(JobList::InDoubt, _)) => ("in-doubt", None),
+        _ if matches!(id, JobId::Waiting(_)) => ("waiting", None),
         Stage::Ready => ("ready", None),
         Stage::Open(_) => ("open", None),
         Stage::Paused(_) => ("paused", None),

@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 use quartet_acl::AccessList;
 use quartet_admin::plan::{Draft, PlannedLoss, Planner, reason_to_need_force};
 use quartet_admin::{Effect, PLAN_TIME};
-use quartet_broker::{Cause, Intent};
+use quartet_broker::{Capability, Cause, Intent};
 use quartet_host::thread::spawn_blocking;
 use quartet_replica::{Replica, Serving};
 use tokio::sync::Semaphore;
@@ -30,6 +30,7 @@ use crate::stalls::cut;
 pub(super) use differences::{differences, shortened_list};
 use source::NodeSource;
 use summary::Summary;
+pub(super) use warnings::doubtful_name;
 
 /// How long messages are read for a change that locks a client out.
 const URGENT_TIME: Duration = Duration::from_millis(100);
@@ -89,6 +90,9 @@ pub async fn check_and_log_acl_file_losses(service: Arc<Service>, list: AccessLi
 }
 
 async fn count_losses(service: &Service, intent: Intent, effect: Effect) -> Result<Vec<PlannedLoss>, Status> {
+    if intent.queue_rules.iter().any(|(_, rule)| rule.rate.is_some()) {
+        service.check_capability(Capability::DeviceControl, "a rate")?;
+    }
     let replica = service.replica().clone();
     let outdated = if effect == Effect::Costly { catch_up(&replica, &intent).await.err() } else { None };
     let until = Instant::now() + if effect == Effect::Urgent { URGENT_TIME } else { PLAN_TIME };

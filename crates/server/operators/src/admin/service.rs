@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::{Arc, LazyLock};
 
 use quartet_admin::Table;
+use quartet_broker::Capability;
 use quartet_packet::{Topic, TopicFilter};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -59,6 +60,17 @@ impl Service {
             .serves()
             .then_some(())
             .ok_or_else(|| refused("this node has no leader or lags behind; see quartet cluster status"))
+    }
+
+    /// Fails until the cluster has `capability`. `what` names the change, as in "a rate".
+    pub(super) fn check_capability(&self, capability: Capability, what: &str) -> Result<(), Status> {
+        if capability.is_in(self.replica().cluster_version()) {
+            return Ok(());
+        }
+        Err(refused(format!(
+            "{what} needs behaviour {}; finish the upgrade first, and see quartet cluster upgrade",
+            capability.first_version()
+        )))
     }
 
     /// The cluster's id as 32 hex digits. Empty while the cluster is forming.

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use quartet_admin::sessions::{Connection, Handshake, Queue, SessionState, Share, Step, Subscription, Will};
+use quartet_admin::sessions::{
+    Connection, Handshake, Presence, Queue, SessionState, Share, Step, Subscription, Will,
+};
 use quartet_broker::{
-    GroupView, Holding, Inflight, Principal, ReceiverKind, SessionView, Timestamp, UndeliveredCounts,
+    Device, GroupView, Holding, Inflight, Principal, ReceiverKind, SessionView, Timestamp, UndeliveredCounts,
+    UsedSecret,
 };
 use quartet_packet::TopicFilter;
 use quartet_replica::MemberStatus;
 
+use super::clock::rfc3339;
 use super::status::node_name;
 use crate::backlog;
 
@@ -16,11 +20,12 @@ use crate::backlog;
 /// message.
 const MAXIMUM_LISTED: usize = 10_000;
 
-/// Describes a session for the admin API. `queue` gives its queue's size and limits, and `now` is the cluster's replicated time.
+/// Describes a session for the admin API. `queue` gives its queue's size and limits, `now` is the cluster's replicated time, and `date` its date.
 pub fn session(
     view: &SessionView,
     queue: Option<&Holding>,
     now: Timestamp,
+    date: Timestamp,
     members: &[MemberStatus],
 ) -> SessionState {
     let connection = view.connection.map(|connection| Connection {
@@ -65,6 +70,9 @@ pub fn session(
         qos2_window: view.reader_window.map(|most| most.min(view.window).into()),
         wait: None,
         keeps_waiting: Vec::new(),
+        presence: view.kind.is_created_by_clients().then(|| presence(&view.device, date)),
+        traffic: None,
+        rate: None,
         handshakes_left_out: left_out(handshakes),
         subscriptions_left_out: left_out(view.subscriptions.len()),
         will: view.will.as_ref().map(|will| Will {
@@ -74,6 +82,25 @@ pub fn session(
             delay_interval: will.delay_interval,
             due_in_milliseconds: will.due_at.map(|at| at.0.saturating_sub(now.0)),
         }),
+    }
+}
+
+pub(super) fn presence(device: &Device, date: Timestamp) -> Presence {
+    let Device { since, is_earlier, departure, address, secret, certificate } = *device;
+    let secret = secret.map(|secret| match secret {
+        UsedSecret::Current => "current",
+        UsedSecret::Old => "old",
+        UsedSecret::Ended => "ended",
+    });
+    Presence {
+        since: since.map(rfc3339),
+        for_milliseconds: since.map(|since| date.0.saturating_sub(since.0)),
+        earlier: is_earlier,
+        reason: departure.map(|departure| departure.name().to_owned()),
+        why: departure.map(|departure| departure.why().to_owned()),
+        address: address.map(|address| address.to_string()),
+        secret: secret.map(str::to_owned),
+        certificate: certificate.map(|serial| serial.to_string()),
     }
 }
 
@@ -200,6 +227,7 @@ mod tests {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         });
         let filter = TopicFilter::try_from("a/#").expect("a filter");
         let subscribe = ConnectionCommand::Subscribe(Subscribe {
@@ -248,7 +276,7 @@ mod tests {
     fn session_description_lists_open_handshakes_subscriptions_and_will() {
         let broker = broker();
         let view = broker.inspect().session("alice").expect("there");
-        let session = session(&view, None, broker.time(), &members());
+        let session = session(&view, None, broker.time(), broker.date(), &members());
         let connection = session.connection.expect("connected");
         assert_eq!((connection.node.as_str(), connection.since), ("node-2", 3));
         let handshakes: Vec<_> = session.handshakes.iter().map(|one| (one.packet_id, one.step())).collect();
@@ -277,7 +305,7 @@ mod tests {
         broker.apply(ConnectionCommand::Disconnect(gone), &mut Effects::all());
         broker.end_entry(&mut Effects::all());
         let view = broker.inspect().session("alice").expect("there");
-        let session = session(&view, None, Timestamp(12_000), &[]);
+        let session = session(&view, None, Timestamp(12_000), Timestamp(0), &[]);
         assert!(session.connection.is_none());
         assert_eq!(session.expires_in_milliseconds, Some(50_000));
         assert_eq!(session.will.expect("kept").due_in_milliseconds, Some(10_000));

@@ -15,6 +15,7 @@ use quartet_link::message_json::MessageJson;
 use serde_json::{Value, json};
 use tonic::Status;
 
+use super::caller::Caller;
 use super::retained::LISTED_BYTES;
 use super::scan::{LONGEST, in_turn};
 use super::service::{Service, refused, topic_filter};
@@ -57,8 +58,8 @@ impl PageReader {
     }
 }
 
-fn no_session(client_id: &str) -> Status {
-    Status::not_found(format!("there is no session {client_id:?}; see quartet session list"))
+pub(super) fn no_session(client_id: &str) -> Status {
+    Status::not_found(format!("there is no session {client_id:?}; see quartet client list --all"))
 }
 
 impl Perform<ListQueued> for Service {
@@ -66,8 +67,9 @@ impl Perform<ListQueued> for Service {
         &self,
         ListQueued { client_id, from, limit, whole }: ListQueued,
     ) -> Result<QueuedMessages, Status> {
+        let stored_id = Caller::of_request(self.replica())?.stored_client_id(&client_id);
         let page =
-            self.replica().read(|broker| broker.inspect().queue_page(&client_id, from, page_size(limit)));
+            self.replica().read(|broker| broker.inspect().queue_page(&stored_id, from, page_size(limit)));
         let page = page.ok_or_else(|| no_session(&client_id))?;
         if matches!(page.kind, ReceiverKind::Stream | ReceiverKind::WorkQueue) {
             return Err(refused(format!(
@@ -126,7 +128,8 @@ impl Service {
     /// Loads the messages of a page of a queue, as far as the operator may see them.
     async fn read_page(&self, page: QueuePage, whole: bool) -> Result<QueuedMessages, Status> {
         let (total, replays, mut items, mut next) = (page.total, page.replays, page.in_memory, page.next);
-        let in_memory = items.len();
+        let (in_memory, seen) = (items.len(), page.next_message);
+        let caller = Caller::of_request(self.replica())?;
         if let Some(request) = page.on_disk {
             let found = self.replica().read_items(request).await.map_err(refused)?;
             // If the read returned fewer messages than requested, the next page starts after them. It returns none if they have left the
@@ -141,9 +144,12 @@ impl Service {
             let mut messages = Vec::new();
             for (position, delivery) in items {
                 if reader.is_full() {
-                    return QueuedMessages { total, replays, messages, next: Some(position) };
+                    return QueuedMessages { total, replays, messages, seen, next: Some(position) };
                 }
-                let message = reader.read(&delivery);
+                let message = reader.read(&delivery).map(|message| Message {
+                    topic: caller.seen_topic(&message.topic),
+                    ..Message::clone(&message)
+                });
                 messages.push(QueuedMessage {
                     position,
                     qos: delivery.qos.value(),
@@ -155,7 +161,7 @@ impl Service {
                     omitted: message.err(),
                 });
             }
-            QueuedMessages { total, replays, messages, next }
+            QueuedMessages { total, replays, messages, seen, next }
         })
         .await
     }

@@ -1,5 +1,7 @@
 //! Lists sessions and subscriptions a page at a time, and finds and ends one session.
 
+use std::time::Duration;
+
 use quartet_admin::Perform;
 use quartet_admin::access::{Action, Decision, TestAccess};
 use quartet_admin::plan::{Draft, Prepare};
@@ -7,24 +9,32 @@ use quartet_admin::sessions::{
     EndSession, Ended, FindSession, FoundSession, GetSession, ListClients, ListSessions, ListSubscriptions,
     Order, Session, SessionState, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
+use quartet_admin::waiting::PublisherWait;
 use quartet_broker::Intent;
 use quartet_broker::{
-    Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch, StreamRequest,
-    SubscriptionSummary, Timestamp,
+    Broker, Capability, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
+    StreamRequest, SubscriptionSummary, Timestamp,
 };
 use quartet_packet::Topic;
 use quartet_replica::MemberStatus;
 use quartet_replica::Replica;
+use tokio::time::timeout;
 use tonic::Status;
 
+use super::backlog::rate_in_words;
+use super::caller::Caller;
+use super::collectors::seconds;
 use super::plan::Prepared;
 use super::service::{Service, refused, topic_name};
-use super::session::{kind, session, subscription, user};
+use super::session::{kind, presence, session, subscription, user};
 use super::status::node_name;
 use super::{decisions, scan};
 
 /// The maximum length of a search text, in bytes. The text is compared with every session or topic.
 const MAXIMUM_SEARCH: usize = 256;
+
+/// How long a client's node gets to report on its connection. The session must be shown in time although that node hangs.
+const PATIENCE: Duration = Duration::from_millis(500);
 
 pub(super) fn check_search(text: &str) -> Result<(), Status> {
     if text.len() > MAXIMUM_SEARCH {
@@ -40,16 +50,47 @@ impl Perform<ListSessions> for Service {
             Order::Queued => Some(SessionOrder::Queued),
             Order::Bytes => Some(SessionOrder::Bytes),
             Order::Dropped => Some(SessionOrder::Dropped),
+            Order::Unanswered => Some(SessionOrder::Unanswered),
         };
-        let ListSessions { from, limit, connected, search: text, .. } = request;
+        let ListSessions { from, limit, connected, search: text, offline_for, old_secret, .. } = request;
         check_search(&text)?;
-        let (index, now) = self.replica().read(|broker| (broker.index(), broker.time()));
-        let search =
-            SessionSearch::new(SessionQuery { text, connected, order, limit: page_size(limit) }, from);
+        let caller = Caller::of_request(self.replica())?;
+        let (index, now, date) = self.replica().read(|broker| (broker.index(), broker.time(), broker.date()));
+        let query = SessionQuery {
+            text,
+            connected,
+            offline_since: self.offline_since(&offline_for, date)?,
+            has_old_secret: old_secret,
+            prefix: caller.stored_client_id(""),
+            includes_internal: false,
+            order,
+            limit: page_size(limit),
+        };
+        let search = SessionSearch::new(query, caller.stored_client_id(&from));
         let page = scan::run(self.replica(), search, SessionSearch::step).await?.into_page();
         let members = self.replica().status().members;
-        let sessions = page.items.iter().map(|session| summary(session, now, &members)).collect();
-        Ok(Sessions { cluster_id: self.cluster_id(), applied: index.0, sessions, next: page.next })
+        let seen = |session: &quartet_broker::SessionSummary| SessionSummary {
+            client_id: caller.seen_client_id(session.client_id.as_str()).to_owned(),
+            ..summary(session, now, date, &members)
+        };
+        Ok(Sessions {
+            cluster_id: self.cluster_id(),
+            applied: index.0,
+            sessions: page.items.iter().map(seen).collect(),
+            next: page.next.map(|next| caller.seen_client_id(&next).to_owned()),
+        })
+    }
+}
+
+impl Service {
+    /// The date that lies the span `offline_for` before `date`. `None` for an empty text.
+    fn offline_since(&self, offline_for: &str, date: Timestamp) -> Result<Option<Timestamp>, Status> {
+        if offline_for.is_empty() {
+            return Ok(None);
+        }
+        self.check_capability(Capability::DeviceControl, "a search by the time offline")?;
+        let seconds = seconds("offline_for", offline_for, 0, None)?;
+        Ok(Some(Timestamp(date.0.saturating_sub(u64::from(seconds) * 1000))))
     }
 }
 
@@ -62,6 +103,7 @@ impl Perform<ListClients> for Service {
 fn summary(
     session: &quartet_broker::SessionSummary,
     now: Timestamp,
+    date: Timestamp,
     members: &[MemberStatus],
 ) -> SessionSummary {
     SessionSummary {
@@ -76,7 +118,7 @@ fn summary(
         user: user(&session.principal),
         queued_bytes: session.queued_bytes,
         overflowed: session.overflowed,
-        kind: kind(session.kind),
+        presence: Some(presence(&session.device, date)),
     }
 }
 
@@ -85,14 +127,21 @@ impl Perform<FindSession> for Service {
         let read = move |broker: &Broker| {
             let view = broker.inspect().session(&request.client_id);
             let queue = view.as_ref().and_then(|view| broker.ledger().holding(QueueName::Session(view.slot)));
-            (broker.index(), broker.time(), view, queue)
+            (broker.index(), broker.time(), broker.date(), view, queue)
         };
-        let (index, time, view, queue) = self.replica().inspect(read).await;
+        let (index, time, date, view, queue) = self.replica().inspect(read).await;
         let mut state = None;
         if let Some(view) = view {
-            let plain = session(&view, queue.as_ref(), time, &self.replica().status().members);
+            let plain = session(&view, queue.as_ref(), time, date, &self.replica().status().members);
             let keeps_waiting = self.lines_behind(view.client_id.as_str());
-            state = Some(SessionState { wait: self.wait_of(&view).await, keeps_waiting, ..plain });
+            let report = timeout(PATIENCE, self.report_of(view.connection)).await.ok().flatten();
+            state = Some(SessionState {
+                wait: self.wait_of(&view, report.as_ref().and_then(|report| report.held)),
+                keeps_waiting,
+                traffic: report.and_then(|report| report.traffic),
+                rate: self.replica().rate_of(&view.principal.0, &view.client_id).map(rate_in_words),
+                ..plain
+            });
         }
         Ok(FoundSession { cluster_id: self.cluster_id(), applied: index.0, state })
     }
@@ -100,8 +149,22 @@ impl Perform<FindSession> for Service {
 
 impl Perform<GetSession> for Service {
     async fn perform(&self, GetSession { client_id }: GetSession) -> Result<Session, Status> {
-        let FoundSession { applied, state, .. } = self.perform(FindSession { client_id }).await?;
-        Ok(Session { applied, state: state.ok_or_else(|| Status::not_found("there is no such session"))? })
+        let caller = Caller::of_request(self.replica())?;
+        let found = self.perform(FindSession { client_id: caller.stored_client_id(&client_id) }).await?;
+        let mut state = found.state.ok_or_else(|| Status::not_found("there is no such session"))?;
+        if caller.tenant.is_some() {
+            state.client_id = client_id;
+            for subscription in &mut state.subscriptions {
+                subscription.filter = caller.seen_filter(&subscription.filter);
+            }
+            if let Some(will) = &mut state.will {
+                will.topic = caller.seen_topic(&topic_name(&will.topic)?).to_string();
+            }
+            // These name clients and queues outside the tenant.
+            state.keeps_waiting.clear();
+            state.wait = state.wait.map(|wait| PublisherWait { waits_for: None, topic: None, ..wait });
+        }
+        Ok(Session { applied: found.applied, state })
     }
 }
 
@@ -155,8 +218,10 @@ impl Perform<ListSubscriptions> for Service {
         let look = move |broker: &Broker, from: &str, most| {
             let mut page = broker.inspect().subscription_page(asked.as_ref(), from, most);
             page.items.retain(|one| {
-                stream.is_empty()
-                    || StreamRequest::parse(one.filter.as_str()).is_some_and(|read| read.name == stream)
+                if stream.is_empty() {
+                    return asked.is_some() || one.kind.is_created_by_clients();
+                }
+                StreamRequest::parse(one.filter.as_str()).is_some_and(|read| read.name == stream)
             });
             page
         };

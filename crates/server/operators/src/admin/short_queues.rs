@@ -38,7 +38,12 @@ impl Search {
 
 /// The longest queues of sessions and of shared subscriptions, as far as one scan gets.
 pub(super) async fn find(replica: &Replica) -> Result<Vec<QueueName>, Status> {
-    let query = SessionQuery { order: Some(SessionOrder::Bytes), limit: LONGEST, ..SessionQuery::default() };
+    let query = SessionQuery {
+        order: Some(SessionOrder::Bytes),
+        limit: LONGEST,
+        includes_internal: true,
+        ..SessionQuery::default()
+    };
     let sessions = SessionSearch::new(query, String::new());
     let search = Search { next_group: Some(GroupId(0)), groups: Vec::new(), sessions };
     let Search { groups, sessions, .. } = scan::run(replica, search, Search::step).await?;

@@ -13,6 +13,7 @@ use quartet_link::LinkDefinition;
 use quartet_units::parse_size;
 use tonic::Status;
 
+use super::caller::Caller;
 use super::clock::Clock;
 use super::collectors::{collected_filter, not_found, seconds};
 use super::plan::Prepared;
@@ -27,14 +28,20 @@ const MAXIMUM_FILTERS: usize = 64;
 impl Perform<ListStreams> for Service {
     async fn perform(&self, _: ListStreams) -> Result<Streams, Status> {
         let replica = self.replica().clone();
-        let describe = |broker: &Broker, name: String| Some(shown(broker.receivers().stream(&name)?, broker));
+        let caller = Caller::of_request(&replica)?;
+        let describe =
+            move |broker: &Broker, name: String| shown(broker.receivers().stream(&name)?, broker, &caller);
         in_turn(move || Streams { streams: replica.read_each(replica.collector_names(KIND), describe) }).await
     }
 }
 
 impl Perform<GetStream> for Service {
     async fn perform(&self, GetStream { name }: GetStream) -> Result<Stream, Status> {
-        self.replica().read(|broker| find(broker, &name).map(|stream| shown(stream, broker)))
+        let caller = Caller::of_request(self.replica())?;
+        let stored_name = caller.stored_name(&name);
+        let found =
+            self.replica().read(|broker| shown(broker.receivers().stream(&stored_name)?, broker, &caller));
+        found.ok_or_else(|| not_found(KIND, &name))
     }
 }
 
@@ -156,21 +163,22 @@ fn changed(
     Ok(CollectorRules::Stream(rules))
 }
 
-fn shown(stream: &MessageStream, broker: &Broker) -> Stream {
+/// `None` if the stream is not the caller's.
+fn shown(stream: &MessageStream, broker: &Broker, caller: &Caller) -> Option<Stream> {
     let date =
         |time: Option<Timestamp>| Clock::of(broker).end(time.map(|time| broker.calendar().date_of(time)));
     let (rules, positions) = (&stream.rules, stream.positions());
-    Stream {
-        name: stream.name.to_string(),
-        filters: rules.filters.iter().map(|filter| filter.as_str().to_owned()).collect(),
+    Some(Stream {
+        name: caller.seen_name(&stream.name)?.to_owned(),
+        filters: rules.filters.iter().map(|filter| caller.seen_filter(filter.as_str())).collect(),
         keep_seconds: Some(rules.keep).filter(|keep| *keep < u32::MAX),
         maximum_bytes: Some(rules.maximum).filter(|most| *most < u64::MAX),
-        messages: stream.items.message_count(),
+        messages: broker.receivers().messages_in(stream),
         bytes: stream.bytes(),
         first_position: positions.start,
         next_position: positions.end,
         first_time: date(stream.first_time()),
         last_time: date((!positions.is_empty()).then_some(stream.last_time)),
         given_way: stream.evicted,
-    }
+    })
 }

@@ -92,7 +92,17 @@ impl Prepare<RemoveTenant> for Service {
             RegistryChange::RemoveTenant { id: tenant.id, deletes: force },
         );
         let lines = vec![format!("- tenant {name}")];
-        let has = (!deleted.is_empty()).then(|| format!("the tenant has {}", deleted.join(", ")));
+        let mut has =
+            Vec::from_iter((!deleted.is_empty()).then(|| format!("the tenant has {}", deleted.join(", "))));
+        let others = replica.read(|broker| broker.collectors_with_copies_of(&name));
+        has.extend(super::erasure::warnings_of_copies(&others, &format!("{name}/#")));
+        let erases = quartet_broker::Capability::Erasure.is_in(replica.cluster_version());
+        if !deleted.is_empty() && !erases {
+            has.push(
+                "its messages are not erased from the disks; run quartet cluster erase after the upgrade"
+                    .to_owned(),
+            );
+        }
         let (id, audited) = (tenant.id, ("tenant remove", name.clone()));
         let explain = move |Unchanged { why, .. }| match why == RejectReason::InUse {
             true => refused(format!(
@@ -108,7 +118,7 @@ impl Prepare<RemoveTenant> for Service {
                         sleep(POLL).await;
                     }
                 };
-                Ok(RemovedTenant { deleted, finished: timeout(REMOVAL_WAIT, gone).await.is_ok() })
+                Ok(RemovedTenant { deleted, erases, finished: timeout(REMOVAL_WAIT, gone).await.is_ok() })
             },
         ))
     }

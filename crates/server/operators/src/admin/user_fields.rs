@@ -164,7 +164,7 @@ pub(super) fn in_words(fields: &UserFields) -> String {
         fields
             .only_own_client_ids
             .map(|only| if only { "no other client ids" } else { "any client id" }.to_owned()),
-        fields.note.as_ref().map(|_| "a note".to_owned()),
+        fields.note.as_ref().map(|note| if note.is_empty() { "no note" } else { "a note" }.to_owned()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }

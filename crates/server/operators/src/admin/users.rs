@@ -304,7 +304,7 @@ impl Service {
             has_other_source.then(|| "a certificate, a JWT or a file may still prove this name; quartet ban add --user keeps it out".to_owned()),
             (sessions > 0).then(|| {
                 format!(
-                    "it has {}, for which messages are still kept, unless only its groups allowed them; quartet session delete ends one",
+                    "it has {}, for which messages are still kept, unless only its groups allowed them; quartet client delete ends one",
                     words::count(sessions, "session")
                 )
             }),
@@ -444,7 +444,7 @@ impl Service {
         Some(format!(
             "this is the first user: from now on a listener with anonymous = \"until-first-user\" refuses anonymous clients. {}. To admit them, \
              write anonymous = \"allow\" there and restart the node. A client that gets a user instead is refused while its anonymous \
-             session exists: end that with quartet session delete ID",
+             session exists: end that with quartet client delete ID",
             self.replica().read(anonymous_clients)
         ))
     }
@@ -458,7 +458,9 @@ fn anonymous_clients(broker: &Broker) -> String {
     match all.saturating_sub(named.len()) {
         _ if named.is_empty() => "None has a session now".to_owned(),
         0 => format!("That locks out {}", named.join(", ")),
-        more => format!("That locks out {} and up to {more} more (quartet session list)", named.join(", ")),
+        more => {
+            format!("That locks out {} and up to {more} more (quartet client list --all)", named.join(", "))
+        }
     }
 }
 

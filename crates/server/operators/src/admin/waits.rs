@@ -1,22 +1,18 @@
 //! The part of a session's description that says what it waits for, and who waits for it.
 
-use std::time::Duration;
-
-use quartet_admin::waiting::{PublisherWait, WaitingLine};
+use quartet_admin::waiting::{HeldMessages, PublisherWait, WaitingLine};
 use quartet_broker::{Capability, SessionView};
 
 use super::service::Service;
 use super::viewer::Viewer;
 use crate::waiting;
 
-/// How long the client's node gets to count its held messages. The session must be shown in time although that node hangs.
-const PATIENCE: Duration = Duration::from_millis(500);
-
 /// The most lines that are listed for one session.
 const MOST_LINES: usize = 5;
 
 impl Service {
-    pub(super) async fn wait_of(&self, session: &SessionView) -> Option<PublisherWait> {
+    /// `held` is what its connection has reported.
+    pub(super) fn wait_of(&self, session: &SessionView, held: Option<HeldMessages>) -> Option<PublisherWait> {
         let replica = self.replica();
         let wait = replica.read(|broker| broker.wait_of_client(session.client_id.as_str()));
         // Before cluster version 9, only the connection knows that it waits.
@@ -24,8 +20,6 @@ impl Service {
             return None;
         }
         let now = replica.time();
-        let report = tokio::time::timeout(PATIENCE, self.report_of(session.connection)).await;
-        let held = report.ok().flatten().and_then(|report| report.held);
         let Some(wait) = wait else {
             let waited_milliseconds = held?.still_milliseconds;
             return Some(PublisherWait { waits_for: None, topic: None, waited_milliseconds, held });

@@ -102,10 +102,10 @@ fn command_to_end(client_id: &str) -> String {
     let can_be_quoted =
         |letter: char| is_plain(letter) || letter.is_alphanumeric() || " #+,=()[]{}".contains(letter);
     if client_id.len() > LONGEST_ID || client_id.starts_with('-') || !client_id.chars().all(can_be_quoted) {
-        return "quartet session delete --force CLIENT_ID".to_owned();
+        return "quartet client delete --force CLIENT_ID".to_owned();
     }
     let quote = if client_id.chars().all(is_plain) { "" } else { "'" };
-    format!("quartet session delete --force {quote}{client_id}{quote}")
+    format!("quartet client delete --force {quote}{client_id}{quote}")
 }
 
 #[cfg(test)]
@@ -121,7 +121,7 @@ mod tests {
             ("$(reboot)", "CLIENT_ID"),
             ("--all", "CLIENT_ID"),
         ] {
-            assert_eq!(command_to_end(client_id), format!("quartet session delete --force {word}"));
+            assert_eq!(command_to_end(client_id), format!("quartet client delete --force {word}"));
         }
     }
 }

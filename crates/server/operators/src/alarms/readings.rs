@@ -252,6 +252,7 @@ fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
             Undelivered::Expired
             | Undelivered::ConnectionEnded
             | Undelivered::Removed
+            | Undelivered::Withdrawn
             | Undelivered::AwayAtQos0
             | Undelivered::PublisherDenied
             | Undelivered::ReceiverDenied => return None,

@@ -256,18 +256,23 @@ impl Api {
 fn allows(operator: &Operator, about: &About) -> bool {
     match operator.role {
         TokenRole::Read => about.who == Who::Reader,
-        TokenRole::Users if about.needs_whole_tenant => {
-            operator.tenant.is_some() && operator.groups.is_empty()
-        }
+        TokenRole::Users if about.needs_whole_tenant => has_whole_tenant(operator),
         TokenRole::Users => about.is_for_users,
         TokenRole::Write => true,
     }
+}
+
+fn has_whole_tenant(operator: &Operator) -> bool {
+    operator.role == TokenRole::Users && operator.tenant.is_some() && operator.groups.is_empty()
 }
 
 /// The error message for an operator whose role does not allow the request.
 fn only_for(operator: &Operator) -> &'static str {
     match operator.role {
         _ if operator.identity.is_some() => "your role does not allow this; see http.oidc",
+        TokenRole::Users if has_whole_tenant(operator) => {
+            "this token only manages one tenant; see quartet token list"
+        }
         TokenRole::Users => "this token only manages users; see quartet token list",
         TokenRole::Read | TokenRole::Write => {
             "this token only reads; see http.api.tokens, or quartet token list"

@@ -25,6 +25,7 @@ const FILES: &[(&str, &str)] = files! {
     "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
     "views/client_messages.js" "views/dead_letters.js" "views/link_fields.js"
     "views/alarms.js" "views/link.js" "views/shared.js" "views/topic_value.js" "views/tree_place.js"
+    "views/access_history.js" "views/client_changes.js" "views/erasure.js"
 };
 
 /// Strips indentation and whole-line comments from a file before it is served, and preserves line numbers. Because of this, no string in

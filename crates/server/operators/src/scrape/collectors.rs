@@ -27,9 +27,9 @@ struct StreamFigures {
 }
 
 impl StreamFigures {
-    fn of(stream: &MessageStream) -> Self {
+    fn of(broker: &quartet_broker::Broker, stream: &MessageStream) -> Self {
         Self {
-            messages: stream.items.message_count(),
+            messages: broker.receivers().messages_in(stream),
             bytes: stream.bytes(),
             oldest: stream.first_time(),
             appended: stream.count(1..stream.positions().end),
@@ -43,7 +43,7 @@ impl CollectorReport {
     pub(crate) fn of(replica: &Replica, time: Timestamp) -> Self {
         Self {
             streams: replica.read_each(replica.collector_names(CollectorKind::Stream), |broker, name| {
-                broker.receivers().stream(&name).map(|stream| (name, StreamFigures::of(stream)))
+                broker.receivers().stream(&name).map(|stream| (name, StreamFigures::of(broker, stream)))
             }),
             queues: replica.work_views(replica.collector_names(CollectorKind::Queue)),
             delayed: replica.read(|broker| broker.delayed().len()),

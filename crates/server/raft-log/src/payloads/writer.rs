@@ -25,6 +25,8 @@ pub(crate) struct PayloadWriter {
     ends: BTreeMap<u64, u64>,
     /// The number of the newest file.
     number: u64,
+    /// The files up to this number are not reused, because their content is to be erased.
+    sealed: u64,
     newest: Option<NewestFile>,
     spares: Spares,
 }
@@ -60,6 +62,7 @@ impl PayloadWriter {
         Ok(Self {
             number: ends.last_key_value().map_or(0, |(number, _)| *number),
             ends,
+            sealed: 0,
             newest: None,
             spares: Spares::default(),
         })
@@ -141,8 +144,19 @@ impl PayloadWriter {
         for number in numbers {
             // A separate statement, so that the lock is released before a file is deleted from disk.
             let purged = database.payloads.write().purge(*number);
-            purged.into_iter().for_each(|file| self.spares.offer(file));
+            if let Some(file) = purged.filter(|_| *number > self.sealed) {
+                self.spares.offer(file);
+            }
         }
+    }
+
+    /// Closes all files, so that each is deleted once its entries are purged. Returns the highest index in them, or 0.
+    pub(crate) fn seal(&mut self) -> io::Result<u64> {
+        self.sync()?;
+        self.newest = None;
+        self.sealed = self.number;
+        self.delete_spares();
+        Ok(self.ends.values().max().map_or(0, |end| end.saturating_sub(1)))
     }
 
     /// Deletes the files that await reuse, to free their disk space.

@@ -70,6 +70,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
         syncing_for,
         checkpoint,
         purged,
+        erase_until: LogIndex(formed.erasing.until.load(Ordering::Relaxed)),
         awaited,
         waiting,
         wall: tick::wall_clock(),

@@ -283,6 +283,7 @@ impl Client {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         };
         propose(node, ConnectionCommand::Connect(connect)).await;
         let session = until("CONNACK", async || {

@@ -49,7 +49,7 @@ impl Cluster {
         });
     }
 
-    /// Notes what `quartet session show` says about each queue with a limit.
+    /// Notes what `quartet client show` says about each queue with a limit.
     pub(crate) fn read_undelivered(&mut self) {
         for client in 0..history::with(|history| history.clients.len()) {
             if history::with(|history| history.clients[client].undelivered.is_some()) {

@@ -46,7 +46,7 @@ pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bo
             has_users,
             "any user may continue a session",
             "a session belongs to its user. A device that keeps its id and gets other credentials is refused, until \
-             `quartet session delete ID`",
+             `quartet client delete ID`",
         ),
         (
             security.has_passwords(),

@@ -33,7 +33,7 @@ impl Remark {
             Self::Copied => (
                 "sessions that fit two listeners",
                 Outcome::Differs,
-                "each exists as ID and as TENANT/ID; when its client is back, delete the other with `quartet session delete`",
+                "each exists as ID and as TENANT/ID; when its client is back, delete the other with `quartet client delete`",
             ),
             Self::Unplaced => (
                 "sessions of an unknown listener",

@@ -164,7 +164,7 @@ impl Broker {
         }
     }
 
-    fn may_have_collected(&self, slot: SessionSlot, tenant: &str) -> bool {
+    pub(crate) fn may_have_collected(&self, slot: SessionSlot, tenant: &str) -> bool {
         let Some(session) = self.receivers.sessions.get(slot) else { return false };
         let queue = QueueName::Session(slot);
         // Its earlier filters are not known.

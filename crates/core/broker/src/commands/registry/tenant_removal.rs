@@ -13,6 +13,7 @@ use crate::stores::registry::annotation::AnnotationKind;
 use crate::stores::registry::answer::RejectReason;
 use crate::stores::registry::ban::BanTarget;
 use crate::stores::registry::rows::RegistryKey;
+use crate::values::capability::Capability;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
 use crate::values::principal::Revocation;
@@ -61,6 +62,9 @@ impl Broker {
                     self.registry.delete(RegistryKey::Tenant(tenant.name.clone()));
                     self.keep_collectors_closed_for(&tenant.name);
                     self.stop_guarding_tenant(&tenant.name);
+                    if self.cluster.has(Capability::Erasure) {
+                        self.registry.request_erasure();
+                    }
                 }
             }
         }

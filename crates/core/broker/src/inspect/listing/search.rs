@@ -7,12 +7,18 @@ use core::cmp::Reverse;
 use core::ops::Bound::{Excluded, Unbounded};
 
 use crate::broker::Broker;
+use crate::inspect::device::UsedSecret;
 use crate::inspect::listing::{Page, SessionSummary};
+use crate::receivers::session::Session;
+use crate::values::digest::length;
+use crate::values::timestamp::Timestamp;
 
 /// The work limit of one search step, in bytes of names compared. A step takes well under a millisecond.
 const STEP_BYTES: usize = 128 << 10;
 /// A search step measures its work in bytes of names compared. Each examined session counts this many bytes extra, for its fixed cost.
 const SESSION_BYTES: usize = 64;
+/// The same for looking up its user.
+const USER_BYTES: usize = 256;
 
 /// The value by which sessions are sorted, in descending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +29,8 @@ pub enum SessionOrder {
     Bytes,
     /// Messages that a full queue has dropped.
     Dropped,
+    /// Messages that were sent, and whose handshakes the client has not finished.
+    Unanswered,
 }
 
 /// The criteria of a session search.
@@ -32,10 +40,31 @@ pub struct SessionQuery {
     pub text: String,
     /// Lists only sessions with a connection.
     pub connected: bool,
+    /// Lists only sessions whose clients have been offline since this date, or longer.
+    pub offline_since: Option<Timestamp>,
+    /// Lists only sessions whose clients have last logged in with a secret that is not their user's newest.
+    pub has_old_secret: bool,
+    /// Lists only sessions whose client ids begin with this. The text is searched behind it.
+    pub prefix: String,
+    /// Also lists the sessions of links, streams and work queues.
+    pub includes_internal: bool,
     /// Lists the sessions for which this value is largest, and omits those where it is 0. With `None`, lists by client id.
     pub order: Option<SessionOrder>,
     /// The maximum number of sessions to return.
     pub limit: usize,
+}
+
+impl SessionQuery {
+    fn selects(&self, broker: &Broker, session: &Session) -> bool {
+        let has_left_by = |date| {
+            session.is_offline() && broker.inspect().date_of_visit(session).is_some_and(|left| left <= date)
+        };
+        let is_old = |secret| secret != UsedSecret::Current;
+        (self.includes_internal || session.link.is_none())
+            && (!self.connected || broker.cluster.live(session).is_some())
+            && self.offline_since.is_none_or(has_left_by)
+            && (!self.has_old_secret || broker.inspect().secret_of(session).is_some_and(is_old))
+    }
 }
 
 /// A session search in progress.
@@ -57,6 +86,7 @@ impl SessionSearch {
     pub fn new(query: SessionQuery, after: String) -> Self {
         let mut text = String::new();
         lower_case(&query.text, &mut text);
+        let after = after.max(query.prefix.clone());
         Self { query: SessionQuery { text, ..query }, after: Some(after), found: Vec::new(), threshold: 0 }
     }
 
@@ -68,24 +98,27 @@ impl SessionSearch {
             broker.receivers.sessions.clients().range::<[u8], _>((Excluded(after.as_bytes()), Unbounded))
         {
             let Some(session) = broker.receivers.sessions.get(*slot) else { continue };
-            let SessionQuery { text, connected, order, limit } = &self.query;
+            let SessionQuery { text, prefix, order, limit, .. } = &self.query;
+            let Some(seen_id) = client_id.as_str().strip_prefix(prefix.as_str()) else { return false };
             let value = match order {
                 None => 1,
                 Some(SessionOrder::Queued) => session.outbound.queue().len(),
                 Some(SessionOrder::Bytes) => session.outbound.queue().bytes(),
                 Some(SessionOrder::Dropped) => session.overflowed,
+                Some(SessionOrder::Unanswered) => length(session.outbound.inflight().len()),
             };
-            let names = [client_id, &session.principal.0];
+            let names = [seen_id, session.principal.0.as_str()];
             if value > self.threshold
-                && (!connected || broker.cluster.live(session).is_some())
+                && self.query.selects(broker, session)
                 && (text.is_empty()
-                    || names
-                        .iter()
-                        .any(|name| lower_case(name.as_str(), &mut buffer).contains(text.as_str())))
+                    || names.iter().any(|name| lower_case(name, &mut buffer).contains(text.as_str())))
             {
                 self.found.extend(broker.inspect().summary(client_id).map(|summary| (value, summary)));
             }
-            work += SESSION_BYTES + names.iter().map(|name| name.as_bytes().len()).sum::<usize>();
+            work += SESSION_BYTES + names.iter().map(|name| name.len()).sum::<usize>();
+            if self.query.has_old_secret {
+                work += USER_BYTES;
+            }
             let is_full = order.is_none() && self.found.len() >= *limit;
             if self.found.len() >= 2 * limit {
                 self.keep_largest();

@@ -109,6 +109,7 @@ impl WorkQueues<'_> {
             receivers: self.receivers,
             store: self.store,
             rights: self.rights,
+            visits_since: Default::default(),
         };
         let queue = self.receivers.collectors.queue(slot)?;
         let is_new = known.is_none();

@@ -386,6 +386,7 @@ fn with_rule_of_link(own: QueueRule, link: &str, rules: &QueueRules, cluster: Qu
         bytes: own.bytes.or(link.bytes.max(Some(cluster.bytes))),
         age: own.age.or(link.age.max(Some(cluster.age))),
         when_full: own.when_full.or(link.when_full),
+        rate: None,
     }
 }
 

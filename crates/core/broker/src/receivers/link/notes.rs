@@ -9,6 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
+use core::ops::Range;
 
 use bytes::Bytes;
 
@@ -77,6 +78,15 @@ impl LinkNotes {
             .range((link, prefix.into())..)
             .take_while(move |((slot, key), _)| *slot == link && key.starts_with(prefix))
             .map(|((_, key), value)| LinkNote { key: key.clone(), value: value.clone() })
+    }
+
+    /// A link's notes whose keys are in a range, in key order.
+    pub(crate) fn between(
+        &self,
+        link: SessionSlot,
+        keys: Range<String>,
+    ) -> impl Iterator<Item = (&str, &Bytes)> {
+        self.all.range((link, keys.start)..(link, keys.end)).map(|((_, key), value)| (key.as_str(), value))
     }
 
     pub(crate) fn set(&mut self, link: SessionSlot, note: LinkNote) {

@@ -25,6 +25,8 @@ pub struct QueueRule {
     pub age: Option<u32>,
     /// What happens when the queue reaches a limit.
     pub when_full: Option<WhenQueueFull>,
+    /// How many messages each connection may publish in a second, in place of its node's rate. `u32::MAX` means no limit.
+    pub rate: Option<u32>,
 }
 
 /// The effective limits of one queue. The maximum value of a field's type means no limit.
@@ -55,11 +57,13 @@ impl QueueRules {
         let by_holder: BTreeMap<_, _> = rules.into_iter().collect();
         let mut hasher =
             DigestHasher::new(DigestKind::QueueRules).word(changed_at.0).word(length(by_holder.len()));
-        for (holder, QueueRule { messages, bytes, age, when_full }) in &by_holder {
+        for (holder, QueueRule { messages, bytes, age, when_full, rate }) in &by_holder {
             let (RuleHolder::User(name) | RuleHolder::Session(name)) = holder;
             hasher = hasher.flag(matches!(holder, RuleHolder::User(_))).bytes(name.as_bytes());
             let values = [*messages, *bytes, age.map(u64::from), when_full.map(u64::from)];
             hasher = values.into_iter().fold(hasher, DigestHasher::optional);
+            // Only if it is set, so that older releases get the same digest.
+            hasher = rate.map(u64::from).into_iter().fold(hasher, DigestHasher::word);
         }
         Self { changed_at, by_holder: Arc::new(by_holder), digest: hasher.finish() }
     }
@@ -84,6 +88,12 @@ impl QueueRules {
     #[must_use]
     pub fn get(&self, holder: &RuleHolder) -> Option<QueueRule> {
         self.by_holder.get(holder).copied()
+    }
+
+    /// The rate of a client: that of its session, or else that of its user.
+    #[must_use]
+    pub fn rate_of(&self, user: &Utf8String, client_id: &Utf8String) -> Option<u32> {
+        self.of(RuleHolder::Session, client_id).rate.or_else(|| self.of(RuleHolder::User, user).rate)
     }
 
     /// The first session that has a rule and whose client id starts with `prefix`.

@@ -27,6 +27,14 @@ impl Receivers {
         self.subscriptions.crowds.missed_by(slot).saturating_sub(before)
     }
 
+    /// Notes that the session has missed none of the messages that its filters have counted so far.
+    pub(crate) fn count_misses_from_now(&mut self, slot: SessionSlot) {
+        let now = self.subscriptions.crowds.missed_by(slot);
+        if self.sessions.get(slot).is_some_and(|session| session.missed_before != now) {
+            self.sessions.change(slot, |session| session.missed_before = now);
+        }
+    }
+
     /// The number of message copies that are neither delivered nor counted as undelivered.
     pub(crate) fn waiting(&self) -> u64 {
         self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.job_count()
@@ -94,12 +102,9 @@ impl Queues<'_> {
     /// which were counted per filter, to the session's counters.
     pub(crate) fn update_presence(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(session) = self.receivers.sessions.get(slot) else { return };
-        let (missed, before) = (self.receivers.missed_in_crowds(slot), session.missed_before);
+        let missed = self.receivers.missed_in_crowds(slot);
         self.receivers.subscriptions.set_offline(slot, session.is_offline());
-        let now = self.receivers.subscriptions.crowds.missed_by(slot);
-        if now != before {
-            self.receivers.sessions.change(slot, |session| session.missed_before = now);
-        }
+        self.receivers.count_misses_from_now(slot);
         if missed > 0 {
             self.count_for_receiver(QueueName::Session(slot), Undelivered::AwayAtQos0, missed, effects);
         }

@@ -4,6 +4,7 @@ use crate::mutant;
 use crate::receivers::ledger::limits::{Excess, QueueLoad};
 use crate::receivers::queues::Queues;
 use crate::receivers::stream::MessageStream;
+use crate::receivers::stream::purged::PurgedPositions;
 use crate::values::amount::{Amount, ITEM_BYTES};
 use crate::values::delivery::Delivery;
 use crate::values::effect::Effect;
@@ -145,6 +146,7 @@ impl Queues<'_> {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return false };
         let dropped = stream.items.drop_from_oldest_run(Amount { messages: 0, bytes });
         stream.evicted += dropped.size.messages;
+        PurgedPositions::forget_below(&mut self.receivers.notes, slot, stream.positions().start);
         self.free(&dropped);
         true
     }
@@ -154,10 +156,10 @@ impl Queues<'_> {
         while *budget > 0 {
             let all = &self.receivers.collectors;
             let due = all.due_slots(self.cluster.time).filter(|slot| all.stream(*slot).is_some()).min();
-            let Some(stream) = due.and_then(|slot| self.receivers.collectors.stream_mut(slot)) else {
-                return;
-            };
+            let Some(slot) = due else { return };
+            let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return };
             let dropped = stream.shorten();
+            PurgedPositions::forget_below(&mut self.receivers.notes, slot, stream.positions().start);
             self.free(&dropped);
             *budget -= 1;
         }

@@ -20,7 +20,7 @@ pub struct Answer {
 pub struct Changed {
     /// The change's number in the audit trail; 0 if it has none.
     pub record: u64,
-    /// The number of users or bans that the change has added.
+    /// The number of users or bans that the change has added, or of the messages that it has deleted.
     pub added: u32,
 }
 

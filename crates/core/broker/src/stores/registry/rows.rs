@@ -113,9 +113,18 @@ impl RegistryRow {
     fn digest_part(&self) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Registry);
         match self {
-            Self::Head(RegistryHead { has_had_users, regrouped_at, sweep, tenants_added }) => {
+            Self::Head(RegistryHead {
+                has_had_users,
+                regrouped_at,
+                sweep,
+                tenants_added,
+                erasures,
+                visits_since,
+            }) => {
                 let mixer = mixer.word(0).flag(*has_had_users).word(regrouped_at.0);
                 let mixer = if *tenants_added > 0 { mixer.word((*tenants_added).into()) } else { mixer };
+                let is_set = *erasures > 0 || visits_since.0 > 0;
+                let mixer = if is_set { mixer.word((*erasures).into()).word(visits_since.0) } else { mixer };
                 sweep.map_or(mixer, |sweep| sweep.add_to_digest(mixer))
             }
             Self::User(user) => user.add_to_digest(mixer.word(1)),

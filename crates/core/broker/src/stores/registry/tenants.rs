@@ -111,7 +111,8 @@ impl Tenants {
     }
 
     /// The first tenant whose removal is in progress.
-    pub(crate) fn first_removing(&self) -> Option<&Arc<Tenant>> {
+    #[must_use]
+    pub fn first_removing(&self) -> Option<&Arc<Tenant>> {
         self.get(*self.removing.first()?)
     }
 

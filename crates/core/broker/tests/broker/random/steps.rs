@@ -114,6 +114,18 @@ pub(crate) enum Step {
         client: usize,
         late: bool,
     },
+    /// An operator withdraws `count` of a client's waiting messages, after the first `skip`.
+    Withdraw {
+        client: usize,
+        skip: usize,
+        count: u64,
+    },
+    /// An operator subscribes a client, connected or not. Without a QoS, the subscription is removed.
+    ChangeSubscription {
+        client: usize,
+        filter: usize,
+        qos: Option<u8>,
+    },
     /// An operator removes a retained message. With `late`, the command names an older message, and must remove nothing.
     RemoveRetained {
         topic: usize,
@@ -185,6 +197,9 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(client, late)| Step::EndSession { client, late }),
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(topic, late)| Step::RemoveRetained { topic, late }),
         2 => (0_usize..3, prop::bool::weighted(0.2)).prop_map(|(skip, clear)| Step::Letters { skip, clear }),
+        2 => (0_usize..4, 0_usize..4, 1_u64..6).prop_map(|(client, skip, count)| Step::Withdraw { client, skip, count }),
+        2 => (0_usize..4, 0_usize..10, prop::option::of(0_u8..3))
+            .prop_map(|(client, filter, qos)| Step::ChangeSubscription { client, filter, qos }),
         1 => peer.prop_map(|peer| Step::Poisoned { peer }),
         4 => (0_u64..40, change()).prop_map(|(request, change)| Step::Registry { request, change }),
         1 => Just(Step::Thaw),

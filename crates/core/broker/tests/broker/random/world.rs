@@ -11,9 +11,9 @@ use quartet_broker::{
     ClusterCommand, Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect,
     Effect, Effects, EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle,
     NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
-    PublishSystem, PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode,
-    RetryLetters, Routes, Rows, ServerPacket, SessionSlot, Settings, Subscribe, Tenant, Timestamp,
-    Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
+    PublishSystem, PublishVerdict, Refill, RefillPart, RefillRequest, RegistryChange, RemoveRetained,
+    ReportDisk, ReportNode, RetryLetters, Routes, Rows, ServerPacket, SessionChange, SessionSlot, Settings,
+    Subscribe, Tenant, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -301,6 +301,7 @@ impl World {
                         2 => quartet_acl::AccessList::granting(["#"], [TOPICS[0]]).expect("a list"),
                         _ => Default::default(),
                     },
+                    certificate: None,
                 })
                 .into()
             }
@@ -480,16 +481,39 @@ impl World {
                 ClusterCommand::RemoveRetained(RemoveRetained { messages: vec![(topic, number)] }).into()
             }
             Step::Letters { skip, clear } => self.retry_or_clear_letters(*skip, *clear)?.into(),
-            Step::Registry { request, change } => ClusterCommand::ChangeRegistry(ChangeRegistry {
-                request: *request,
-                valid_until: Timestamp(self.time + 1_000),
-                asked_at: Timestamp(self.time),
-                action: Some(Box::default()),
-                change: change.at(self.time),
-            })
-            .into(),
+            Step::Registry { request, change } => self.change_registry(*request, change.at(self.time)),
+            Step::Withdraw { client, skip, count } => {
+                let page = self.first.inspect().queue_page(CLIENTS[*client], 0, *skip)?;
+                let first = page.next.or(page.in_memory.first().map(|(position, _)| *position)).unwrap_or(0);
+                let (withdrawal, _) =
+                    self.first.inspect().withdrawal(CLIENTS[*client], first..first + count)?;
+                self.change_session(*client, SessionChange::Withdraw(withdrawal))
+            }
+            Step::ChangeSubscription { client, filter, qos } => {
+                let filter = TopicFilter::try_from(FILTERS[*filter]).expect("a filter");
+                let change = match qos.and_then(QoS::from_u8) {
+                    Some(qos) => SessionChange::Subscribe(filter, qos),
+                    None => SessionChange::Unsubscribe(filter),
+                };
+                self.change_session(*client, change)
+            }
             Step::Poisoned { .. } | Step::Thaw | Step::Rows { .. } => return None,
         })
+    }
+
+    fn change_registry(&self, request: u64, change: RegistryChange) -> Command {
+        ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until: Timestamp(self.time + 1_000),
+            asked_at: Timestamp(self.time),
+            action: Some(Box::default()),
+            change,
+        })
+        .into()
+    }
+
+    fn change_session(&self, client: usize, change: SessionChange) -> Command {
+        self.change_registry(1000 + self.index, RegistryChange::ChangeSession(CLIENTS[client].into(), change))
     }
 
     fn retry_or_clear_letters(&mut self, skip: usize, clear: bool) -> Option<ClusterCommand> {

@@ -92,6 +92,7 @@ impl Fleet {
             maximum_packet_size: None,
             login: Login::default(),
             grants: Default::default(),
+            certificate: None,
         }
     }
 

@@ -102,6 +102,7 @@ impl Shop {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         }));
         self.clients[client].peer.expect("a CONNACK")
     }

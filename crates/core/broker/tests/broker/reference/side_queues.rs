@@ -116,6 +116,7 @@ impl World {
             maximum_packet_size: None,
             login: Login { tenant: id, ..Login::default() },
             grants: Default::default(),
+            certificate: None,
         }));
         self.peer(client)
     }

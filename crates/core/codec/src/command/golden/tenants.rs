@@ -8,7 +8,7 @@ use super::*;
 use crate::registry::samples::{TENANT, token, token_bytes};
 
 #[track_caller]
-fn golden_change(change: RegistryChange, bytes: &[&[u8]]) {
+pub(super) fn golden_change(change: RegistryChange, bytes: &[&[u8]]) {
     let command = ChangeRegistry {
         request: 1,
         valid_until: Timestamp(3),

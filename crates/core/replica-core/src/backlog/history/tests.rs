@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use quartet_broker::{BacklogId, Message, MessageHandle, Timestamp};
 use quartet_codec::Malformed;
 use quartet_codec::backlog::PieceWriter;
-use quartet_packet::{QoS, Topic, matches};
+use quartet_packet::{QoS, Topic, TopicFilter, matches};
 
 use super::*;
 use crate::backlog::Piece;
@@ -109,6 +109,7 @@ impl Stream {
                 request,
                 signatures,
                 gaps: vec![self.gap.clone()],
+                purged: PurgedPositions::default(),
                 link: None,
                 findings: Findings::default(),
                 budget,

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quartet_admin::dead_letters::{AT_ONCE, DeadReason, Selection};
-use quartet_broker::{Broker, DeadLetter, Delay, Message, Namespace, TenantId, TokenRole};
+use quartet_broker::{Broker, DeadLetter, Delay, Message, Namespace, TenantId};
 use quartet_packet::{Topic, TopicFilter, matches};
 use quartet_replica::Replica;
 use tonic::Status;
 
 use super::reason_for_operators;
-use crate::admin::actor::Actor;
+use crate::admin::caller::Caller;
 use crate::admin::scan::in_turn;
 use crate::admin::service::topic_filter;
 
@@ -73,7 +73,7 @@ impl Search {
         let filter = (!filter.is_empty()).then(|| topic_filter(&filter)).transpose()?;
         Ok(Self {
             replica: replica.clone(),
-            tenant: tenant_of_caller(replica)?,
+            tenant: Caller::of_request(replica)?.tenant,
             numbers,
             client_id,
             filter,
@@ -159,19 +159,5 @@ impl Search {
 
     pub(super) fn seen_client_id<'a>(&self, stored: &'a str) -> &'a str {
         self.namespace().and(Namespace::split_client_id(stored)).map_or(stored, |(_, seen)| seen)
-    }
-}
-
-/// The tenant to which the caller is limited.
-fn tenant_of_caller(replica: &Replica) -> Result<Option<(TenantId, Box<str>)>, Status> {
-    let operator = Actor::now().and_then(|actor| actor.operator);
-    let Some(operator) = operator.filter(|operator| operator.role == TokenRole::Users) else {
-        return Ok(None);
-    };
-    let id = operator.tenant;
-    let name = replica.read(|broker| broker.registry().tenants().name_of(id).map(Box::from));
-    match id.zip(name) {
-        Some(tenant) => Ok(Some(tenant)),
-        None => Err(Status::permission_denied("the tenant of this token is removed")),
     }
 }

@@ -3,16 +3,17 @@
 //!
 //! `find_warnings` collects them. Each other function looks at one subject: links, streams, work queues, users, clients or settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use quartet_broker::{
     Broker, ChangedQueues, ClosedClients, Closing, Collector, CollectorRules, Intent, LinkChange, Owner,
-    Receiver, ReceiverKind, Settings,
+    Receiver, ReceiverKind, RuleHolder, Settings,
 };
 use quartet_clients::links::stream_name;
 use quartet_host::thread::spawn_blocking;
 use quartet_link::{NamedPlan, dropped_filters, dropped_in_words, warnings_of_change};
+use quartet_packet::TopicFilter;
 use quartet_replica::Replica;
 use quartet_units::words;
 use tonic::Status;
@@ -42,12 +43,85 @@ pub(super) async fn find_warnings(replica: Replica, intent: Intent) -> Result<Ve
         all.extend(
             closed.iter().map(|(closing, clients)| warning_for_closed_clients(*closing, clients, &intent)),
         );
+        all.extend(replica.read(|broker| warnings_for_doubtful_names(broker, &intent)));
+        all.extend(replica.read(|broker| warnings_for_unused_rates(broker, &intent)));
         if let Some(after) = &intent.settings {
             all.extend(replica.read(|broker| warning_for_newly_full_receiver(broker, after)));
         }
         all
     };
     spawn_blocking(find).await.map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Warns of a name that was probably meant as two, or without its spaces. `what` says what it names, as in "group".
+pub(in crate::admin) fn doubtful_name(what: &str, name: &str) -> Option<String> {
+    let why = if name.trim() != name {
+        "begins or ends with a space, which is a part of it"
+    } else if name.contains(',') {
+        "has a comma, and is one name and not several"
+    } else {
+        return None;
+    };
+    Some(format!("the {what} {:?} {why}", cut(name)))
+}
+
+/// Looks at the new groups and client ids of users, and at the new filters of streams and work queues.
+fn warnings_for_doubtful_names(broker: &Broker, intent: &Intent) -> Vec<String> {
+    let mut all = BTreeSet::new();
+    for (name, after) in &intent.users {
+        let Some(after) = after else { continue };
+        let before = broker.registry().users().get(name);
+        let groups = before.map_or(&[][..], |before| before.groups.names());
+        let ids = before.map_or(&[][..], |before| before.client_ids());
+        for (what, old, new) in
+            [("group", groups, after.groups.names()), ("client id", ids, after.client_ids())]
+        {
+            all.extend(
+                new.iter().filter(|name| !old.contains(name)).filter_map(|name| doubtful_name(what, name)),
+            );
+        }
+    }
+    for (stored_name, change) in &intent.links {
+        let LinkChange::Collect(rules) = change else { continue };
+        let name = Receiver::from_suffixed_name(stored_name).name;
+        let before = broker.receivers().collector(rules.kind(), name.as_str()).map(Collector::rules);
+        let is_new =
+            |filter: &&TopicFilter| before.as_ref().is_none_or(|before| !before.filters().contains(filter));
+        all.extend(
+            rules
+                .filters()
+                .iter()
+                .filter(is_new)
+                .filter_map(|filter| doubtful_name("filter", filter.as_str())),
+        );
+    }
+    all.into_iter().take(NAMED_USERS).collect()
+}
+
+/// A rate may be set in advance. But one that is meant for a client which floods now must not hit a misspelt name.
+fn warnings_for_unused_rates(broker: &Broker, intent: &Intent) -> Vec<String> {
+    let mut all = Vec::new();
+    for (holder, rule) in &intent.queue_rules {
+        let before = broker.receivers().queue_rules().get(holder).unwrap_or_default();
+        let (what, name, is_known) = match holder {
+            _ if rule.rate.is_none() || rule.rate == before.rate => continue,
+            RuleHolder::Session(id) => {
+                ("client id", id, broker.inspect().last_connect(id.as_str()).is_some())
+            }
+            RuleHolder::User(name) => {
+                let has_record = broker.registry().users().get(name.as_str()).is_some()
+                    || intent.users.contains_key(name.as_str());
+                ("user", name, has_record || broker.inspect().sessions_of(name.as_str()).0 > 0)
+            }
+        };
+        if !is_known && all.len() < NAMED_USERS {
+            all.push(format!(
+                "no session has the {what} {:?} now, so its rate slows nobody yet",
+                cut(name.as_str())
+            ));
+        }
+    }
+    all
 }
 
 fn warning_for_closed_clients(closing: Closing, clients: &ClosedClients, intent: &Intent) -> String {

@@ -43,6 +43,7 @@ impl ResourceKind for Holder {
         let Some(values) = deserialize_fields::<Option<RuleValues>>(value)? else {
             return Ok((Value::Null, None));
         };
+        crate::admin::backlog::check_rate(*self, &values)?;
         let mut rule = changed(none, &values).map_err(Status::invalid_argument)?;
         if rule == none {
             return Err(Status::invalid_argument("it sets no limit; write one, or remove the section"));
@@ -120,6 +121,7 @@ pub(in crate::admin) fn spelled(holder: &RuleHolder, rule: QueueRule) -> Value {
     let values = shown(holder, rule).values;
     let mut all = json!(values);
     all["messages"] = values.messages.as_deref().map(to_json_int_bool_or_string).into();
+    all["rate"] = values.rate.as_deref().map(to_json_int_bool_or_string).into();
     without_empty_fields(all)
 }
 

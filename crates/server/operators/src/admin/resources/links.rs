@@ -89,7 +89,10 @@ impl ResourceKind for Links {
                 tenants: intent.tenants.iter().map(|edit| &*edit.name).collect(),
                 settings: intent.settings.as_ref(),
             };
-            changes.push(("link add", replica.read(|broker| define(broker, &plan, view.as_ref(), &new))?));
+            changes.push((
+                if view.is_some() { "link change" } else { "link add" },
+                replica.read(|broker| define(broker, &plan, view.as_ref(), &new))?,
+            ));
         }
         match (before[PAUSED] == true, after[PAUSED] == true) {
             (false, true) => changes.push(("link pause", LinkChange::Pause)),

@@ -30,7 +30,7 @@ pub(in crate::admin) fn left_sessions(broker: &Broker, mut names: Vec<String>) -
     let left = broker.inspect().clients_of(&names).filter(|client| client.login.secret.is_some());
     let why = |user, client_id| {
         format!(
-            "a removed user {:?} has left the session {:?}; end it with quartet session delete, or \
+            "a removed user {:?} has left the session {:?}; end it with quartet client delete, or \
          add --keep-sessions to hand it over with its messages",
             user, client_id
         )

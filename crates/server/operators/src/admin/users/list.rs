@@ -23,6 +23,7 @@ struct Found {
     tenant: Option<String>,
     now: Timestamp,
     sessions: (u64, u64),
+    is_old_secret_used: bool,
 }
 
 impl Perform<ListUsers> for Service {
@@ -41,8 +42,10 @@ impl Perform<ListUsers> for Service {
             None if request.tenant.is_empty() => Ok(None),
             None => tenants::named(broker, &request.tenant).map(|tenant| Some(tenant.id)),
         })?;
-        let is_listed = move |user: &state::User| {
-            scope.as_ref().is_none_or(|scope| scope.manages(user)) && matches(&request, user)
+        let is_listed = move |broker: &Broker, user: &state::User| {
+            scope.as_ref().is_none_or(|scope| scope.manages(user))
+                && matches(&request, user)
+                && (!request.old_secret || is_old_secret_used(broker, user))
         };
         let Page { items, next } = scan::fill(self.replica(), from, most, move |broker, from, most| {
             let users = broker.registry().users();
@@ -78,18 +81,22 @@ impl Service {
 fn page<'a>(
     broker: &Broker,
     users: impl Iterator<Item = &'a Arc<state::User>>,
-    is_listed: impl Fn(&state::User) -> bool,
+    is_listed: impl Fn(&Broker, &state::User) -> bool,
     most: usize,
 ) -> Page<Found> {
     let (mut users, mut items, mut last) = (users.peekable(), Vec::new(), "");
     for user in users.by_ref().take(STEP) {
         last = &user.name;
-        items.extend(is_listed(user).then(|| Found::of(broker, user)));
+        items.extend(is_listed(broker, user).then(|| Found::of(broker, user)));
         if items.len() == most {
             break;
         }
     }
     Page { items, next: users.peek().map(|_| last.to_owned()) }
+}
+
+fn is_old_secret_used(broker: &Broker, user: &state::User) -> bool {
+    user.secrets(broker.date()).count() > 1 && broker.inspect().may_use_old_secret(&user.name, STEP)
 }
 
 fn matches(request: &ListUsers, user: &state::User) -> bool {
@@ -113,14 +120,17 @@ impl Found {
             tenant: broker.registry().tenants().name_of(user.tenant).map(str::to_owned),
             now: broker.date(),
             sessions: broker.inspect().sessions_of(&user.name),
+            is_old_secret_used: is_old_secret_used(broker, user),
         }
     }
 
     fn shown(&self, clock: Clock) -> User {
-        let Self { user, tenant, now, sessions: (sessions, connections) } = self;
+        let Self { user, tenant, now, sessions: (sessions, connections), is_old_secret_used } = self;
         let texts = |names: &[Box<str>]| names.iter().map(ToString::to_string).collect();
-        let ends = [None, user.old_secret().and_then(|(_, until)| *until)];
-        let secret = |(hash, until): (&SecretHash, _)| Secret {
+        let ends =
+            [(None, None), (user.old_secret().and_then(|(_, until)| *until), Some(*is_old_secret_used))];
+        let secret = |(hash, (until, in_use)): (&SecretHash, _)| Secret {
+            in_use,
             generated: secret::is_generated(hash, &[]).is_some(),
             scram: secret::scram_keys(hash).is_some(),
             until: clock.end(until),

@@ -6,7 +6,7 @@ use quartet_admin::why::{Finding, FindingLevel};
 use quartet_units::words::count;
 
 /// The advice for a client that gets no messages because it does not answer the PUBRELs from its earlier connections.
-pub(crate) const REMEDY_WHEN_STUCK: &str = "let its program answer each PUBREL, raise its Receive Maximum, or delete its session with quartet session delete";
+pub(crate) const REMEDY_WHEN_STUCK: &str = "let its program answer each PUBREL, raise its Receive Maximum, or delete its session with quartet client delete";
 
 pub(super) fn findings(session: &SessionState) -> impl Iterator<Item = Finding> {
     let (ended, open) = (session.resumed_handshakes.into(), session.open_resumed_handshakes.into());

@@ -194,7 +194,7 @@ impl ClientFacts<'_> {
         let was_connected = self
             .own_events()
             .any(|(_, event)| matches!(event.kind, ClientEventKind::Left | ClientEventKind::Ended));
-        let text = "Its session has expired or was clean. If messages were queued for it, the log of each node says \
+        let text = "Its session has expired, was clean, or was deleted by an operator. If messages were queued for it, the log of each node says \
                     \"messages were dropped\", with their number and the reason.";
         (was_connected && self.session.is_none()).then(|| finding(Note, text))
     }

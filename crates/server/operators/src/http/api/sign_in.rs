@@ -190,6 +190,10 @@ impl SignIns {
 pub(super) fn describe(operator: &Operator) -> Answer {
     Answer::json(
         StatusCode::OK,
-        &json!(exchanges::Operator { name: operator.name.clone(), role: operator.role.name().to_owned() }),
+        &json!(exchanges::Operator {
+            name: operator.name.clone(),
+            role: operator.role.name().to_owned(),
+            whole_tenant: super::has_whole_tenant(operator)
+        }),
     )
 }

@@ -71,6 +71,19 @@ impl Block {
         Some(if is_most { self.bytes.slice(place) } else { Bytes::copy_from_slice(&self.bytes[place]) })
     }
 
+    /// The block of those messages that are wanted, with its first number. `None` if there are none.
+    pub(crate) fn selection(&self, is_wanted: impl Fn(u64) -> bool) -> Option<(u64, Bytes)> {
+        if self.places.iter().all(|(number, _)| is_wanted(*number)) {
+            return Some((self.places[0].0, self.bytes.clone()));
+        }
+        let (first, _) = self.places.iter().find(|(number, _)| is_wanted(*number))?;
+        let mut bytes = Vec::new();
+        for (_, place) in self.places.iter().filter(|(number, _)| is_wanted(*number)) {
+            bytes.extend_from_slice(&self.bytes[place.start - FRONT..place.end]);
+        }
+        Some((*first, bytes.into()))
+    }
+
     /// Cuts out the messages in `numbers` as a smaller block. Returns its first number and its bytes; `None` if no message is in the range.
     pub(crate) fn part(&self, numbers: &RangeInclusive<u64>) -> Option<(u64, Bytes)> {
         let (first, start) = self.places.iter().find(|(number, _)| numbers.contains(number))?;

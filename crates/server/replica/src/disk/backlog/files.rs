@@ -105,6 +105,11 @@ impl MessageFiles {
         overlapping(&self.list.lock(), numbers).cloned().collect()
     }
 
+    /// The first file that ends at or after message `number`.
+    pub(crate) fn first_from(&self, number: u64) -> Option<Arc<MessageFile>> {
+        self.list.lock().range(number..).next().map(|(_, file)| Arc::clone(file))
+    }
+
     /// Returns the gap between files that contains message `number`, as a range of message numbers capped at `last`.
     pub(crate) fn gap(&self, number: u64, last: u64) -> RangeInclusive<u64> {
         let list = self.list.lock();

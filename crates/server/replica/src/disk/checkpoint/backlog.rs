@@ -45,6 +45,18 @@ impl<'a> StoredMessages<'a> {
 }
 
 impl Database {
+    /// Passes a row of the state, or a piece, to `sweep`. Returns false for a piece that is not needed.
+    pub(super) fn mark_row(&self, sweep: &mut Sweep, key: &[u8], value: &[u8]) -> Result<bool, Error> {
+        if key >= PIECE_KEYS.0 {
+            let (backlog, last) = piece_of(key).ok_or_else(|| self.damaged("a piece has a wrong key"))?;
+            return sweep.piece(backlog, last, value).map_err(|error| self.damaged(error));
+        }
+        if key != HEAD_KEY {
+            sweep.row(&decode_row(key, Bytes::copy_from_slice(value)).map_err(|error| self.damaged(error))?);
+        }
+        Ok(true)
+    }
+
     /// Writes and syncs the new backlog messages as files, and adds the rows of backlog items to `batch`. Messages that are copies of
     /// stored ones are read from `source`. Blocks the thread.
     pub(super) fn write_backlog(
@@ -93,22 +105,11 @@ impl DatabaseSnapshot<'_> {
     ) -> Result<Sweep, Error> {
         let database = self.database();
         let mut sweep = Sweep::new(files.iter().map(|file| file.name.first..file.name.last + 1).collect());
-        let go_on = || if stopped() { Err(Error::Stopped) } else { Ok(()) };
-        self.rows_between(RowFamily::State, STATE_KEYS, |key, value| {
-            if key != HEAD_KEY {
-                sweep.row(
-                    &decode_row(key, Bytes::copy_from_slice(value))
-                        .map_err(|error| database.damaged(error))?,
-                );
-            }
-            go_on()
-        })?;
-        self.rows_between(RowFamily::State, PIECE_KEYS, |key, value| {
-            let (backlog, last) = piece_of(key).ok_or_else(|| database.damaged("a piece has a wrong key"))?;
-            if !sweep.piece(backlog, last, value).map_err(|error| database.damaged(error))? {
+        self.rows(RowFamily::State, |key, value| {
+            if !database.mark_row(&mut sweep, key, value)? {
                 dead(key, key.len() + value.len())?;
             }
-            go_on()
+            if stopped() { Err(Error::Stopped) } else { Ok(()) }
         })?;
         Ok(sweep)
     }

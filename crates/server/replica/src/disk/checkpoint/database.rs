@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
 use quartet_broker::{
     BacklogId, BrokerBuilder, Message, MessageHandle, NEWEST_CLUSTER_VERSION, RowChange, RowKey, Statistics,
 };
@@ -88,6 +89,8 @@ pub(crate) struct Database {
     /// The files with the messages of backlogs (the on-disk parts of queues).
     pub(crate) files: Arc<MessageFiles>,
     garbage: Garbage,
+    /// Held during a compaction, which changes an option of the database.
+    compacting: Mutex<()>,
     /// The files held open for a read-only database.
     _held: Option<HeldFiles>,
 }
@@ -134,7 +137,14 @@ impl Database {
             open_past_torn_manifest(path, || DB::open_cf_descriptors(&options(), path, families(memory)))
                 .map_err(|error| explain(path, "opening it", &error))?;
         let files = MessageFiles::open(path.join(BACKLOG))?;
-        Ok(Self { db, path: path.to_owned(), files, garbage: Garbage::unknown(), _held: None })
+        Ok(Self {
+            db,
+            path: path.to_owned(),
+            files,
+            garbage: Garbage::unknown(),
+            compacting: Mutex::default(),
+            _held: None,
+        })
     }
 
     /// Opens a database that a running node may be writing, without changing it.
@@ -151,7 +161,14 @@ impl Database {
         let db = DB::open_cf_descriptors_read_only(&options, at, families(MemoryShares::default()), false)
             .map_err(|error| explain(path, "reading it", &error))?;
         let files = MessageFiles::open_read_only(path.join(BACKLOG))?;
-        Ok(Self { db, path: path.to_owned(), files, garbage: Garbage::unknown(), _held: held })
+        Ok(Self {
+            db,
+            path: path.to_owned(),
+            files,
+            garbage: Garbage::unknown(),
+            compacting: Mutex::default(),
+            _held: held,
+        })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -269,6 +286,7 @@ impl Database {
     /// Compacts a whole column family, including its blob files, to drop deleted data. Flushes first, which also frees the write-ahead log.
     /// Blocks the thread.
     pub(crate) fn compact(&self, family: RowFamily) -> Result<(), Error> {
+        let _alone = self.compacting.lock();
         self.garbage.clear(family);
         self.flush()?;
         let family = self.family(family);

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quartet_replica_core::backlog::Sweep;
 
 use super::CheckpointHead;
 use super::database::{Database, DatabaseSnapshot, RowFamily};
@@ -39,12 +40,15 @@ pub(crate) struct OutgoingCheckpoint<'a> {
     pub(crate) head: CheckpointHead,
 }
 
-/// Calls `give` with all parts of the newest checkpoint until it returns false. Blocks.
+/// Calls `give` with all parts of the newest checkpoint until it returns false. Deleted messages that are still in files are left out.
+/// Blocks.
 ///
 /// # Errors
 /// [`Error::Checkpoint`] if there is no checkpoint yet, it cannot be read, or `give` returns false.
 pub(crate) fn send(database: &Database, give: impl FnMut(SnapshotPart) -> bool) -> Result<(), Error> {
-    OutgoingCheckpoint::of(database)?.send(&StreamPosition::default(), give)
+    let outgoing = OutgoingCheckpoint::of(database)?;
+    let sweep = outgoing.has_backlog().then(|| Sweep::new(Vec::new()));
+    outgoing.send_marked(&StreamPosition::default(), sweep, give)
 }
 
 impl<'a> OutgoingCheckpoint<'a> {
@@ -80,6 +84,16 @@ impl<'a> OutgoingCheckpoint<'a> {
     pub(crate) fn send(
         &self,
         from: &StreamPosition,
+        give: impl FnMut(SnapshotPart) -> bool,
+    ) -> Result<(), Error> {
+        self.send_marked(from, None, give)
+    }
+
+    /// Like `send`. With a `sweep`, which needs the stream from its start, only the messages that the rows refer to are sent.
+    fn send_marked(
+        &self,
+        from: &StreamPosition,
+        mut sweep: Option<Sweep>,
         mut give: impl FnMut(SnapshotPart) -> bool,
     ) -> Result<(), Error> {
         let (database, wanted) = (self.database, from.backlog_below..=u64::MAX);
@@ -106,13 +120,23 @@ impl<'a> OutgoingCheckpoint<'a> {
                 Some((reached, key)) if *reached == family => [key, &[0][..]].concat(),
                 Some(_) | None => Vec::new(),
             };
-            self.snapshot
-                .rows_between(family, (&first, None), |key, value| row(family.into(), key, value))?;
+            self.snapshot.rows_between(family, (&first, None), |key, value| {
+                if family == RowFamily::State
+                    && let Some(sweep) = &mut sweep
+                {
+                    database.mark_row(sweep, key, value)?;
+                }
+                row(family.into(), key, value)
+            })?;
         }
         for file in files() {
             for block in file.blocks(from.backlog_below) {
                 let block = block.map_err(|damage| database.files.found(file, damage))?;
-                if let Some((first, bytes)) = block.part(&wanted) {
+                let needed = match &sweep {
+                    Some(sweep) => block.selection(|number| sweep.is_live(number)),
+                    None => block.part(&wanted),
+                };
+                if let Some((first, bytes)) = needed {
                     row(StreamFamily::Blocks, &first.to_be_bytes(), &bytes)?;
                 }
             }

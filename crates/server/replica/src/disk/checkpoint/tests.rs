@@ -99,6 +99,7 @@ impl Living {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         };
         let effects = self.apply(ConnectionCommand::Connect(connect));
         let slot = effects.iter().find_map(|effect| match effect {

@@ -212,6 +212,7 @@ mod tests {
             maximum_packet_size: None,
             login: Default::default(),
             grants: Default::default(),
+            certificate: None,
         })
     }
 

@@ -8,6 +8,7 @@
 //! | `isolation` | a link | one byte for the direction, and one for the switch |
 //! | `epoch/INDEX` | a link | the date, the number of the next message, the definition and each subscription, separated by NUL |
 //! | `missed/WHAT` | a link | pairs of 64-bit numbers, big-endian |
+//! | `purged/BLOCK` | a stream | positions, as `stream/purged.rs` writes them |
 //! | `tenant` | a side queue | a 32-bit number, big-endian |
 //! | `tally/ID`, `total` | dead letters | two 64-bit numbers, big-endian |
 //!

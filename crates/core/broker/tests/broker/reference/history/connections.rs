@@ -94,6 +94,7 @@ impl History {
             maximum_packet_size,
             login: commands::login(client),
             grants: self.subject.grants[client].clone(),
+            certificate: None,
         }))
     }
 

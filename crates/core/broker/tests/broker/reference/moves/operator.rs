@@ -216,6 +216,7 @@ impl World {
                 Some(DropOldest),
                 Some(DropOldest),
             ]),
+            rate: None,
         }
     }
 

@@ -100,6 +100,7 @@ impl World {
             maximum_packet_size: None,
             login: Login { tenant, ..Login::default() },
             grants: Default::default(),
+            certificate: None,
         }))?;
         Ok((connection, self.broker().inspect().session(client_id).expect("a session").slot))
     }

@@ -112,6 +112,7 @@ impl Stage {
             bytes: line.option("bytes")?,
             age: line.option("age")?.map(small).transpose()?,
             when_full: rules.into_iter().find(|(name, _)| line.has(name)).map(|(_, rule)| rule),
+            rate: None,
         };
         let read_at = line.option("read_at")?.map_or(self.broker.index(), LogIndex);
         Ok(ClusterCommand::SetQueueRule(SetQueueRule { holder, rule, read_at }).into())
@@ -436,6 +437,7 @@ impl Stage {
             maximum_packet_size: line.option("maximum_packet_size")?.map(small).transpose()?,
             login: quartet_broker::Login { tenant: self.tenant_in(line)?, ..Default::default() },
             grants: grants(line)?,
+            certificate: None,
         })
         .into())
     }

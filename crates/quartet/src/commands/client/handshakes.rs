@@ -1,4 +1,4 @@
-//! `quartet session handshakes`: lists the unfinished QoS 1 and QoS 2 handshakes of a session.
+//! `quartet client handshakes`: lists the unfinished QoS 1 and QoS 2 handshakes of a session.
 
 use std::process::ExitCode;
 
@@ -21,7 +21,7 @@ use crate::commands::target::Target;
 /// Exit codes: 0 listed; 1 there is no such session, or no node answers.
 ///
 /// Examples:
-///   quartet session handshakes alice
+///   quartet client handshakes alice
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {

@@ -1,4 +1,4 @@
-//! `quartet session delete`: deletes a client's session with its subscriptions and queued messages.
+//! `quartet client delete`: deletes a client's session with its subscriptions and queued messages.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -19,8 +19,8 @@ use crate::commands::target::Target;
 /// Exit codes: 0 the session is deleted on all nodes; 1 there was none, or this was not committed.
 ///
 /// Examples:
-///   quartet session delete alice
-///   quartet session delete alice --force     if messages wait in it
+///   quartet client delete alice
+///   quartet client delete alice --force     if messages wait in it
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {

@@ -1,4 +1,4 @@
-//! `quartet session show`: prints a client's session, with its connection, subscriptions, queue and open handshakes.
+//! `quartet client show`: prints a client's session, with its connection, subscriptions, queue and open handshakes.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -24,8 +24,8 @@ use crate::commands::target::Target;
 /// Exit codes: 0 there is such a session; 1 there is none, or no node answers.
 ///
 /// Examples:
-///   quartet session show alice
-///   quartet session show alice --address 127.0.0.1:2884 --json
+///   quartet client show alice
+///   quartet client show alice --address 127.0.0.1:2884 --json
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
@@ -52,7 +52,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let Some(state) = reply.state else {
         bail!(
             "there is no session {client_id:?}: it never existed, or it ended (clean start, expiry); {} has applied entry {} of the cluster's \
-             log; see quartet session list",
+             log; see quartet client list --all",
             member.name,
             reply.applied
         );
@@ -116,7 +116,7 @@ fn will_due(will: &Will) -> String {
     }
 }
 
-/// Formats the session as the text that `quartet session show` prints.
+/// Formats the session as the text that `quartet client show` prints.
 pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     writeln!(
@@ -126,15 +126,7 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
         version(session.protocol_level),
         expiry(session)
     )?;
-    match &session.connection {
-        Some(connection) => writeln!(
-            text,
-            "connected   to {} (boot {}, connection {}), since log index {}",
-            connection.node, connection.boot, connection.serial, connection.since
-        )?,
-        None if let Some(kind) = &session.kind => writeln!(text, "kind        a {kind}, not a client")?,
-        None => writeln!(text, "connected   {WARNING}no{WARNING:#}")?,
-    }
+    connection(&mut text, session)?;
     let queue = &session.queue;
     write!(
         text,
@@ -179,6 +171,48 @@ pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
         writeln!(text, "{ended} ended on a later connection; `quartet why` says what that means")?;
     }
     Ok(text)
+}
+
+/// Since when the client is connected or offline, how it has logged in, and what it has sent.
+fn connection(text: &mut String, session: &SessionState) -> std::fmt::Result {
+    let presence = session.presence.clone().unwrap_or_default();
+    let mut since = String::new();
+    if let (Some(date), Some(span)) = (&presence.since, presence.for_milliseconds) {
+        let (before, over) = if presence.earlier { ("before ", "over ") } else { ("", "") };
+        since = format!(" since {before}{date}, for {over}{}", words::span(span));
+    }
+    match &session.connection {
+        Some(connection) => writeln!(text, "connected   to {}{since}", connection.node)?,
+        None if let Some(kind) = &session.kind => {
+            return writeln!(text, "kind        a {kind}, not a client");
+        }
+        None if since.is_empty() => writeln!(text, "connected   {WARNING}no{WARNING:#}")?,
+        None => writeln!(text, "connected   {WARNING}no{WARNING:#}, offline{since}")?,
+    }
+    if let (Some(reason), Some(why)) = (&presence.reason, &presence.why) {
+        writeln!(text, "left        {why} ({reason})")?;
+    }
+    let mut login = vec![
+        session.user.as_ref().map_or("anonymous".to_owned(), |user| format!("user {}", escaped_name(user))),
+    ];
+    login.extend(presence.secret.map(|secret| match secret.as_str() {
+        "current" => "with its current secret".to_owned(),
+        _ => format!("{WARNING}with an {secret} secret{WARNING:#}"),
+    }));
+    login.extend(presence.certificate.map(|serial| format!("with the certificate {serial}")));
+    login.extend(presence.address.map(|address| format!("from {address}")));
+    writeln!(text, "login       {}", login.join(", "))?;
+    if let Some(traffic) = session.traffic {
+        let amount =
+            |messages, bytes| format!("{}, {}", words::count(messages, "message"), words::bytes(bytes));
+        let (from, to) =
+            (amount(traffic.messages_in, traffic.bytes_in), amount(traffic.messages_out, traffic.bytes_out));
+        writeln!(text, "traffic     in: {from}; out: {to}")?;
+    }
+    if let Some(rate) = &session.rate {
+        writeln!(text, "rate        {rate} messages per second, set by an operator")?;
+    }
+    Ok(())
 }
 
 /// What the client waits for as a publisher, and who waits for it as a subscriber.
@@ -267,6 +301,9 @@ mod tests {
 
     fn session() -> SessionState {
         SessionState {
+            presence: None,
+            traffic: None,
+            rate: None,
             kind: None,
             user: None,
             client_id: "alice".into(),

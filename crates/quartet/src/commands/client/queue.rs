@@ -1,4 +1,4 @@
-//! `quartet session queue`: lists the messages that are queued for a session, without removing them.
+//! `quartet client queue`: lists the messages that are queued for a session, without removing them.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -19,13 +19,13 @@ const PREVIEW: usize = 60;
 /// List the messages in the queue of a session, the next one first
 ///
 /// The messages stay in the queue. Those that have been sent are not in it any more; see
-/// `quartet session handshakes`.
+/// `quartet client handshakes`.
 ///
 /// Exit codes: 0 listed; 1 there is no such session, or no node answers.
 ///
 /// Examples:
-///   quartet session queue alice
-///   quartet session queue alice --limit 1000 --json
+///   quartet client queue alice
+///   quartet client queue alice --limit 1000 --json
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
@@ -80,7 +80,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         } else if total == 0 {
             writeln!(
                 out,
-                "quartet session show counts messages in flight, and those that wait in shared subscriptions"
+                "quartet client show counts messages in flight, and those that wait in shared subscriptions"
             )?;
         }
     }

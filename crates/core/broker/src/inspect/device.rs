@@ -1,0 +1,77 @@
+//! [`Device`]: since when a client is connected or offline, and how it has logged in.
+
+use core::net::IpAddr;
+
+use crate::receivers::inspector::Inspector;
+use crate::receivers::session::Session;
+use crate::values::timestamp::Timestamp;
+use crate::values::visit::{CertificateSerial, Departure};
+
+/// A client's present or last connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Device {
+    /// The date at which it connected or left.
+    pub since: Option<Timestamp>,
+    /// Whether that was earlier than `since`, before the cluster recorded such dates.
+    pub is_earlier: bool,
+    /// Why it left.
+    pub departure: Option<Departure>,
+    /// Where it came from.
+    pub address: Option<IpAddr>,
+    /// `None` unless it has logged in with a secret that the cluster stores.
+    pub secret: Option<UsedSecret>,
+    /// The certificate that it has shown.
+    pub certificate: Option<CertificateSerial>,
+}
+
+/// Which of its user's secrets a client has used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UsedSecret {
+    /// The newest one.
+    Current,
+    /// The one before, which is still valid.
+    Old,
+    /// One that is no longer valid.
+    Ended,
+}
+
+impl Inspector<'_> {
+    pub(crate) fn secret_of(self, session: &Session) -> Option<UsedSecret> {
+        let used = session.login.secret?;
+        let user = self.rights.users.get(session.principal.0.as_str());
+        Some(
+            match user
+                .and_then(|user| user.secrets(self.cluster.date()).position(|secret| secret.id() == used))
+            {
+                Some(0) => UsedSecret::Current,
+                Some(_) => UsedSecret::Old,
+                None => UsedSecret::Ended,
+            },
+        )
+    }
+
+    pub(crate) fn device(self, session: &Session) -> Device {
+        let mut device = Device {
+            since: self.date_of_visit(session),
+            is_earlier: session.visit.since.is_none(),
+            departure: session.visit.departure,
+            address: session.login.address,
+            secret: self.secret_of(session),
+            certificate: session.visit.certificate.as_deref().copied(),
+        };
+        if session.link.is_some() {
+            device.since = None;
+        }
+        device.is_earlier &= device.since.is_some();
+        device
+    }
+
+    /// The date at which the client connected or left, or a later one if the session has no record of that.
+    pub(crate) fn date_of_visit(self, session: &Session) -> Option<Timestamp> {
+        // Its node has failed, and background work has yet to detach it.
+        if session.connection.is_some() && self.cluster.live(session).is_none() {
+            return None;
+        }
+        session.visit.date().or(Some(self.visits_since).filter(|date| date.0 > 0))
+    }
+}

@@ -1,0 +1,80 @@
+//! `quartet stream purge`: deletes the messages of one device or customer from a stream.
+
+use std::process::ExitCode;
+
+use anyhow::ensure;
+use clap::Args;
+use quartet_admin::streams::{PurgeStream, Purged};
+use quartet_units::words;
+
+use super::Named;
+use crate::commands::erasure::WaitFlags;
+use crate::commands::pages;
+use crate::commands::plan::{PlanFlags, warn};
+use crate::commands::progress::{Progress, interruptible};
+use crate::commands::whole_plan::WholePlan;
+
+/// Delete the messages of a stream that match a filter, and erase them from the disks
+///
+/// The other messages keep their positions. Copies in queues, links and other streams stay, and so do
+/// messages that are published meanwhile.
+///
+/// Exit codes: 0 deleted; 1 no message matches, not everything was committed, or the wait has ended.
+///
+/// Examples:
+///   quartet stream purge plant --filter 'plant/press-7/#' --dry-run
+///   quartet stream purge plant --filter 'plant/press-7/#' --force --wait
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Arguments {
+    /// Topic, or topic filter with + or #
+    #[arg(long)]
+    filter: String,
+
+    #[command(flatten)]
+    wait: WaitFlags,
+
+    #[command(flatten)]
+    plan: PlanFlags,
+
+    #[command(flatten)]
+    stream: Named,
+}
+
+pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let Arguments { filter, wait, plan, stream: Named { name, shown } } = arguments;
+    let member = shown.target.serving().await?;
+    let page = |from| PurgeStream { name: name.clone(), filter: filter.clone(), from };
+    let mut whole = WholePlan::default();
+    let mut next = Some(String::new());
+    while let Some(from) = next {
+        let outcome = member.ask(PlanFlags::DRY_RUN.of(page(from))).await?;
+        whole.add_page(outcome.plan);
+        next = outcome.answer.and_then(|answer| answer.next);
+    }
+    let whole = whole.into_plan();
+    if plan.dry_run {
+        return plan.show(quartet_admin::plan::Outcome { plan: whole, answer: None }, shown.json);
+    }
+    plan.accept(&whole)?;
+    let found = whole.losses.iter().map(|loss| loss.messages).sum();
+    ensure!(found > 0, "no message of the stream {name} matches {filter:?}; see quartet stream show {name}");
+
+    let mut progress = Progress::new(found, "message", "deleted");
+    let purge = async |from| Ok(member.ask(plan.of(page(from))).await?.answer.unwrap_or_default());
+    let result = interruptible(pages::each(purge, |page, _| {
+        progress.add(page.removed);
+        progress.show();
+        Ok(())
+    }))
+    .await;
+    let removed = progress.finish(result)?;
+    for warning in &whole.warnings {
+        warn(warning);
+    }
+    shown.write(&Purged { removed, next: None }, |_| {
+        format!("{} deleted", words::count(removed, "message"))
+    })?;
+    let erasure = wait.follow(&shown.target).await?;
+    if shown.json { Ok(ExitCode::SUCCESS) } else { shown.print(&(), |()| erasure.to_owned()) }
+}
