@@ -197,3 +197,54 @@ fn operator_subscribes_a_client_within_its_rights_whether_it_is_connected_or_not
         says(&plant.cluster, "client unsubscribe press new/#", 1, &["has no subscription"]).await
     })
 }
+
+#[test]
+fn withdrawal_of_a_large_message_on_disk_frees_its_whole_size() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = crate::storage::backlog_operator::one_node(SHORT_HEADS).await?;
+        leave(&cluster, &kept("press"), "t").await?;
+        for (count, size) in [(200, 10), (1, 50_000), (200, 10)] {
+            publish_many(&cluster, "t", count, size).await?;
+        }
+        says(&cluster, "client withdraw press --position 200 --force", 0, &["1 message withdrawn"]).await?;
+        let queue = cluster.session("press").await?["queue"].take();
+        ensure!(queue["messages"] == 400 && queue["bytes"].as_u64() < Some(10_000), "{queue}");
+        Ok(())
+    })
+}
+
+#[test]
+fn slowed_client_that_reconnects_loses_no_qos_0_message() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        plant.run("client limit press --rate 5").await?;
+        let mut reader = plant.connect(0, &kept("reader")).await?;
+        reader.subscribe(1, &[("t", 0)]).await?;
+        let mut press = plant.connect(0, &kept("press")).await?;
+        for number in 1..=400 {
+            press.send(&frame::publish(Version::V5, "t", format!("{number:<100}"), 0, None, false)).await?;
+        }
+        ensure!(take_number(&mut reader).await? == 1);
+        let _again = plant.connect(0, &kept("press")).await?;
+        for number in 2..=400 {
+            ensure!(take_number(&mut reader).await? == number);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn operator_subscribes_to_a_stream_in_each_spelling_of_a_client() -> Result<()> {
+    story(LIMIT, async {
+        let plant = one_node().await?;
+        plant.run("stream add past --filter t --keep 1d").await?;
+        let mut press = plant.connect(0, &kept("press")).await?;
+        press.publish("t", "1", 1, 1).await?;
+        for filter in ["$share/$stream:past@earliest/t", "$stream/past@earliest"] {
+            plant.run(&format!("client subscribe press {filter} --qos 1")).await?;
+            ensure!(take_number(&mut press).await? == 1);
+            plant.run(&format!("client unsubscribe press {filter}")).await?;
+        }
+        Ok(())
+    })
+}

@@ -77,7 +77,7 @@ const CASES: [Case; 51] = [
     ("changeQueueRule", "PATCH backlog/limits/session/away?", r#"{"age": "2h"}"#, Some(("aged", 0, true))),
     ("changeSettings", "PATCH settings?", r#"{"maximum_queued_age": "2h"}"#, Some(("aged", 0, true))),
     ("removeQueueRule", "DELETE backlog/limits/session/away?", "null", None),
-    ("addSubscription", "POST sessions/away/subscriptions?", r#"{"filter": "other", "qos": 1}"#, None),
+    ("addSubscription", "POST sessions/away/subscriptions?", r#"{"filter": "more", "qos": 1}"#, None),
     ("removeSubscription", "DELETE sessions/away/subscriptions?filter=t/%23", "null", None),
     ("addUser", "POST users?", r#"{"name": "new"}"#, None),
     ("enableUser", "POST users/shop/enable?", "null", None),

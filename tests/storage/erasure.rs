@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, ClusterOptions, Connect, LIMIT, Version, frame, story};
+use serde_json::Value;
 
-use super::backlog_operator::says;
+use super::backlog_operator::{SHORT_HEADS, leave, says};
 use crate::security::users::Plant;
 
 const GONE: &str = "GONE-4f1c9a";
@@ -122,6 +123,49 @@ fn node_that_is_down_is_named_and_kills_in_an_erasure_lose_nothing_else() -> Res
             plant.run(&format!("cluster transfer-leader {}", quartet_tests::Cluster::name(node))).await?;
             expect_in_stream(plant.connect(node, &Connect::clean(Version::V5, "reader")).await?, &[STAYS])
                 .await?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn purge_reaches_the_copies_of_readers_and_links_and_the_last_values() -> Result<()> {
+    story(2 * LIMIT, async {
+        let plant =
+            Plant::start_with(ClusterOptions { toml: SHORT_HEADS.to_owned(), ..ClusterOptions::default() })
+                .await?;
+        plant.run("stream add all --filter plant/# --keep forever").await?;
+        plant.run("stream add out --filter out --keep forever").await?;
+        plant.run("link add l --to local:// --topic out --stream all --filter plant/#").await?;
+        plant.run("link pause l").await?;
+        let kept = |id| Connect::kept(Version::V5, id);
+        leave(&plant.cluster, &kept("offline"), "$stream/all/plant/#").await?;
+        let mut sender = plant.connect(0, &kept("sender")).await?;
+        for number in 1..=COUNT {
+            sender.publish("plant/stays", payload(STAYS, number), 1, 1).await?;
+            sender.publish("plant/gone", payload(GONE, number), 1, 1).await?;
+        }
+        // It has one message in flight, and the others are read ahead for it.
+        let mut replaying =
+            plant.connect(1, &Connect { receive_maximum: Some(1), ..kept("replaying") }).await?;
+        replaying.subscribe(1, &[("$stream/all@earliest", 1)]).await?;
+        let first = replaying.receive_publish().await?;
+        plant.ask(0, "GET topics/last?topic=plant/gone", Value::Null, 200).await?;
+
+        plant.run("stream purge all --filter plant/gone --force --wait").await?;
+        expect_nowhere(&plant, GONE).await?;
+        plant.ask(0, "GET topics/last?topic=plant/gone", Value::Null, 404).await?;
+        plant.run("link resume l").await?;
+        let mut of_link = plant.connect(2, &kept("of-link")).await?;
+        of_link.subscribe(1, &[("$stream/out@earliest", 1)]).await?;
+        replaying.finish(&first).await?;
+        for (mut reader, from) in
+            [(replaying, 2), (plant.connect(2, &kept("offline")).await?, 1), (of_link, 1)]
+        {
+            for number in from..=COUNT {
+                ensure!(reader.take().await?.payload == payload(STAYS, number), "{number} is not next");
+            }
+            reader.silence().await?;
         }
         Ok(())
     })

@@ -13,7 +13,7 @@ const ORDERS: &[(&str, &str)] = &[
         "crates/core/broker/src/values/",
         "timestamp collections digest habits faults mutants connection_id cluster_version capability old_rule limit settings \
          calendar undelivered message json receiver amount subscription stream_request topic_signature delay mark delivery \
-         backlog tenant principal ack waiting publish effect",
+         backlog tenant principal visit withdrawal ack waiting publish effect",
     ),
     (
         "crates/core/broker/src/stores/",

@@ -106,7 +106,10 @@ fn steady(text: &str) -> String {
                 Vec::from_iter(line.split_whitespace().map(|word| if is_number(word) { "#" } else { word }))
                     .join(" ")
             };
-            Vec::from_iter(text.lines().map(line)).join("\n")
+            // The last release advises this command by its other name.
+            Vec::from_iter(text.lines().map(line))
+                .join("\n")
+                .replace("quartet session list", "quartet client list --all")
         }
     }
 }
@@ -117,6 +120,11 @@ fn steady_json(key: &str, value: &mut Value) {
         Value::Object(fields) => {
             // Only nodes started by tests report `test_switches`.
             fields.remove("test_switches");
+            // The last release does not know when a client came, or its traffic. `devices.rs` checks those.
+            if fields.contains_key("client_id") {
+                fields.remove("presence");
+                fields.remove("traffic");
+            }
             // Whether a killed node has missed a QoS 0 message is chance.
             fields.remove("drops");
             // Mask a link's runtime status, because its task starts and stops on its own. Mask a backup's size, which depends on the

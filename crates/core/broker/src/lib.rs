@@ -90,7 +90,7 @@ pub use commands::publish_saved::{PublishSaved, SavedMessage};
 pub use commands::publish_superseded::PublishSuperseded;
 pub use commands::refill::{Refill, RefillPart};
 pub use commands::registry::purge::{MAX_PURGED, Purge};
-pub use commands::registry::session::{MAX_WITHDRAWN, SessionChange, Withdrawal};
+pub use commands::registry::session::SessionChange;
 pub use commands::registry::switch::Switch;
 pub use commands::registry::tenants::TenantEdit;
 pub use commands::registry::{ChangeRegistry, MAX_EDITS, RegistryChange};
@@ -257,6 +257,7 @@ pub use values::settings::{
 };
 pub use values::stream_request::{
     SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest, matches_in_stream,
+    respelt_stream_filter,
 };
 pub use values::subscription::Subscription;
 pub use values::tenant::id_mask::IdMask;
@@ -268,6 +269,7 @@ pub use values::topic_signature::{SignatureFilter, TopicSignature};
 pub use values::undelivered::{Undelivered, UndeliveredCounts};
 pub use values::visit::{CertificateSerial, Departure, Visit};
 pub use values::waiting::{Credit, Leeway, LineTurn, MessageOutline, Obstacle, Wait, WaitStep};
+pub use values::withdrawal::{MAX_WITHDRAWN, Withdrawal};
 
 /// Whether this build has the cargo feature `mutants`, which lets tests enable planted bugs. A node does not compile with that feature.
 pub const HAS_MUTANTS: bool = cfg!(feature = "mutants");

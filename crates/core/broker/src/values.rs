@@ -32,3 +32,4 @@ pub(crate) mod topic_signature;
 pub(crate) mod undelivered;
 pub(crate) mod visit;
 pub(crate) mod waiting;
+pub(crate) mod withdrawal;

@@ -122,6 +122,8 @@ impl Connection {
         let rate = match self.own_rate {
             None => self.config.publish_rate,
             Some(NonZeroU32::MAX) => return Ok(()),
+            // What is still unread when the connection ends would be lost.
+            Some(_) if self.is_awaited() || self.wind_down.is_some() => return Ok(()),
             Some(own) => {
                 PublishRate { messages: own.get(), excess: ExcessAction::Slow, ..self.config.publish_rate }
             }
@@ -167,9 +169,11 @@ impl Connection {
         until.is_some()
     }
 
-    /// Ends a wait for the tenant's rate, so that the next PUBLISH is judged again.
+    /// Ends a wait for the tenant's rate or the client's own, so that the next PUBLISH is judged again.
     pub(crate) fn end_wait_for_turn(&mut self) {
-        if self.tenant.as_ref().is_some_and(|client| !matches!(client.turn, Turn::Unasked)) {
+        if self.own_rate.is_some()
+            || self.tenant.as_ref().is_some_and(|client| !matches!(client.turn, Turn::Unasked))
+        {
             self.pause.until = None;
         }
     }

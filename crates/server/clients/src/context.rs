@@ -169,8 +169,15 @@ impl ClientContext {
     pub fn topic_tree(&self) -> MutexGuard<'_, TopicTree> {
         let mut removed = self.topics.lock().tenants();
         self.replica.read(|broker| removed.retain(|id| !broker.registry().tenants().is_live(*id)));
-        let mut tree = self.topics.lock();
+        let mut tree = self.lock_topics();
         tree.forget(&removed);
+        tree
+    }
+
+    /// Locks the topic tree, after deleting the values from before the last erasure.
+    pub(crate) fn lock_topics(&self) -> MutexGuard<'_, TopicTree> {
+        let mut tree = self.topics.lock();
+        tree.follow_erasures(self.replica.erasures_begun());
         tree
     }
 

@@ -113,7 +113,7 @@ impl<'a> HttpSender<'a> {
         if is_published {
             let stored =
                 self.tenant.as_ref().and_then(|tenant| tenant.namespace().stored_topic(&message.topic));
-            self.context.topics.lock().add(
+            self.context.lock_topics().add(
                 stored.as_ref().unwrap_or(&message.topic).as_str(),
                 &message.payload,
                 message.retain,

@@ -123,9 +123,19 @@ pub struct TopicTree {
     has_gap: bool,
     /// The used part of `ROOM_FOR_LONG_VALUES`.
     long_bytes: usize,
+    /// The cluster's count of erasures when the values were stored.
+    erasures: u32,
 }
 
 impl TopicTree {
+    /// Deletes all last values if the cluster has begun another erasure. The tree cannot tell which of them are deleted messages.
+    pub(crate) fn follow_erasures(&mut self, count: u32) {
+        if std::mem::replace(&mut self.erasures, count) != count {
+            self.branches.values_mut().for_each(|branch| branch.last = None);
+            self.long_bytes = 0;
+        }
+    }
+
     /// Counts the messages of `sample` for `topic`. The last of them has `payload`, and `tenant` is that of their publisher.
     pub(crate) fn add(
         &mut self,

@@ -41,11 +41,12 @@ export async function plannedDeletion(path, query, noun) {
     if (!whole.losses.length) whole = plan;
     from = next;
   }
-  if (all === 0) throw new Error(`No ${noun} matches. Nothing is deleted.`);
   for (const loss of whole.losses) loss.text = loss.text.replace(/\d+ messages?/, count(all, "message"));
   stopIfCancelled();
   const accepted = await withConsent(query, whole);
   let removed = 0;
+  /** @type {string[]} */
+  const keptBy = [];
   for (let from = ""; from != null; ) {
     const page = await change("DELETE", path, { query: { ...accepted, from } }).catch((error) => {
       if (!from) throw error;
@@ -53,8 +54,11 @@ export async function plannedDeletion(path, query, noun) {
       throw new Error(`At least ${share} are deleted. Do it again for the rest.\n${error.message}`);
     });
     removed += page.removed;
+    keptBy.push(...(page.kept_by ?? []));
     from = page.next;
   }
+  if (keptBy.length > 0) throw new Error(`These readers keep copies: ${keptBy.join(", ")}. Withdraw all their messages, and do this again.`);
+  if (removed === 0) throw new Error(`No ${noun} matches. Nothing is deleted.`);
   return removed;
 }
 

@@ -25,6 +25,7 @@ pub(crate) mod links;
 mod members;
 mod plan;
 pub(super) mod publish;
+mod queue_items;
 mod registry;
 mod reload;
 mod resources;

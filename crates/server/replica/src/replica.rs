@@ -406,6 +406,12 @@ impl Replica {
         self.formation.formed().map(|formed| crate::maintenance::erasure::status(&formed)).unwrap_or_default()
     }
 
+    /// The count of erasures in the state. Takes no lock.
+    #[must_use]
+    pub fn erasures_begun(&self) -> u32 {
+        self.parts.view.numbers.erasures.load(Ordering::Relaxed)
+    }
+
     /// Statistics about this node's files of backlog messages.
     #[must_use]
     pub fn backlog_files(&self) -> BacklogFiles {

@@ -12,12 +12,12 @@ const inDialog = (name) => tab.button(name, tab.page.getByRole("dialog").last())
 
 const steps = {
   async "a double click accepts no plan, and a draft outlives a visit"() {
-    await quartet("acl load - --force", GOOD);
+    await api("access?force=true", { method: "PUT", body: JSON.stringify({ text: GOOD }) });
     const away = await connect("away");
     await away.subscribeAsync("orders", { qos: 1 });
     await away.endAsync();
     await eventually(async () => !(await get("sessions/away")).connection);
-    await quartet("pub -q 1 -t orders -m one");
+    await (await connect("shop")).publishAsync("orders", "one", { qos: 1 });
     tab = await open();
     await tab.go("access");
     await tab.press("Write a new version");

@@ -1,13 +1,26 @@
-//! Finds the streams, work queues and links that keep their own copies of messages which an operator deletes elsewhere.
+//! Finds the streams, work queues, links and readers that keep their own copies of messages which an operator deletes elsewhere.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use quartet_packet::{TopicFilter, overlap};
+use quartet_packet::{TopicFilter, Utf8String, overlap};
 
 use crate::broker::Broker;
+use crate::inspect::listing::Page;
+use crate::receivers::reading::Reading;
 use crate::receivers::session::Session;
+use crate::values::backlog::BacklogId;
+use crate::values::delivery::Delivery;
 use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
 use crate::values::stream_request::StreamRequest;
+use crate::values::tenant::namespace::Namespace;
+
+const SESSIONS_PER_STEP: usize = 2048;
+
+fn read_ahead(session: &Session, stream: BacklogId) -> impl Iterator<Item = &Delivery> {
+    let readings = session.outbound.replays().iter().filter_map(|(_, replay)| replay.reading.as_deref());
+    readings.filter(move |reading| reading.backlog == stream).flat_map(Reading::buffered)
+}
 
 impl Broker {
     /// Those that hold any messages, and take topics which match `filter`.
@@ -37,6 +50,47 @@ impl Broker {
         let slots = self.receivers.collectors.iter().map(|(slot, _)| slot);
         let holders = slots.filter(|slot| self.may_have_collected(*slot, tenant));
         holders.filter_map(|slot| Some(self.receivers.sessions.get(slot)?.receiver())).collect()
+    }
+
+    pub(crate) fn may_have_collected(&self, slot: SessionSlot, tenant: &str) -> bool {
+        let Some(session) = self.receivers.sessions.get(slot) else { return false };
+        let queue = QueueName::Session(slot);
+        // Its earlier filters are not known.
+        let was_changed = session.link.as_ref().is_some_and(|link| link.changed_at != link.added_at);
+        self.ledger().tenant_of(queue).is_none()
+            && self.ledger().size_charged_to(queue).messages > 0
+            && (was_changed
+                || session.filters.iter().any(|(filter, _)| Namespace(tenant).may_match(filter.pattern())))
+    }
+
+    /// The sessions that hold messages of this stream which they have not been sent yet, from the client id `from` on.
+    #[must_use]
+    pub fn readers_with_copies(&self, stream: BacklogId, from: &str) -> Page<String> {
+        let sessions = &self.receivers.sessions;
+        let mut later = sessions.clients_after(from.as_bytes()).map(Utf8String::as_str);
+        let mut items = Vec::new();
+        for client_id in [from].into_iter().chain(later.by_ref().take(SESSIONS_PER_STEP)) {
+            let Some(session) = sessions.find(client_id.as_bytes()).and_then(|slot| sessions.get(slot))
+            else {
+                continue;
+            };
+            let has_queued = session.outbound.cursors.0.iter().any(|cursor| cursor.stream == stream);
+            if has_queued || read_ahead(session, stream).next().is_some() {
+                items.push(client_id.into());
+            }
+        }
+        Page { items, next: later.next().map(String::from) }
+    }
+
+    /// The messages of a stream that have been read from disk for this client, and wait outside its queue.
+    #[must_use]
+    pub fn read_ahead_for(&self, client_id: &str, stream: BacklogId) -> Vec<Delivery> {
+        let session = self
+            .receivers
+            .sessions
+            .find(client_id.as_bytes())
+            .and_then(|slot| self.receivers.sessions.get(slot));
+        session.into_iter().flat_map(|session| read_ahead(session, stream)).cloned().collect()
     }
 
     fn holds_messages(&self, slot: SessionSlot, session: &Session) -> bool {

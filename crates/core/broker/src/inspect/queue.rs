@@ -6,7 +6,6 @@ use core::ops::Range;
 
 use quartet_packet::TopicFilter;
 
-use crate::commands::registry::session::Withdrawal;
 use crate::receivers::disk_reads::refills::RefillRequest;
 use crate::receivers::inspector::Inspector;
 use crate::receivers::queue::Queue;
@@ -14,6 +13,7 @@ use crate::values::backlog::{Backlog, BacklogRun};
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::receiver::{GroupId, QueueName, ReceiverKind};
+use crate::values::withdrawal::Withdrawal;
 
 /// A part of a queue, in the order of delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,12 @@ impl Inspector<'_> {
         }
         let backlog = queue.backlog().map(|backlog| (backlog.id, backlog.end));
         Some((
-            Withdrawal { positions, first_later_message: self.store.messages.next().number(), backlog },
+            Withdrawal {
+                positions,
+                only: Vec::new(),
+                first_later_message: self.store.messages.next().number(),
+                backlog,
+            },
             count,
         ))
     }

@@ -101,6 +101,9 @@ pub struct Sample {
     pub bytes: NonZeroU64,
 }
 
+/// Positions to remove from an on-disk queue, and the size of the message if it is a single one that has been read.
+pub(crate) type Gap = (Range<u64>, Option<u32>);
+
 /// The totals of the items that were removed from an on-disk queue, for updating the estimated disk usage.
 #[derive(Debug, Default)]
 pub(crate) struct Removed {
@@ -121,17 +124,38 @@ impl BacklogRun {
         Amount { messages: self.count, bytes: self.bytes }
     }
 
-    /// The run of those of its items that are at `positions`. `None` if that range is empty.
-    fn part(&self, positions: Range<u64>) -> Option<Self> {
-        let count = positions.end.checked_sub(positions.start).filter(|count| *count > 0)?;
-        Some(Self {
-            first: positions.start,
-            count,
-            bytes: share_of(self.bytes, count, self.count),
-            shared: share_of(self.shared, count, self.count),
-            sample: self.sample.filter(|_| positions.end == self.positions().end),
-            ..*self
-        })
+    /// The runs that stay if these ascending ranges are removed. They share the remaining bytes by their counts.
+    fn without(&self, ranges: &[Gap]) -> Vec<Self> {
+        let Range { start: mut next, end } = self.positions();
+        let first = ranges.partition_point(|(range, _)| range.end <= self.first);
+        let (mut parts, mut bytes) = (Vec::new(), self.bytes);
+        for (range, size) in ranges[first..].iter().take_while(|(range, _)| range.start < end) {
+            let gap = range.start.max(next)..range.end.clamp(next, end);
+            if gap.is_empty() {
+                continue;
+            }
+            let estimate = share_of(self.bytes, gap.end - gap.start, self.count);
+            bytes = bytes.saturating_sub(size.map_or(estimate, u64::from));
+            parts.push(next..gap.start);
+            next = gap.end;
+        }
+        parts.push(next..end);
+        parts.retain(|part| !part.is_empty());
+        let left = parts.iter().map(|part| part.end - part.start).sum();
+        let run_of = |part: Range<u64>| {
+            let count = part.end - part.start;
+            let bytes = share_of(bytes, count, left);
+            let sample = self.sample.filter(|_| part.end == end);
+            Self {
+                first: part.start,
+                count,
+                bytes,
+                shared: share_of(self.shared, bytes, self.bytes),
+                sample,
+                ..*self
+            }
+        };
+        parts.into_iter().map(run_of).collect()
     }
 
     /// This range's contribution to the hash by which replicas compare their states.
@@ -374,31 +398,26 @@ impl Backlog {
         Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
     }
 
-    /// Whether the summary has room for the gap that removing these positions leaves.
-    pub(crate) fn may_remove(&self, positions: &Range<u64>) -> bool {
-        let splits = |at: usize| {
-            self.runs[at].first < positions.start && positions.end < self.runs[at].positions().end
-        };
-        self.runs.len() < MAX_RUNS || !self.index_of_run_with(positions.start).is_some_and(splits)
+    /// Whether the summary has room for the gaps that removing these ranges leaves.
+    pub(crate) fn may_remove(&self, ranges: &[Gap]) -> bool {
+        self.runs.iter().map(|run| run.without(ranges).len()).sum::<usize>() <= MAX_RUNS.max(self.runs.len())
     }
 
-    /// Removes the items at these positions. They are not read, so what stays of a run keeps its average size.
-    pub(crate) fn remove_range(&mut self, positions: &Range<u64>) -> Removed {
+    /// Removes the items in these ranges, which ascend.
+    pub(crate) fn remove_ranges(&mut self, ranges: &[Gap]) -> Removed {
         let mut removed = Removed::default();
         let mut kept = Vec::new();
         for run in &self.runs {
-            let Range { start, end } = run.positions();
-            let before = run.part(start..end.min(positions.start));
-            let after = run.part(start.max(positions.end)..end);
+            let parts = run.without(ranges);
             removed.size = removed.size.plus(run.size());
             removed.shared += run.shared;
-            for part in [before, after].into_iter().flatten() {
+            removed.samples.extend(run.sample.filter(|_| parts.iter().all(|part| part.sample.is_none())));
+            for part in parts {
                 removed.size.messages -= part.count;
                 removed.size.bytes -= part.bytes;
                 removed.shared -= part.shared;
                 kept.push(part);
             }
-            removed.samples.extend(run.sample.filter(|_| positions.contains(&(end - 1))));
         }
         // Each is rounded down by itself.
         removed.shared = removed.shared.min(removed.size.bytes);
@@ -593,7 +612,7 @@ mod tests {
         for (start, end) in (8..24).flat_map(|start| (start + 1..25).map(move |end| (start, end))) {
             let mut backlog = backlog((1..=12).map(|size| item(size * 7, None)));
             let before = backlog.size();
-            let removed = backlog.remove_range(&(start..end));
+            let removed = backlog.remove_ranges(&[(start..end, None)]);
             let left = (0..30).filter(|position| backlog.contains(*position));
             assert!(left.eq((10..22).filter(|position| !(start..end).contains(position))));
             assert_eq!(backlog.size().plus(removed.size), before);

@@ -129,9 +129,16 @@ impl<'a> StreamRequest<'a> {
     }
 
     /// Returns the filter under which a session stores this subscription: the request without `@START` and `;notify`.
-    pub(crate) fn stored_filter(&self) -> Option<TopicFilter> {
+    #[must_use]
+    pub fn stored_filter(&self) -> Option<TopicFilter> {
         Self { start: None, notifies: false, ..*self }.text().as_str().try_into().ok()
     }
+}
+
+/// The filter with `$stream/` in place of [`SHARED_STREAM_PREFIX`]. `None` if it does not begin with that.
+#[must_use]
+pub fn respelt_stream_filter(filter: &str) -> Option<String> {
+    filter.strip_prefix(SHARED_STREAM_PREFIX).map(|rest| format!("{STREAM_PREFIX}{rest}"))
 }
 
 /// Matches a topic against a stream reader's filter. Unlike in plain MQTT, a leading wildcard also matches a level that starts with `$`,

@@ -3,11 +3,14 @@
 //! ```text
 //!   ChangeRegistry   request(8) valid-until asked-at [deed] kind(1) fields
 //!   an edit          name [ff [tenant]] expects(1) secret-edit(1: 0 none) [secret [until]] [groups] [disabled] [[until]] [client-ids] [only-own] [note]
-//!   a withdrawal     client-id first end first-later-message [backlog end]
+//!   a withdrawal     client-id first end first-later-message [backlog end] count (skipped size)*
+//!   a skip           client-id stream count position*
 //!   a purge          stream count (skipped size)*
 //! ```
 
 use alloc::boxed::Box;
+
+use alloc::vec::Vec;
 
 use quartet_broker::{
     BacklogId, ChangeRegistry, CookieId, Purge, RegistryChange, SecretEdit, SessionChange, Timestamp,
@@ -49,6 +52,7 @@ const SUBSCRIBE: u8 = 20;
 const UNSUBSCRIBE: u8 = 21;
 const PURGE: u8 = 22;
 const ERASE: u8 = 23;
+const SKIP_IN_STREAM: u8 = 24;
 
 pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry) {
     let ChangeRegistry { request, valid_until, asked_at, action, change } = command;
@@ -133,7 +137,11 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
             put_text(out, run);
         }
         RegistryChange::ChangeSession(client_id, change) => put_session_change(out, client_id, change),
-        RegistryChange::Purge(purge) => put_purge(out, purge),
+        RegistryChange::Purge(Purge { stream, messages }) => {
+            out.u8(PURGE);
+            out.u64(stream.0);
+            put_sized_positions(out, messages);
+        }
         RegistryChange::Erase => out.u8(ERASE),
         RegistryChange::Record => out.u8(RECORD),
         RegistryChange::Failed(number) => {
@@ -168,10 +176,13 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
         STAGE => RegistryChange::Stage(reader.text()?, reader.list(3, switch::staged)?),
         SWITCH => RegistryChange::Switch(Box::new(switch::switch(reader)?)),
         UNSTAGE => RegistryChange::Unstage(reader.text()?),
-        kind @ (WITHDRAW | SUBSCRIBE | UNSUBSCRIBE) => {
+        kind @ (WITHDRAW | SKIP_IN_STREAM | SUBSCRIBE | UNSUBSCRIBE) => {
             RegistryChange::ChangeSession(reader.text()?, session_change(kind, reader)?)
         }
-        PURGE => RegistryChange::Purge(purge(reader)?),
+        PURGE => RegistryChange::Purge(Purge {
+            stream: BacklogId(reader.u64()?),
+            messages: sized_positions(reader)?,
+        }),
         ERASE => RegistryChange::Erase,
         RECORD => RegistryChange::Record,
         FAILED => RegistryChange::Failed(reader.u64()?),
@@ -183,12 +194,13 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
 fn put_session_change(out: &mut Writer<'_>, client_id: &str, change: &SessionChange) {
     out.u8(match change {
         SessionChange::Withdraw(_) => WITHDRAW,
+        SessionChange::SkipInStream(..) => SKIP_IN_STREAM,
         SessionChange::Subscribe(..) => SUBSCRIBE,
         SessionChange::Unsubscribe(_) => UNSUBSCRIBE,
     });
     put_text(out, client_id);
     match change {
-        SessionChange::Withdraw(Withdrawal { positions, first_later_message, backlog }) => {
+        SessionChange::Withdraw(Withdrawal { positions, only, first_later_message, backlog }) => {
             out.u64(positions.start);
             out.u64(positions.end);
             out.u64(*first_later_message);
@@ -196,6 +208,12 @@ fn put_session_change(out: &mut Writer<'_>, client_id: &str, change: &SessionCha
                 out.u64(id.0);
                 out.u64(end);
             });
+            put_sized_positions(out, only);
+        }
+        SessionChange::SkipInStream(stream, positions) => {
+            out.u64(stream.0);
+            out.length(positions.len());
+            positions.iter().for_each(|position| out.u64(*position));
         }
         SessionChange::Subscribe(filter, qos) => {
             out.bytes(filter.as_bytes());
@@ -211,7 +229,9 @@ fn session_change(kind: u8, reader: &mut Reader) -> Result<SessionChange, Malfor
             positions: reader.u64()?..reader.u64()?,
             first_later_message: reader.u64()?,
             backlog: reader.option(|reader| Ok((BacklogId(reader.u64()?), reader.u64()?)))?,
+            only: sized_positions(reader)?,
         }),
+        SKIP_IN_STREAM => SessionChange::SkipInStream(BacklogId(reader.u64()?), reader.list(1, Reader::u64)?),
         SUBSCRIBE => {
             let filter = filter(reader)?;
             let qos = QoS::from_u8(reader.u8()?).ok_or_else(|| reader.malformed("no such QoS"))?;
@@ -222,9 +242,7 @@ fn session_change(kind: u8, reader: &mut Reader) -> Result<SessionChange, Malfor
 }
 
 /// Each position is written as the number of those that it skips, so they cannot fail to ascend.
-fn put_purge(out: &mut Writer<'_>, Purge { stream, messages }: &Purge) {
-    out.u8(PURGE);
-    out.u64(stream.0);
+fn put_sized_positions(out: &mut Writer<'_>, messages: &[(u64, u32)]) {
     out.length(messages.len());
     let mut next = 0;
     for (position, size) in messages {
@@ -234,15 +252,13 @@ fn put_purge(out: &mut Writer<'_>, Purge { stream, messages }: &Purge) {
     }
 }
 
-fn purge(reader: &mut Reader) -> Result<Purge, Malformed> {
-    let stream = BacklogId(reader.u64()?);
+fn sized_positions(reader: &mut Reader) -> Result<Vec<(u64, u32)>, Malformed> {
     let mut next = 0_u64;
-    let messages = reader.list(2, |reader| {
+    reader.list(2, |reader| {
         let after = next.checked_add(reader.u64()?).and_then(|position| position.checked_add(1));
         next = after.ok_or_else(|| reader.malformed("a position is too high"))?;
         Ok((next - 1, reader.u32()?))
-    })?;
-    Ok(Purge { stream, messages })
+    })
 }
 
 fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {

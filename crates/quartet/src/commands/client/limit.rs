@@ -10,8 +10,8 @@ use crate::commands::stream::Shown;
 
 /// Limit how fast one client, or each client of one user, may publish
 ///
-/// It applies at once, also to open connections. A faster client is read more slowly, and nothing is
-/// dropped. The rate of a client id overrides that of its user, which overrides the node's
+/// It applies at once, also to open connections. A faster client is read more slowly.
+/// The rate of a client id overrides that of its user, which overrides the node's
 /// publishes_per_second. `quartet backlog limits` lists the rates.
 ///
 /// Exit codes: 0 the rate is in force; 1 refused, or no node answers.

@@ -297,7 +297,7 @@ fn left_out(text: &mut String, count: u64) -> std::fmt::Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quartet_admin::sessions::{Connection, Handshake, Queue, Subscription};
+    use quartet_admin::sessions::{Connection, Handshake, Presence, Queue, Subscription};
 
     fn session() -> SessionState {
         SessionState {
@@ -359,7 +359,8 @@ mod tests {
         assert_eq!(
             plain(&session()),
             "alice  MQTT 5.0, kept 1 d after a disconnect\n\
-             connected   to node-2 (boot 4, connection 17), since log index 815\n\
+             connected   to node-2\n\
+             login       anonymous\n\
              queue       3 messages waiting, 2 KiB\n\
              will        w/alice at QoS 1, published 30 s after the connection is lost\n\
              \n\
@@ -387,12 +388,25 @@ mod tests {
                 ..Queue::default()
             },
             will: session().will.map(|will| Will { due_in_milliseconds: Some(9_000), ..will }),
+            user: Some("ann".into()),
+            presence: Some(Presence {
+                since: Some("2027-01-08T10:00:00Z".into()),
+                for_milliseconds: Some(120_000),
+                earlier: false,
+                reason: Some("normal".into()),
+                why: Some("it sent DISCONNECT".into()),
+                address: Some("192.0.2.7".into()),
+                secret: Some("old".into()),
+                certificate: Some("8A01".into()),
+            }),
             ..session()
         };
         assert_eq!(
             plain(&quiet),
             "alice  MQTT 5.0, ends in 1 min 30 s unless the client returns\n\
-             connected   no\n\
+             connected   no, offline since 2027-01-08T10:00:00Z, for 2 min\n\
+             left        it sent DISCONNECT (normal)\n\
+             login       user ann, with an old secret, with the certificate 8A01, from 192.0.2.7\n\
              queue       1 message waiting, 5 B; 9 not enqueued, the queue was full\n\
              undelivered 2 messages (expired): the messages expired while they were queued\n\
              will        w/alice at QoS 1, published in 9 s unless the client returns\n\

@@ -35,6 +35,10 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "POSITION", conflicts_with = "all")]
     last_position: Option<u64>,
 
+    /// `seen` of `quartet client queue --json`. A later message at one of the positions then stays
+    #[arg(long, value_name = "NUMBER", conflicts_with = "all")]
+    seen: Option<u64>,
+
     /// All messages that wait now
     #[arg(long, group = "which")]
     all: bool,
@@ -47,9 +51,9 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
-    let Arguments { client_id, position, last_position, all, plan, shown } = arguments;
+    let Arguments { client_id, position, last_position, seen, all, plan, shown } = arguments;
     let answer =
-        shown.change(plan, WithdrawMessages { client_id, position, last_position, all, seen: None }).await?;
+        shown.change(plan, WithdrawMessages { client_id, position, last_position, all, seen }).await?;
     shown.write(&answer, |Withdrawn { withdrawn, too_late, .. }| {
         let done = format!("{} withdrawn", words::count(*withdrawn, "message"));
         if *too_late == 0 {

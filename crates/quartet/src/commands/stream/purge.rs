@@ -16,10 +16,10 @@ use crate::commands::whole_plan::WholePlan;
 
 /// Delete the messages of a stream that match a filter, and erase them from the disks
 ///
-/// The other messages keep their positions. Copies in queues, links and other streams stay, and so do
-/// messages that are published meanwhile.
+/// The other messages keep their positions. The stream's readers lose their waiting copies too. Copies of
+/// other subscribers, links and streams stay, and so do messages that are published meanwhile.
 ///
-/// Exit codes: 0 deleted; 1 no message matches, not everything was committed, or the wait has ended.
+/// Exit codes: 0 deleted; 1 no message matches, a reader keeps copies, not everything was committed, or the wait has ended.
 ///
 /// Examples:
 ///   quartet stream purge plant --filter 'plant/press-7/#' --dry-run
@@ -57,13 +57,13 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         return plan.show(quartet_admin::plan::Outcome { plan: whole, answer: None }, shown.json);
     }
     plan.accept(&whole)?;
-    let found = whole.losses.iter().map(|loss| loss.messages).sum();
-    ensure!(found > 0, "no message of the stream {name} matches {filter:?}; see quartet stream show {name}");
-
+    let found: u64 = whole.losses.iter().map(|loss| loss.messages).sum();
     let mut progress = Progress::new(found, "message", "deleted");
     let purge = async |from| Ok(member.ask(plan.of(page(from))).await?.answer.unwrap_or_default());
+    let mut kept_by = Vec::new();
     let result = interruptible(pages::each(purge, |page, _| {
         progress.add(page.removed);
+        kept_by.extend(page.kept_by);
         progress.show();
         Ok(())
     }))
@@ -72,9 +72,18 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     for warning in &whole.warnings {
         warn(warning);
     }
-    shown.write(&Purged { removed, next: None }, |_| {
-        format!("{} deleted", words::count(removed, "message"))
-    })?;
+    let purged = Purged { removed, next: None, kept_by };
+    shown.write(&purged, |_| format!("{} deleted", words::count(removed, "message")))?;
+    ensure!(
+        purged.kept_by.is_empty(),
+        "these readers keep copies, since their queues would have too many gaps: {:?}; for each, run quartet client withdraw ID --all, and then purge again",
+        purged.kept_by
+    );
     let erasure = wait.follow(&shown.target).await?;
-    if shown.json { Ok(ExitCode::SUCCESS) } else { shown.print(&(), |()| erasure.to_owned()) }
+    if !shown.json {
+        shown.write(&(), |()| erasure.to_owned())?;
+    }
+    // The erasure has run all the same: the stream may have deleted the messages earlier. But a typo must not look like success.
+    ensure!(found > 0, "no message of the stream {name} matches {filter:?}; see quartet stream show {name}");
+    Ok(ExitCode::SUCCESS)
 }

@@ -131,11 +131,13 @@ pub struct PurgeStream {
     pub from: String,
 }
 
-/// No reader gets the messages from the stream any more
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Purged {
     /// The number of messages deleted in this page
     pub removed: u64,
-    /// The begin of the next page; null on the last page
+    /// The begin of the next page; null on the last page. The last pages delete the copies that wait for the stream's readers
     pub next: Option<String>,
+    /// The readers that keep their copies and will get them, because their queues on disk would have more than 4,096 gaps
+    #[serde(default)]
+    pub kept_by: Vec<String>,
 }

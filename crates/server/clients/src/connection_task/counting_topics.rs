@@ -28,7 +28,7 @@ impl Task {
             .published
             .lock()
             .add(delay.as_ref().map_or(&message.topic, |delay| &delay.topic).as_bytes());
-        Some(self.context.topics.lock().add(
+        Some(self.context.lock_topics().add(
             message.topic.as_str(),
             &message.payload,
             message.retain,

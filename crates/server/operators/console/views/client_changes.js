@@ -50,6 +50,6 @@ export function limitRate(holder, whose) {
   const fields = field("Messages a second (10, unlimited, default)", "rate", { required: true });
   /** @param {Values} body */
   const act = (body) => planned("PATCH", `backlog/limits/${holder}/-`, { query: { name: whose }, body });
-  const about = "It applies at once, to each connection. A faster client is read more slowly, and nothing is dropped.";
+  const about = "It applies at once, to each connection. A faster client is read more slowly.";
   ask({ title: ["Limit the rate of ", name(whose)], about, fields, verb: "Limit", act });
 }

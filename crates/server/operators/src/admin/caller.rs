@@ -1,6 +1,6 @@
 //! [`Caller`]: the token of a tenant names things as that tenant's clients do. Any other caller uses the stored names.
 
-use quartet_broker::{Namespace, TenantId, TokenRole};
+use quartet_broker::{Namespace, TenantId, TokenRole, respelt_stream_filter};
 use quartet_packet::{Topic, TopicFilter};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -56,7 +56,7 @@ impl Caller {
     }
 
     pub(super) fn stored_filter(&self, seen: &str) -> Result<TopicFilter, Status> {
-        let filter = topic_filter(seen)?;
+        let filter = topic_filter(respelt_stream_filter(seen).as_deref().unwrap_or(seen))?;
         let Some(namespace) = self.namespace() else { return Ok(filter) };
         let reserved = || Status::invalid_argument(format!("{seen:?} is no topic filter of a tenant"));
         namespace.stored_filter(&filter).ok_or_else(reserved)

@@ -170,20 +170,7 @@ impl Service {
         let Some(id) = link_client_id(&CollectorKind::Queue.internal_link_name(name)) else {
             return Ok(Vec::new());
         };
-        let mut jobs = Vec::new();
-        let mut next = Some(from);
-        while jobs.len() < most
-            && let Some(from) = next
-            && let Some(page) = self
-                .replica()
-                .read(|broker| broker.inspect().queue_page(id.as_str(), from, most - jobs.len()))
-        {
-            jobs.extend(page.in_memory);
-            if let Some(request) = page.on_disk {
-                jobs.extend((request.from..).zip(self.replica().read_items(request).await.map_err(refused)?));
-            }
-            next = page.next;
-        }
+        let jobs = super::queue_items::read(self.replica(), id.as_str(), from, most).await?.items;
         let view = |job| JobView { job, stage: Stage::Ready, attempts: 0, holder: None, later_jobs: 0 };
         Ok(jobs.into_iter().map(|(place, job)| (JobId::Waiting(place), view(job))).collect())
     }

@@ -9,7 +9,7 @@ use quartet_admin::session_changes::{
 };
 use quartet_broker::{
     Capability, Cause, Intent, MAX_WITHDRAWN, MessageLoss, Receiver, ReceiverKind, RegistryChange,
-    RejectReason, SessionChange, SessionView, Unchanged,
+    RejectReason, SessionChange, SessionView, StreamRequest, Unchanged,
 };
 use quartet_packet::{QoS, TopicFilter};
 use quartet_units::words;
@@ -18,6 +18,7 @@ use tonic::Status;
 use super::caller::Caller;
 use super::decisions;
 use super::plan::Prepared;
+use super::queue_items;
 use super::registry::Reach;
 use super::service::{Service, refused};
 use super::session_messages::no_session;
@@ -70,6 +71,17 @@ impl Prepare<WithdrawMessages> for Service {
                 "the queue of {client_id:?} does not have {which}. It is too late for one that has been sent; see quartet client queue"
             )));
         }
+        if !all && chosen <= MAX_WITHDRAWN.into() {
+            let found = queue_items::read(
+                self.replica(),
+                stored_id.as_str(),
+                withdrawal.positions.start,
+                chosen as usize,
+            )
+            .await?;
+            withdrawal.only = found.items.into_iter().map(|(position, item)| (position, item.size)).collect();
+            withdrawal.only.retain(|(position, _)| withdrawal.positions.contains(position));
+        }
         let in_flight = session.inflight.len() as u64;
         let mut warnings = Vec::new();
         if all && in_flight > 0 {
@@ -83,6 +95,9 @@ impl Prepare<WithdrawMessages> for Service {
                 "retained or stream messages that are still to come for its subscriptions are not withdrawn"
                     .to_owned(),
             );
+        }
+        if session.subscriptions.iter().any(|(filter, _)| StreamRequest::parse(filter.as_str()).is_some()) {
+            warnings.push("the client reads a stream, and gets its messages from there if its queue overflows; quartet stream purge deletes them for good".to_owned());
         }
         let loser = Receiver { kind: ReceiverKind::Client, name: stored_id.clone() };
         let intent =
@@ -189,6 +204,10 @@ impl Prepare<RemoveSubscription> for Service {
         let RemoveSubscription { client_id, filter: seen_filter } = request;
         let caller = Caller::of_request(self.replica())?;
         let filter = caller.stored_filter(&seen_filter)?;
+        // The session does not keep the place at which it began to read a stream.
+        let filter = StreamRequest::parse(filter.as_str())
+            .and_then(|request| request.stored_filter())
+            .unwrap_or_else(|| filter.clone());
         let session = self.session_to_change(&caller, &client_id).await?;
         let missing = Status::not_found(format!(
             "{client_id:?} has no subscription {seen_filter:?}; see quartet client show"

@@ -1,6 +1,8 @@
 //! Deletes the messages of a stream that match a filter. The state does not know their topics, so this node reads them, and the command
 //! names their positions.
 
+mod readers;
+
 use std::time::Instant;
 
 use quartet_admin::plan::{Draft, Prepare};
@@ -13,6 +15,7 @@ use quartet_packet::TopicFilter;
 use quartet_replica::Replica;
 use tonic::Status;
 
+use self::readers::{Place, Readers};
 use super::caller::Caller;
 use super::collectors::not_found;
 use super::erasure::warnings_of_copies;
@@ -138,13 +141,21 @@ impl Prepare<PurgeStream> for Service {
                 "{seen_filter:?} is a shared subscription; write only its topics"
             )));
         }
-        let next = if from.is_empty() { Ok(0) } else { from.parse() };
-        let next = next.map_err(|_| Status::invalid_argument("from is `next` of the page before"))?;
         let missing = not_found(CollectorKind::Stream, &seen_name);
         let stream: BacklogId = self
             .replica()
             .read(|broker| Some(broker.receivers().stream(&name)?.items.id))
             .ok_or_else(|| missing.clone())?;
+        if let Some(place) = Place::parse(&from) {
+            let readers = Readers { service: self, name, stream, filter };
+            let commit = async move { readers.purge(place).await.map(|page| seen_by(&caller, page)) };
+            return Ok(Draft {
+                preview: Some(Purged::default()),
+                ..Draft::new(Vec::new(), Intent::default(), commit)
+            });
+        }
+        let next = if from.is_empty() { Ok(0) } else { from.parse() };
+        let next = next.map_err(|_| Status::invalid_argument("from is `next` of the page before"))?;
         let purge = Purge { stream, messages: Vec::new() };
         let search = Search {
             replica: self.replica().clone(),
@@ -160,18 +171,29 @@ impl Prepare<PurgeStream> for Service {
         let warnings = self.replica().read(|broker| warnings(broker, &caller, &own, &filter));
         let loss = MessageLoss::new(own, Cause::Deleted, purge.messages.len() as u64);
         let intent = Intent { deletions: vec![loss], ..Intent::default() };
-        let preview = Some(Purged { removed: 0, next: next.clone() });
+        let preview = Some(Purged { next: next.clone(), ..Purged::default() });
+        let next = next.or_else(|| Some(Place::default().text()));
         let commit = async move {
             if purge.messages.is_empty() {
-                return Ok(Purged { removed: 0, next });
+                return Ok(Purged { next, ..Purged::default() });
             }
             let deed = self.deed("stream purge", &format!("{name} {filter}"));
             let changed =
                 self.commit(deed, RegistryChange::Purge(purge)).await?.outcome.map_err(|_| missing)?;
-            Ok(Purged { removed: changed.added.into(), next })
+            Ok(Purged { removed: changed.added.into(), next, kept_by: Vec::new() })
         };
         Ok(Draft { preview, ..Draft::new(Vec::new(), intent, commit).with_warnings(warnings) })
     }
+}
+
+/// A tenant does not learn the client ids of others.
+fn seen_by(caller: &Caller, mut page: Purged) -> Purged {
+    for client_id in &mut page.kept_by {
+        let is_own = client_id.starts_with(&caller.stored_client_id(""));
+        *client_id =
+            if is_own { caller.seen_client_id(client_id) } else { "(outside the tenant)" }.to_owned();
+    }
+    page
 }
 
 /// Names what else may hold the messages that are purged from the stream `own`.
@@ -180,10 +202,20 @@ fn warnings(broker: &Broker, caller: &Caller, own: &Receiver, filter: &TopicFilt
         caller.tenant.is_none()
             || other.kind != ReceiverKind::Link && caller.seen_name(other.name.as_str()).is_some()
     };
+    let has_retained = !broker.inspect().retained_page(filter, "", 16).items.is_empty();
     let mut others = broker.receivers_with_copies(filter);
     others.retain(|other| other != own && is_callers(other));
+    if caller.tenant.is_some() {
+        let names = others
+            .iter()
+            .filter_map(|other| Some((other.kind.name(), caller.seen_name(other.name.as_str())?)));
+        let mut warnings =
+            Vec::from_iter(names.map(|(kind, name)| format!("the {kind} {name} may keep copies")));
+        warnings.extend(has_retained.then(|| "retained messages match too".to_owned()));
+        return warnings;
+    }
     let mut warnings = warnings_of_copies(&others, filter.as_str());
-    if !broker.inspect().retained_page(filter, "", 16).items.is_empty() {
+    if has_retained {
         warnings
             .push(format!("retained messages match too; quartet retained delete '{filter}' deletes them"));
     }

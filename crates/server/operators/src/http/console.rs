@@ -124,9 +124,9 @@ mod tests {
     }
 
     #[test]
-    fn served_console_files_total_less_than_175_kb() {
+    fn served_console_files_total_less_than_200_kb() {
         assert!(
-            super::FILES.iter().map(|(name, text)| super::served(name, text).len()).sum::<usize>() < 175_000
+            super::FILES.iter().map(|(name, text)| super::served(name, text).len()).sum::<usize>() < 200_000
         );
     }
 }

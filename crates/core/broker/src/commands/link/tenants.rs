@@ -164,17 +164,6 @@ impl Broker {
         }
     }
 
-    pub(crate) fn may_have_collected(&self, slot: SessionSlot, tenant: &str) -> bool {
-        let Some(session) = self.receivers.sessions.get(slot) else { return false };
-        let queue = QueueName::Session(slot);
-        // Its earlier filters are not known.
-        let was_changed = session.link.as_ref().is_some_and(|link| link.changed_at != link.added_at);
-        self.ledger().tenant_of(queue).is_none()
-            && self.ledger().size_charged_to(queue).messages > 0
-            && (was_changed
-                || session.filters.iter().any(|(filter, _)| Namespace(tenant).may_match(filter.pattern())))
-    }
-
     /// Returns the name whose note has made room for this one.
     fn add_removal_note(
         &mut self,

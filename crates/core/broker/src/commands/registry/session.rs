@@ -1,7 +1,6 @@
 //! [`SessionChange`]: an operator withdraws a client's waiting messages, or changes its subscriptions.
 
 use alloc::vec::Vec;
-use core::ops::Range;
 
 use quartet_packet::{QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter};
 
@@ -16,30 +15,19 @@ use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
-
-/// The most messages in memory that one command withdraws. That takes about a millisecond.
-pub const MAX_WITHDRAWN: u32 = 4096;
+use crate::values::withdrawal::{MAX_WITHDRAWN, Withdrawal};
 
 /// What an operator does to the session of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum SessionChange {
     /// Deletes messages from its queue. Those in flight have left the queue, and stay.
     Withdraw(Withdrawal),
+    /// Deletes the messages at these positions of a stream, ascending, from those that have been read ahead for it.
+    SkipInStream(BacklogId, Vec<u64>),
     /// Adds a subscription as the client's SUBSCRIBE would, within its rights and limits. One that exists only gets this QoS.
     Subscribe(TopicFilter, QoS),
     /// Removes a subscription.
     Unsubscribe(TopicFilter),
-}
-
-/// The messages that were at some positions of a queue when an operator looked. A queue reuses positions, so those alone would not do.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Withdrawal {
-    /// Their positions.
-    pub positions: Range<u64>,
-    /// Messages in memory from this number on have come later.
-    pub first_later_message: u64,
-    /// The queue's part on disk, and its end at that time.
-    pub backlog: Option<(BacklogId, u64)>,
 }
 
 impl SessionChange {
@@ -50,7 +38,7 @@ impl SessionChange {
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Result<u32, Unchanged> {
-        let Some(slot) = broker.changeable_session(client_id) else {
+        let Some(slot) = broker.changeable_session(client_id, &self) else {
             return Err(Unchanged { why: RejectReason::Missing, edit: 0 });
         };
         // Unlike its own commands, this one can find the client offline. What its old filters have matched is settled first.
@@ -58,6 +46,14 @@ impl SessionChange {
         broker.queues().update_presence(slot, effects);
         let (event, filter) = match self {
             Self::Withdraw(withdrawal) => return withdrawal.apply(slot, broker, effects),
+            Self::SkipInStream(stream, positions) => {
+                broker
+                    .receivers
+                    .sessions
+                    .change(slot, |session| session.outbound.skip_read_ahead(stream, &positions));
+                broker.pump(slot, effects);
+                return Ok(0);
+            }
             Self::Subscribe(filter, qos) => {
                 broker.subscribe_for_client(slot, &filter, qos, effects)?;
                 ("subscribed", filter)
@@ -77,19 +73,30 @@ impl SessionChange {
 
 impl Withdrawal {
     fn apply(self, slot: SessionSlot, broker: &mut Broker, effects: &mut Effects) -> Result<u32, Unchanged> {
-        let Self { positions, first_later_message, backlog } = self;
+        let Self { positions, only, first_later_message, backlog } = self;
         let name = QueueName::Session(slot);
         let Some(queue) = broker.receivers.queue(name) else { return Ok(0) };
-        let mut on_disk = 0..0;
+        let mut on_disk = Vec::new();
         if let Some((id, end)) = backlog
             && let Some(present) = queue.backlog().filter(|present| present.id == id)
         {
-            on_disk = positions.start..positions.end.min(end);
+            on_disk.extend(
+                only.iter().map(|(position, size)| (*position..position.saturating_add(1), Some(*size))),
+            );
+            if only.is_empty() {
+                on_disk.push((positions.start..positions.end.min(end), None));
+            }
+            on_disk.retain(|(positions, _)| positions.start < end);
             RejectReason::Full.unless(present.may_remove(&on_disk))?;
         }
+        let is_chosen =
+            |position| only.is_empty() || only.binary_search_by_key(&position, |(chosen, _)| *chosen).is_ok();
         let mut in_memory = Vec::new();
-        for ((position, item), _) in queue.items_at(positions.start).zip(0..MAX_WITHDRAWN) {
-            if position < positions.end && item.handle().number() < first_later_message {
+        for (position, item) in queue.items_at(positions.start) {
+            if position >= positions.end || in_memory.len() == MAX_WITHDRAWN as usize {
+                break;
+            }
+            if is_chosen(position) && item.handle().number() < first_later_message {
                 in_memory.push(position);
             }
         }
@@ -97,7 +104,7 @@ impl Withdrawal {
             let mut count = 0;
             if !on_disk.is_empty() {
                 count = queues.drop_from_backlog(name, |queue| {
-                    queue.change_backlog(|backlog| backlog.remove_range(&on_disk))
+                    queue.change_backlog(|backlog| backlog.remove_ranges(&on_disk))
                 });
             }
             for position in in_memory {
@@ -118,11 +125,14 @@ impl Broker {
         }
     }
 
-    fn changeable_session(&self, client_id: &str) -> Option<SessionSlot> {
+    fn changeable_session(&self, client_id: &str, change: &SessionChange) -> Option<SessionSlot> {
         let slot = self.receivers.sessions.find(client_id.as_bytes())?;
         let session = self.receivers.sessions.get(slot)?;
+        // The purge of a stream reaches the links that read it.
+        let only_deletes = matches!(change, SessionChange::Withdraw(_) | SessionChange::SkipInStream(..));
         let is_changeable = self.cluster.has(Capability::DeviceControl)
-            && session.kind() == ReceiverKind::Client
+            && (session.kind() == ReceiverKind::Client
+                || session.kind() == ReceiverKind::Link && only_deletes)
             && !session.expired(self.cluster.time);
         is_changeable.then_some(slot)
     }

@@ -11,7 +11,7 @@ use quartet_packet::{Topic, TopicFilter, sparkplug};
 use crate::values::delay::Delay;
 use crate::values::old_rule::OldRule;
 use crate::values::receiver::QUEUE_PREFIX;
-use crate::values::stream_request::{SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
+use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest, respelt_stream_filter};
 
 /// The rights of one client under one list of rules.
 #[derive(Clone, Copy, Debug)]
@@ -75,11 +75,8 @@ impl ClientRights<'_> {
         }
         // `$share/$stream:` is another spelling of `$stream/`. A client's connection has already rewritten it, but an operator who tests a
         // filter against the ACL may still use it.
-        let respelt = filter
-            .as_str()
-            .strip_prefix(SHARED_STREAM_PREFIX)
-            .filter(|_| !OldRule::BeforeCommonGates.holds_at(self.cluster_version))
-            .map(|rest| format!("{STREAM_PREFIX}{rest}"));
+        let respelt = respelt_stream_filter(filter.as_str())
+            .filter(|_| !OldRule::BeforeCommonGates.holds_at(self.cluster_version));
         let stream =
             StreamRequest::parse_with(respelt.as_deref().unwrap_or(filter.as_str()), |_| Some(Start::Latest))
                 .filter(|_| !OldRule::BeforeCollectors.holds_at(self.cluster_version));

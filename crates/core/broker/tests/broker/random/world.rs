@@ -1,5 +1,7 @@
 //! The harness of the property tests. It applies commands to two replicas, and simulates a node's message store, routing table and clients.
 
+mod operators;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -7,13 +9,13 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quartet_acl::{Action, Subject};
 use quartet_broker::{
-    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, ChangeRegistry, Changes, ClearLetters,
-    ClusterCommand, Command, Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect,
-    Effect, Effects, EndSession, FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle,
-    NEWEST_CLUSTER_VERSION, NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish,
-    PublishSystem, PublishVerdict, Refill, RefillPart, RefillRequest, RegistryChange, RemoveRetained,
-    ReportDisk, ReportNode, RetryLetters, Routes, Rows, ServerPacket, SessionChange, SessionSlot, Settings,
-    Subscribe, Tenant, Timestamp, Unsubscribe, Upgrade, VoteDigest, WhenQueueFull, Will, invariants,
+    Ack, AckKind, Acknowledge, AdvanceTime, BacklogId, Boot, Broker, Changes, ClusterCommand, Command,
+    Configure, Connect, ConnectionCommand, ConnectionId, Delivery, Disconnect, Effect, Effects, EndSession,
+    FilterRequest, LoadAccess, LogIndex, Message, MessageCopy, MessageHandle, NEWEST_CLUSTER_VERSION,
+    NodeCounts, NodeDown, NodeGauges, NodeId, NodeUp, Origin, Principal, Publish, PublishSystem,
+    PublishVerdict, Refill, RefillPart, RefillRequest, RemoveRetained, ReportDisk, ReportNode, Routes, Rows,
+    ServerPacket, SessionChange, SessionSlot, Settings, Subscribe, Tenant, Timestamp, Unsubscribe, Upgrade,
+    VoteDigest, WhenQueueFull, Will, invariants,
 };
 use quartet_packet::{
     PacketId, PublishProperties, QoS, ReasonCode, RetainHandling, SubscriptionOptions, Topic, TopicFilter,
@@ -499,39 +501,6 @@ impl World {
             }
             Step::Poisoned { .. } | Step::Thaw | Step::Rows { .. } => return None,
         })
-    }
-
-    fn change_registry(&self, request: u64, change: RegistryChange) -> Command {
-        ClusterCommand::ChangeRegistry(ChangeRegistry {
-            request,
-            valid_until: Timestamp(self.time + 1_000),
-            asked_at: Timestamp(self.time),
-            action: Some(Box::default()),
-            change,
-        })
-        .into()
-    }
-
-    fn change_session(&self, client: usize, change: SessionChange) -> Command {
-        self.change_registry(1000 + self.index, RegistryChange::ChangeSession(CLIENTS[client].into(), change))
-    }
-
-    fn retry_or_clear_letters(&mut self, skip: usize, clear: bool) -> Option<ClusterCommand> {
-        let chosen = self.first.dead_letters().iter().skip(skip).take(3);
-        if clear {
-            let numbers = chosen.map(|letter| letter.number).collect();
-            return Some(ClusterCommand::ClearLetters(ClearLetters { numbers }));
-        }
-        let mut letters = Vec::new();
-        for letter in chosen {
-            let topic = self.store[&letter.delivery.handle].clone();
-            letters
-                .push((letter.number, Message { topic, ..message(0, 2, letter.retained.is_some(), None) }));
-        }
-        self.serial += 1;
-        let (boot, _) = self.first.highest_boot(NodeId(1))?;
-        let requester = ConnectionId { node: NodeId(1), boot, serial: self.serial };
-        Some(ClusterCommand::RetryLetters(RetryLetters { requester, letters }))
     }
 
     /// Carries out the state machine's output as a node would. Fails on an impossible action, such as a send to a closed connection.

@@ -8,11 +8,13 @@ use super::*;
 #[test]
 fn changes_of_a_session_encode_to_the_expected_bytes() {
     let filter = TopicFilter::try_from("a/#").expect("valid");
-    let withdrawal =
-        |backlog| SessionChange::Withdraw(Withdrawal { positions: 2..5, first_later_message: 9, backlog });
+    let withdrawal = |backlog, only| {
+        SessionChange::Withdraw(Withdrawal { positions: 2..5, only, first_later_message: 9, backlog })
+    };
     for (change, bytes) in [
-        (withdrawal(None), &b"\x13\x01c\x02\x05\x09\0"[..]),
-        (withdrawal(Some((BacklogId(7), 4))), b"\x13\x01c\x02\x05\x09\x01\x07\x04"),
+        (withdrawal(None, vec![]), &b"\x13\x01c\x02\x05\x09\0\0"[..]),
+        (withdrawal(Some((BacklogId(7), 4)), vec![(3, 8)]), b"\x13\x01c\x02\x05\x09\x01\x07\x04\x01\x03\x08"),
+        (SessionChange::SkipInStream(BacklogId(7), vec![3, 5]), b"\x18\x01c\x07\x02\x03\x05"),
         (SessionChange::Subscribe(filter.clone(), QoS::ExactlyOnce), b"\x14\x01c\x03a/#\x02"),
         (SessionChange::Unsubscribe(filter), b"\x15\x01c\x03a/#"),
     ] {

@@ -1,5 +1,5 @@
 //! Finds what holds up a client's messages although nothing is refused: a full in-flight window, a filter that matches nothing in its
-//! stream, or a disabled or throttled tenant.
+//! stream, a rate, or a disabled or throttled tenant.
 
 use quartet_admin::sessions::{SessionState, Step};
 use quartet_admin::why::{ClientEvents, Finding, FindingLevel};
@@ -26,6 +26,7 @@ pub(super) fn findings(
     let mut found =
         Vec::from_iter(tenant.and_then(|tenant| disabled(tenant).or_else(|| slowed(tenant, nodes))));
     if let Some(session) = session {
+        found.extend(own_rate(session));
         found.extend(full_window(session, broker.settings().maximum_inflight));
         let readers = session.subscriptions.iter().filter_map(|one| StreamRequest::parse(&one.filter));
         found.extend(
@@ -42,6 +43,15 @@ fn disabled(Tenant { name, state, .. }: &Tenant) -> Option<Finding> {
             format!("Its tenant is disabled. To let it in, run `quartet tenant enable {name}`."),
         )
     })
+}
+
+fn own_rate(session: &SessionState) -> Option<Finding> {
+    let rate = session.rate.as_ref().filter(|rate| *rate != "unlimited")?;
+    let text = format!(
+        "An operator has limited it to {rate} messages a second. If it publishes faster, it waits for its acknowledgements and its \
+         PINGRESP, and may give up its connection. `quartet client limit` changes that."
+    );
+    Some(finding(FindingLevel::Note, text))
 }
 
 fn slowed(tenant: &Tenant, nodes: &[(String, Option<ClientEvents>)]) -> Option<Finding> {

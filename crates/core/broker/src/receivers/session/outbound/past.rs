@@ -11,10 +11,12 @@ use crate::receivers::session::outbound::filling::Progress;
 use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
 use crate::receivers::session::pump_context::PumpContext;
 use crate::receivers::session::replays::Replay;
+use crate::values::backlog::BacklogId;
 use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::effect::Effect;
+use crate::values::mark::Mark;
 use crate::values::subscription::Subscription;
 use crate::values::tenant::namespace::Namespace;
 
@@ -58,6 +60,24 @@ impl Outbound {
         let result = replay.reading.as_deref_mut().map(change);
         self.replays.put(filter, replay, &mut self.faults);
         result
+    }
+
+    /// Deletes the messages at these ascending positions of a stream from the buffers of its readings.
+    pub(crate) fn skip_read_ahead(&mut self, stream: BacklogId, positions: &[u64]) {
+        let is_skipped = |item: &HistoryItem| matches!(item, HistoryItem::Message(Delivery { mark: Mark::Position(at), .. }) if positions.binary_search(at).is_ok());
+        let mut changed = Vec::new();
+        for (filter, replay) in self.replays.iter() {
+            if let Some(mut reading) = replay.reading.clone().filter(|reading| reading.backlog == stream) {
+                reading.ahead.retain(|item| !is_skipped(item));
+                changed.push((
+                    filter.clone(),
+                    Replay { reading: Some(reading), from: replay.from.clone(), ..*replay },
+                ));
+            }
+        }
+        for (filter, replay) in changed {
+            self.replays.put(filter, replay, &mut self.faults);
+        }
     }
 
     /// Sends the buffered messages and notices to a subscriber that is catching up with a stream, until the send window or the QoS 0 batch
